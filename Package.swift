@@ -11,11 +11,13 @@ let settings: [SwiftSetting] = [
     .enableUpcomingFeature("ExistentialAny"),
     .enableUpcomingFeature("MemberImportVisibility"),
     .treatAllWarnings(as: .error),
-    // Small functions of Bytes and Model are inlined into the engine's loops.
+    // Small functions of Bytes and Model are inlined into the engine's loops. Of what is `package`, the compiler shows other targets
+    // only what is marked: `@export(implementation)` gives each its own copy, which LLVM can inline too, and that sees all files
+    // of a target together only if it is told to.
     // Exclusive access is checked in debug builds, in which all tests run; a release build that
     // checks it spends some 5 % of a request on that.
     .unsafeFlags(
-        ["-cross-module-optimization", "-enforce-exclusivity=unchecked"],
+        ["-cross-module-optimization", "-Xfrontend", "-enable-single-module-llvm-emission", "-enforce-exclusivity=unchecked"],
         .when(configuration: .release)
     ),
 ]

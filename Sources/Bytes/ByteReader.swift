@@ -9,13 +9,13 @@ package struct MalformedBytes: Error, Equatable, CustomStringConvertible {
     @usableFromInline package let expected: String
 
     /// An error at `offset`, where `expected` should have been.
-    @inlinable
+    @export(implementation)
     package init(offset: Int, expected: String) {
         self.offset = offset
         self.expected = expected
     }
 
-    @inlinable
+    @export(implementation)
     package var description: String { "malformed bytes at offset \(offset): expected \(expected)" }
 }
 
@@ -28,18 +28,18 @@ package struct ByteReader {
     @usableFromInline package var offset: Int
 
     /// A reader at the start of `view`.
-    @inlinable
+    @export(implementation)
     package init(_ view: ByteView) {
         self.view = view
         self.offset = 0
     }
 
     /// How many bytes are left.
-    @inlinable
+    @export(implementation)
     package var remaining: Int { view.count - offset }
 
     /// Whether everything has been read.
-    @inlinable
+    @export(implementation)
     package var isAtEnd: Bool { offset == view.count }
 
     @inline(never)
@@ -49,7 +49,7 @@ package struct ByteReader {
     }
 
     /// Reads one byte.
-    @inlinable
+    @export(implementation)
     package mutating func readByte() throws(MalformedBytes) -> UInt8 {
         guard offset < view.count else { throw malformed("one byte") }
         let byte = view.base.load(fromByteOffset: offset, as: UInt8.self)
@@ -58,16 +58,16 @@ package struct ByteReader {
     }
 
     /// Reads `count` bytes as a view of the input.
-    @inlinable
+    @export(implementation)
     package mutating func readView(_ count: Int) throws(MalformedBytes) -> ByteView {
-        guard count >= 0, count <= remaining else { throw malformed("\(count) bytes") }
+        guard count >= 0, count <= remaining else { throw malformed(lacking: count) }
         let part = ByteView(view.base + offset, count: count)
         offset += count
         return part
     }
 
     /// Reads a big-endian integer.
-    @inlinable
+    @export(implementation)
     package mutating func readBigEndian<I: FixedWidthInteger>(
         _ type: I.Type = I.self
     ) throws(MalformedBytes) -> I {
@@ -78,7 +78,7 @@ package struct ByteReader {
     }
 
     /// Reads a little-endian integer.
-    @inlinable
+    @export(implementation)
     package mutating func readLittleEndian<I: FixedWidthInteger>(
         _ type: I.Type = I.self
     ) throws(MalformedBytes) -> I {
@@ -91,7 +91,7 @@ package struct ByteReader {
     /// Reads an unsigned varint.
     ///
     /// Inlined, since what reads one is often as short as this: the call would take as long.
-    @inlinable
+    @export(implementation)
     @inline(__always)
     package mutating func readVarint() throws(MalformedBytes) -> UInt64 {
         guard offset < view.count else { throw malformed("one byte") }
@@ -106,40 +106,42 @@ package struct ByteReader {
     /// Reads a varint of at least two bytes: of up to eight, as timestamps are, without a loop.
     @usableFromInline
     mutating func readLongVarint() throws(MalformedBytes) -> UInt64 {
-        if remaining >= 8 {
-            let word = UInt64(
-                littleEndian: view.base.loadUnaligned(fromByteOffset: offset, as: UInt64.self)
-            )
-            let ends = ~word & 0x8080_8080_8080_8080
-            if ends != 0 {
-                let bits = ends.trailingZeroBitCount
-                offset += (bits + 1) / 8
-                // The groups of seven bits, moved together in pairs, fours and eights.
-                var value = word & (UInt64.max >> UInt64(63 - bits)) & 0x7F7F_7F7F_7F7F_7F7F
-                value = value & 0x007F_007F_007F_007F | (value & 0x7F00_7F00_7F00_7F00) >> 1
-                value = value & 0x0000_3FFF_0000_3FFF | (value & 0x3FFF_0000_3FFF_0000) >> 2
-                return value & 0x0FFF_FFFF | (value & 0x0FFF_FFFF_0000_0000) >> 4
-            }
-        }
+        guard remaining >= 8 else { return try readVarintByBytes() }
+        let word = UInt64(littleEndian: view.base.loadUnaligned(fromByteOffset: offset, as: UInt64.self))
+        let ends = ~word & 0x8080_8080_8080_8080
+        guard ends != 0 else { return try readVarintByBytes() }
+        offset &+= (ends.trailingZeroBitCount &+ 1) &>> 3
+        // The groups of seven bits up to the first end, moved together in pairs, fours and eights.
+        var value = word & (ends ^ (ends &- 1)) & 0x7F7F_7F7F_7F7F_7F7F
+        value = value & 0x007F_007F_007F_007F | (value & 0x7F00_7F00_7F00_7F00) >> 1
+        value = value & 0x0000_3FFF_0000_3FFF | (value & 0x3FFF_0000_3FFF_0000) >> 2
+        return value & 0x0FFF_FFFF | (value & 0x0FFF_FFFF_0000_0000) >> 4
+    }
+
+    /// Reads any varint. Apart from `readLongVarint`, which would save registers for it.
+    @inline(never)
+    private mutating func readVarintByBytes() throws(MalformedBytes) -> UInt64 {
         var value: UInt64 = 0
         var shift: UInt64 = 0
         while true {
             let byte = try readByte()
             if shift == 63, byte > 1 { throw malformed("a varint of at most 64 bits") }
-            value |= UInt64(byte & 0x7F) << shift
+            value |= UInt64(byte & 0x7F) &<< shift
             if byte < 0x80 { return value }
             shift += 7
         }
     }
 
     /// Reads a signed varint (zigzag).
-    @inlinable
+    @export(implementation)
+    @inline(__always)
     package mutating func readSignedVarint() throws(MalformedBytes) -> Int64 {
         Varint.unzigzag(try readVarint())
     }
 
     /// Reads a count or length and checks that it is at most `max`.
-    @inlinable
+    @export(implementation)
+    @inline(__always)
     package mutating func readCount(max: Int = Int.max) throws(MalformedBytes) -> Int {
         let value = try readVarint()
         guard value <= UInt64(max) else { throw malformed(above: max) }
@@ -151,11 +153,16 @@ package struct ByteReader {
     @usableFromInline
     func malformed(above max: Int) -> MalformedBytes { malformed("a count of at most \(max)") }
 
+    /// The same for `readView` and `readLengthPrefixed`.
+    @inline(never)
+    @usableFromInline
+    func malformed(lacking count: some BinaryInteger) -> MalformedBytes { malformed("\(count) bytes") }
+
     /// Reads a byte string that was written with `appendLengthPrefixed`.
-    @inlinable
+    @export(implementation)
     package mutating func readLengthPrefixed() throws(MalformedBytes) -> ByteView {
         let count = try readVarint()
-        guard count <= UInt64(remaining) else { throw malformed("\(count) bytes") }
+        guard count <= UInt64(remaining) else { throw malformed(lacking: count) }
         return try readView(Int(count))
     }
 }

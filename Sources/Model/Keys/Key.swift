@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-package import Bytes
+public import Bytes
 
 /// The layout of the keys in a table's one ordered map; all comparison is `memcmp`.
 ///
@@ -15,24 +15,25 @@ package import Bytes
 /// A row's key has one component a clustering column; a marker's (a bound of a range deletion) may
 /// have fewer. 3F sorts before 40, so an empty value comes first in both directions. A table without
 /// clustering columns has rows with the rest `38`.
+@usableFromInline
 package enum Key {
     /// The kind byte of a partition deletion.
-    package static let partitionDeletion: UInt8 = 0x01
+    @export(implementation) package static var partitionDeletion: UInt8 { 0x01 }
     /// The kind byte of the static row.
-    package static let staticRow: UInt8 = 0x02
+    @export(implementation) package static var staticRow: UInt8 { 0x02 }
     /// The kind byte of rows and range-deletion markers.
-    package static let clustered: UInt8 = 0x03
+    @export(implementation) package static var clustered: UInt8 { 0x03 }
 
     /// Ends a key: a marker before everything that has the prefix.
-    package static let endBefore: UInt8 = 0x20
+    @export(implementation) package static var endBefore: UInt8 { 0x20 }
     /// Ends a key: a row.
-    package static let endRow: UInt8 = 0x38
+    @export(implementation) package static var endRow: UInt8 { 0x38 }
     /// Stands for a component of no bytes.
-    package static let componentEmpty: UInt8 = 0x3F
+    @export(implementation) package static var componentEmpty: UInt8 { 0x3F }
     /// Starts a component.
-    package static let component: UInt8 = 0x40
+    @export(implementation) package static var component: UInt8 { 0x40 }
     /// Ends a key: a marker after everything that has the prefix.
-    package static let endAfter: UInt8 = 0x60
+    @export(implementation) package static var endAfter: UInt8 { 0x60 }
 
     /// Appends the partition part: token, escaped partition key, terminator.
     package static func appendPartition(
@@ -93,11 +94,17 @@ package enum Key {
 
     /// Whether a key is of the partition with this partition part. Keys of another one may begin with it too, where a
     /// zero byte is escaped, if both have one token: who chooses partition keys can bring that about.
+    @export(implementation)
     package static func belongs(_ key: ByteView, to partition: ByteView) -> Bool {
-        key.hasPrefix(partition) && (key.count == partition.count || key[partition.count] != 0xFF)
+        key.hasPrefix(partition) && endsPartition(key, at: partition.count)
     }
 
+    /// The same of a key that is known to begin with a partition part of `count` bytes.
+    @export(implementation)
+    package static func endsPartition(_ key: ByteView, at count: Int) -> Bool { key.count == count || key[count] != 0xFF }
+
     /// Whether a key of kind `clustered` is a range-deletion marker and not a row.
+    @export(implementation)
     package static func isMarker(_ key: ByteView) -> Bool {
         guard let last = key.count > 0 ? key[key.count - 1] : nil else { return false }
         return last == endBefore || last == endAfter

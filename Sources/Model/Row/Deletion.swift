@@ -74,11 +74,12 @@ package struct RangeMarker: Hashable, Sendable {
 }
 
 /// The bits of a value's first byte that tell what kind of entry it is. A row fragment has neither.
+@usableFromInline
 package enum EntryHeader {
     /// A range-deletion marker (`RangeMarker`).
-    package static let marker: UInt8 = 0x80
+    @export(implementation) package static var marker: UInt8 { 0x80 }
     /// A partition deletion: the header, then a `Deletion`.
-    package static let partitionDeletion: UInt8 = 0x40
+    @export(implementation) package static var partitionDeletion: UInt8 { 0x40 }
 
     /// Appends the value of a partition deletion.
     package static func appendPartitionDeletion(_ deletion: Deletion, to writer: inout ByteWriter) {

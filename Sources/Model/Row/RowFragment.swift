@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-package import Bytes
+public import Bytes
 
 /// That a row exists by itself (an INSERT wrote it), whatever its cells are.
 package struct Liveness: Hashable, Sendable {
@@ -188,6 +188,7 @@ package struct Cell {
 ///
 /// A cell that is both a tombstone and expiring has expired and lost its value (`Cell.withoutValue`).
 /// Cells stand in `Cell.order`, strictly ascending. The writer is `RowEncoder`.
+@usableFromInline
 package struct RowFragment {
     /// That the row exists by itself.
     package let liveness: Liveness?
@@ -201,11 +202,11 @@ package struct RowFragment {
     package let isStrict: Bool
     private var reader: ByteReader
 
-    package static let hasLiveness: UInt8 = 1
-    package static let hasExpiry: UInt8 = 2
-    package static let hasDeletion: UInt8 = 4
-    package static let hasBase: UInt8 = 8
-    package static let strict: UInt8 = 16
+    @export(implementation) package static var hasLiveness: UInt8 { 1 }
+    @export(implementation) package static var hasExpiry: UInt8 { 2 }
+    @export(implementation) package static var hasDeletion: UInt8 { 4 }
+    @export(implementation) package static var hasBase: UInt8 { 8 }
+    @export(implementation) package static var strict: UInt8 { 16 }
 
     /// Reads the fragment's header; `nextCell` then gives its cells.
     package init(_ view: ByteView) throws(MalformedBytes) {
@@ -233,6 +234,23 @@ package struct RowFragment {
         self.usesBase = header & (RowFragment.hasLiveness | RowFragment.hasBase) != 0
         isStrict = header & RowFragment.strict != 0
         self.reader = reader
+    }
+
+    /// Whether a value is a row that was inserted to stay, as nearly all are. Its first byte says so.
+    @export(implementation)
+    package static func isLasting(_ value: ByteView) -> Bool {
+        let others = hasExpiry | EntryHeader.marker | EntryHeader.partitionDeletion
+        return value.count > 0 && value[0] & (hasLiveness | others) == hasLiveness
+    }
+
+    /// Whether a value is the deletion of a row and nothing else, with a timestamp and a local time of our days: what a DELETE
+    /// writes. Tells that without decoding them, since reads go through long runs of these; false says nothing.
+    @export(implementation)
+    package static func isPlainDeletion(_ value: ByteView) -> Bool {
+        // Microseconds since 1970 have eight bytes, and seconds five. Of each varint the last byte alone is below 80.
+        guard value.count == 14, value[0] == hasDeletion else { return false }
+        return value.loadBigEndian(1, as: UInt64.self) & 0x8080_8080_8080_8080 == 0x8080_8080_8080_8000
+            && value.loadBigEndian(6, as: UInt64.self) & 0x80_8080_8080 == 0x80_8080_8000
     }
 
     /// The bytes of the cells that `nextCell` hasn't given yet.
