@@ -62,6 +62,31 @@ struct BlockCursorTests {
         }
     }
 
+    @Test("A walk that turns at random has the keys of a sorted array", arguments: 1...20)
+    func walksBothWays(seed: UInt64) {
+        var random = SplitMix(state: seed)
+        let keys = keys(2 + number(&random, below: 120), &random)
+        let cursor = BlockCursor()
+        #expect(cursor.attach(block(keys, restartInterval: [1, 3, 8, 64][Int(seed % 4)])))
+        #expect(cursor.seekToLast())
+        var place = keys.count - 1
+        for _ in 0..<400 {
+            if place == 0 || place + 1 < keys.count && number(&random, below: 3) == 0 {
+                #expect(cursor.next())
+                place += 1
+            } else {
+                let count = number(&random, below: 4)
+                if cursor.previous(sharing: count) {
+                    #expect(keys[place].count >= count && keys[place - 1].starts(with: keys[place].prefix(count)))
+                } else {
+                    #expect(cursor.key.array == keys[place] && cursor.previous())
+                }
+                place -= 1
+            }
+            #expect(cursor.key.array == keys[place] && cursor.value.array == keys[place])
+        }
+    }
+
     @Test("A step below a limit goes where a plain one goes, or stays", arguments: 1...40)
     func stepsBelowLimit(seed: UInt64) {
         var random = SplitMix(state: seed)

@@ -63,14 +63,19 @@ extension MergeCursor {
 
     /// Moves a source to its next entry, if that is in the same block of a file and the new head's word below `limit`. False, and
     /// nothing has changed, for any other step, and where a deletion may let the source pass over more.
+    ///
+    /// - Parameter limit: forward only; backward no file is left closed, which is what it is for.
     @inline(__always)
     func advanceInBlock(_ index: Int, below limit: UInt64) -> Bool {
-        guard !isReversed, !isInDeletedRun, partitionDeletion == nil, rangeDeletion == nil,
-            let file = heads[index].file
-        else { return false }
+        guard !isInDeletedRun, partitionDeletion == nil, rangeDeletion == nil, let file = heads[index].file else { return false }
         var word = heads[index].word
         return file._withUnsafeGuaranteedRef { cursor in
-            guard cursor.nextInBlock(below: limit, from: commonCount, word: &word) else { return false }
+            if isReversed {
+                guard cursor.previousInBlock(sharing: commonCount) else { return false }
+                word = ~cursor.key.leadingWord(from: commonCount)
+            } else {
+                guard cursor.nextInBlock(below: limit, from: commonCount, word: &word) else { return false }
+            }
             heads[index].word = word
             heads[index].key = cursor.key
             return true
@@ -123,7 +128,10 @@ extension MergeCursor {
     /// Whether a key is of the partition at which the merge stands. Nearly always the tokens, with which both begin, tell others.
     @inline(__always)
     func isInPartition(_ key: ByteView) -> Bool {
-        partition.count > 0 && key.leadingWord() == partition.view.leadingWord() && Key.belongs(key, to: partition.view)
+        guard partition.count > 0 else { return false }
+        // All keys of a read within one partition begin with it.
+        if partition.count <= commonCount { return Key.endsPartition(key, at: partition.count) }
+        return key.leadingWord() == partition.view.leadingWord() && Key.belongs(key, to: partition.view)
     }
 
     func isWithinBounds(_ key: ByteView) -> Bool {

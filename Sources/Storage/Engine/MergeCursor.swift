@@ -43,7 +43,8 @@ package final class MergeCursor {
         var file: Unmanaged<SSTableCursor>?
     }
 
-    var heads: [Head]
+    /// One for each source. Not in arrays, nor is `pending`: each step would ask several times whether they are shared.
+    let heads: UnsafeMutableBufferPointer<Head>
     private var unopenedCount = 0
     /// The least word of the files that aren't open yet.
     private(set) var unopenedWord = UInt64.max
@@ -54,7 +55,7 @@ package final class MergeCursor {
     private let endWord: UInt64
     /// The first `pendingCount` are the sources that stand at the entry given out last and have to move
     /// on.
-    var pending: [Int]
+    let pending: UnsafeMutableBufferPointer<Int>
     private var pendingCount = 0
     /// The only pending source, or -1; as long as its head is below `limit`, the least of all others,
     /// these need not be looked at.
@@ -111,8 +112,10 @@ package final class MergeCursor {
     ) {
         self.sources = sources
         self.blocks = blocks
-        heads = sources.map { Head(file: $0.wholeFile) }
-        pending = Array(repeating: 0, count: sources.count)
+        heads = .allocate(capacity: sources.count)
+        for index in sources.indices { heads.initializeElement(at: index, to: Head(file: sources[index].wholeFile)) }
+        pending = .allocate(capacity: sources.count)
+        pending.initialize(repeating: 0)
         let commonCount = lower.withView { a in upper.withView { a.commonPrefixCount($0) } }
         self.commonCount = commonCount
         let end = (isReversed ? lower : upper).withView { $0.leadingWord(from: commonCount) }
@@ -125,6 +128,8 @@ package final class MergeCursor {
     }
 
     deinit {
+        heads.deallocate()
+        pending.deallocate()
         guard let blocks else { return }
         // The next read is given the last one first: so a file often gets the cursor that it had.
         for index in sources.indices.reversed() {
@@ -148,6 +153,33 @@ package final class MergeCursor {
     /// (`isPaused`).
     package func next() throws(StorageError) -> Bool {
         invariant(!isPaused, "next of a cursor that has paused")
+        if pendingCount == 1, nextPlainRow() { return true }
+        return try nextEntry()
+    }
+
+    /// What `nextEntry` does for a row that lasts and is in one source alone, behind one in a file's block, where nothing is
+    /// deleted: most steps of a scan or a compaction.
+    ///
+    /// False for any other step, which `nextEntry` then takes, or completes.
+    @inline(__always)
+    private func nextPlainRow() -> Bool {
+        guard advanceInBlock(leader, below: unopenedWord) else { return false }
+        pendingCount = 0
+        guard findLeader(), heads[leader].word < endWord else { return false }
+        let (key, value) = (heads[leader].key, valueOfSource(leader))
+        guard RowFragment.isLasting(value) else { return false }
+        if !isInPartition(key) { enterPartition(of: key) }
+        guard key.count > partition.count, key[partition.count] == Key.clustered, !Key.isMarker(key) else { return false }
+        (self.key, self.value) = (key, value)
+        pending[0] = leader
+        pendingCount = 1
+        cost.fragments += 1
+        cost.rows += 1
+        return true
+    }
+
+    @inline(never)
+    private func nextEntry() throws(StorageError) -> Bool {
         let (sum, isBeyond) = cost.work.addingReportingOverflow(workMax)
         let workEnd = isBeyond ? Int.max : sum
         if !hasStarted { try start() }
@@ -301,14 +333,7 @@ package final class MergeCursor {
     /// Finds the next key in the direction of the read, and makes the sources that have it pending;
     /// false when there is none.
     private func gather() throws(StorageError) -> Bool {
-        if leader >= 0, heads[leader].isLive, heads[leader].word < limit {
-            pending[0] = leader
-            pendingCount = 1
-            return true
-        }
-        if let found = nearestByWord() {
-            leader = found.index
-            limit = found.limit
+        if findLeader() {
             pending[0] = leader
             pendingCount = 1
             return true
@@ -327,6 +352,15 @@ package final class MergeCursor {
             }
         }
         leader = pendingCount == 1 ? best : -1
+        return true
+    }
+
+    /// Makes the one source that has the next key the `leader`; false when words alone don't tell that there is one.
+    @inline(__always)
+    private func findLeader() -> Bool {
+        if leader >= 0, heads[leader].isLive, heads[leader].word < limit { return true }
+        guard let found = nearestByWord() else { return false }
+        (leader, limit) = found
         return true
     }
 

@@ -41,7 +41,7 @@ struct BlockBuilder: ~Copyable {
     private static let longCount = 1024
     /// The most entries from one restart point to the next where keys are long.
     ///
-    /// A step backwards puts all their keys together.
+    /// A step backwards may look at all of them.
     private static let longIntervalMax = 64
 
     /// How many of so many bytes at the beginning of a key don't say when a block is full.

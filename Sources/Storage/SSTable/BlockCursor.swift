@@ -26,36 +26,25 @@ final class BlockCursor {
     private var valueOffset = 0
     private var valueCount = 0
 
-    /// The current key, in the block where it is whole there, else in `scratch`, or in `interval`.
+    /// The current key, in the block where it is whole there, else in `scratch`.
     private var keyBase = ByteView.nowhere
     private(set) var keyCount = 0
     /// Where a key is put together from its parts.
     private var scratch = UnsafeMutableRawPointer(mutating: ByteView.nowhere)
     private var scratchCapacity = 0
 
-    /// The entries of one restart interval, gathered to walk through them backwards.
-    private var interval: Interval?
-    /// The current entry's place in `interval`; -1 when walking forwards.
-    private var intervalPosition = -1
-
-    private final class Interval {
-        var entries: [Entry] = []
-        var keys = ByteWriter(capacity: 1024)
-
-        struct Entry {
-            let entryOffset: Int
-            let nextOffset: Int
-            let keyOffset: Int
-            let keyCount: Int
-            let valueOffset: Int
-            let valueCount: Int
-        }
-    }
+    /// The entries of a restart interval, noted to walk through them backwards; without memory until the first such walk.
+    private var trail = UnsafeMutableBufferPointer<Lengths>(start: nil, count: 0)
+    /// The current entry's place in `trail`; -1 when walking forwards.
+    private var trailPosition = -1
+    /// Where the first entry of `trail` begins in the block.
+    private var trailStart = 0
 
     init() {}
 
     deinit {
         if scratchCapacity > 0 { scratch.deallocate() }
+        trail.deallocate()
     }
 
     /// The current entry's key, valid until the cursor moves.
@@ -80,7 +69,7 @@ final class BlockCursor {
         base = view.base
         isValid = false
         isMalformed = false
-        intervalPosition = -1
+        trailPosition = -1
         keyCount = 0
         let count = view.count
         guard count >= 4 else { return fail() }
@@ -108,7 +97,7 @@ final class BlockCursor {
         restartCount = 0
         isValid = false
         isMalformed = false
-        intervalPosition = -1
+        trailPosition = -1
         keyCount = 0
         valueCount = 0
     }
@@ -124,12 +113,12 @@ final class BlockCursor {
     /// Moves to the last entry; false when there is none.
     func seekToLast() -> Bool {
         guard restartCount > 0 else { return leave() }
-        return gather(restart: restartCount - 1, before: entriesEnd) && enterInterval()
+        return enterInterval(restartCount - 1, before: entriesEnd)
     }
 
     /// Moves to the next entry; false after the last.
     func next() -> Bool {
-        intervalPosition = -1
+        trailPosition = -1
         guard nextOffset < entriesEnd else { return leave() }
         return decode(at: nextOffset)
     }
@@ -158,7 +147,7 @@ final class BlockCursor {
         }
         guard nextWord < limit else { return false }
         word = nextWord
-        intervalPosition = -1
+        trailPosition = -1
         stand(at: nextOffset, lengths)
         // A merge reads several blocks in turn, a little of each: the processor by itself fetches too late what comes next.
         prefetch(base + nextOffset + BlockCursor.fetchedAhead, lines: 2)
@@ -173,11 +162,7 @@ final class BlockCursor {
 
     /// Moves to the entry before the current one; false at the first.
     func previous() -> Bool {
-        if intervalPosition > 0 {
-            intervalPosition -= 1
-            useInterval()
-            return true
-        }
+        if previous(sharing: 0) { return true }
         guard entryOffset > 0 else { return leave() }
         // The interval that holds the byte before the current entry.
         var low = 0
@@ -187,7 +172,18 @@ final class BlockCursor {
             if restartOffset(middle) < entryOffset { low = middle + 1 } else { high = middle }
         }
         guard low > 0 else { return fail() }
-        return gather(restart: low - 1, before: entryOffset) && enterInterval()
+        return enterInterval(low - 1, before: entryOffset)
+    }
+
+    /// Moves to the entry before if that was noted on the way here, and its key has the first `count` bytes in common with the
+    /// current one.
+    ///
+    /// False, and nothing has changed, for any other step.
+    @inline(__always)
+    func previous(sharing count: Int) -> Bool {
+        guard trailPosition > 0, trail[trailPosition].shared >= count else { return false }
+        standInTrail(at: trailPosition - 1, keeping: trail[trailPosition].shared)
+        return true
     }
 
     /// The last entry before the current one whose value begins with a byte that has all bits of
@@ -310,6 +306,12 @@ final class BlockCursor {
         } else {
             extendKey(lengths)
         }
+        take(lengths, at: offset)
+    }
+
+    /// Notes where the current entry is, whose key is there already.
+    @inline(__always)
+    private func take(_ lengths: Lengths, at offset: Int) {
         valueOffset = lengths.bodyOffset + lengths.unshared
         valueCount = lengths.valueCount
         entryOffset = offset
@@ -335,11 +337,7 @@ final class BlockCursor {
             keyBase = UnsafeRawPointer(scratch)
             keyCount = count
         }
-        valueOffset = entry.bodyOffset + entry.unshared
-        valueCount = entry.valueCount
-        entryOffset = offset
-        nextOffset = entry.end
-        isValid = true
+        take(entry, at: offset)
         return true
     }
 
@@ -360,7 +358,7 @@ final class BlockCursor {
     }
 
     func jump(to restart: Int) -> Bool {
-        intervalPosition = -1
+        trailPosition = -1
         keyCount = 0
         let offset = restartOffset(restart)
         guard offset < entriesEnd else { return fail() }
@@ -383,48 +381,60 @@ final class BlockCursor {
 
     // MARK: Walking backwards
 
-    /// Decodes the entries from a restart point up to the offset `end` into `interval`.
-    private func gather(restart: Int, before end: Int) -> Bool {
-        let interval = self.interval ?? Interval()
-        self.interval = interval
-        interval.entries.removeAll(keepingCapacity: true)
-        // The current key may be in there, but is not needed any more.
-        interval.keys.removeAll()
-        guard jump(to: restart) else { return false }
-        while true {
-            interval.entries.append(
-                Interval.Entry(
-                    entryOffset: entryOffset,
-                    nextOffset: nextOffset,
-                    keyOffset: interval.keys.count,
-                    keyCount: keyCount,
-                    valueOffset: valueOffset,
-                    valueCount: valueCount
-                )
-            )
-            interval.keys.append(key)
-            guard interval.entries.count <= SSTableFormat.restartIntervalMax else { return fail() }
-            guard nextOffset < end else { return nextOffset == end || fail() }
-            guard decode(at: nextOffset) else { return false }
-        }
-    }
-
-    private func enterInterval() -> Bool {
-        intervalPosition = (interval?.entries.count ?? 0) - 1
-        useInterval()
+    /// Notes the entries from a restart point up to the offset `end`, and moves to the last of them.
+    private func enterInterval(_ restart: Int, before end: Int) -> Bool {
+        var offset = restartOffset(restart)
+        var (count, lastKeyCount) = (0, 0)
+        repeat {
+            guard count < SSTableFormat.restartIntervalMax, offset < end, let lengths = readLengths(at: offset),
+                lengths.shared <= lastKeyCount
+            else { return fail() }
+            if count == trail.count { growTrail() }
+            trail.initializeElement(at: count, to: lengths)
+            count += 1
+            lastKeyCount = lengths.shared + lengths.unshared
+            offset = lengths.end
+        } while offset != end
+        trailStart = restartOffset(restart)
+        standInTrail(at: count - 1, keeping: 0)
         return true
     }
 
-    private func useInterval() {
-        guard let interval else { return }
-        let entry = interval.entries[intervalPosition]
-        keyBase = interval.keys.view.base + entry.keyOffset
-        keyCount = entry.keyCount
-        valueOffset = entry.valueOffset
-        valueCount = entry.valueCount
-        entryOffset = entry.entryOffset
-        nextOffset = entry.nextOffset
-        isValid = true
+    /// Makes an entry of the trail the current one. Its key begins with `kept` bytes of the current one.
+    ///
+    /// The rest is put together from its end: each entry back to the restart point has what those behind it share with it, and
+    /// mostly the first has all that is missing.
+    @inline(__always)
+    private func standInTrail(at position: Int, keeping kept: Int) {
+        let entry = trail[position]
+        let count = entry.shared + entry.unshared
+        if entry.shared == 0 {
+            keyBase = base + entry.bodyOffset
+        } else {
+            // A key that shares bytes is in `scratch`, so those that are kept are there.
+            if count > scratchCapacity { growScratch(count) }
+            keyBase = UnsafeRawPointer(scratch)
+            var (missingEnd, place) = (count, position)
+            while missingEnd > kept {
+                let part = trail[place]
+                if part.shared < missingEnd {
+                    (scratch + part.shared).copyMemory(from: base + part.bodyOffset, byteCount: missingEnd - part.shared)
+                    missingEnd = part.shared
+                }
+                place -= 1
+            }
+        }
+        keyCount = count
+        trailPosition = position
+        take(entry, at: position > 0 ? trail[position - 1].end : trailStart)
+    }
+
+    @inline(never)
+    private func growTrail() {
+        let moved = UnsafeMutableBufferPointer<Lengths>.allocate(capacity: max(2 * trail.count, SSTableFormat.dataRestartInterval))
+        _ = moved.moveInitialize(fromContentsOf: trail)
+        trail.deallocate()
+        trail = moved
     }
 
     // MARK: Ends
@@ -444,7 +454,7 @@ final class BlockCursor {
 
     func leave() -> Bool {
         isValid = false
-        intervalPosition = -1
+        trailPosition = -1
         return false
     }
 

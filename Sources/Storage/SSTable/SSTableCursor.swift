@@ -191,6 +191,12 @@ package final class SSTableCursor {
         isValid && !block.hasMarkers && data.next(below: limit, from: start, word: &word)
     }
 
+    /// The same backward, as `BlockCursor.previous(sharing:)` does.
+    @inline(__always)
+    func previousInBlock(sharing count: Int) -> Bool {
+        isValid && !block.hasMarkers && data.previous(sharing: count)
+    }
+
     /// Moves to the entry before; invalid before the first.
     ///
     /// - Parameter start: where a read backward ends, as for `next(below:)`. Empty for the start of the file.
