@@ -7,6 +7,38 @@ import Testing
 /// The short way of plain cells gives the bytes that the format says, up to where it ends and beyond.
 @Suite("Cells as they are written")
 struct RowEncoderTests {
+    @Test func aRowThatIsMergedWithItsDeletionIsNoLongerThanThat() throws {
+        var row = ByteWriter()
+        var deletion = ByteWriter()
+        var merged = ByteWriter()
+        RowEncoder.begin(liveness: Liveness(timestamp: 5), to: &row)
+        ([1, 2, 3] as [UInt8]).withView { RowEncoder.append($0, of: 1, to: &row) }
+        RowEncoder.begin(liveness: nil, deletion: Deletion(timestamp: 5, localTime: 9), to: &deletion)
+        try RowMerge.mergeRows(row.view, deletion.view, shadow: nil, into: &merged)
+        let (found, expected) = (merged.array, deletion.array)
+        #expect(found == expected)
+    }
+
+    /// Of all values that differ from it in one byte, too.
+    @Test func whatIsTakenForAPlainDeletionIsOne() throws {
+        var writer = ByteWriter()
+        RowEncoder.begin(liveness: nil, deletion: Deletion(timestamp: 1_800_000_000_000_000, localTime: 1_800_000_000), to: &writer)
+        let deletion = writer.array
+        #expect(deletion.withView { RowFragment.isPlainDeletion($0) })
+        for place in deletion.indices {
+            for byte in UInt8.min...UInt8.max {
+                var value = deletion
+                value[place] = byte
+                guard value.withView({ RowFragment.isPlainDeletion($0) }) else { continue }
+                let isDeletion = try value.withView { view in
+                    let row = try RowFragment(view)
+                    return row.deletion != nil && row.liveness == nil && row.hasNoCells
+                }
+                #expect(isDeletion)
+            }
+        }
+    }
+
     @Test(
         "a plain cell is its column, its flags and its value with the length, all numbers as varints",
         arguments: [0, 127, 128, 16_383, 16_384] as [UInt32],

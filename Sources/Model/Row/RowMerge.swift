@@ -66,6 +66,8 @@ package enum RowMerge {
         var base = liveness?.timestamp
         if one.usesBase { base = max(base ?? Int64.min, one.base) }
         if two.usesBase { base = max(base ?? Int64.min, two.base) }
+        // No cell survives with one that is deleted: it would make what is left of a deleted row half as long again.
+        if liveness == nil, let kept = base, kept <= horizon { base = nil }
         RowEncoder.begin(
             liveness: liveness,
             deletion: deletion,

@@ -146,21 +146,18 @@ extension SSTableCursor {
     }
 
     /// Whether an entry is a row of which nothing is live at `now`; with nil, one of which there is nothing but its deletion.
+    @inline(__always)
     static func isDeletedRow(_ value: ByteView, at now: Int64?) -> Bool {
-        if let now { return isOver(value, at: now) }
-        let bits = RowFragment.hasDeletion | RowFragment.hasBase
-        guard value.count > 0, value[0] | bits == bits, value[0] & RowFragment.hasDeletion != 0,
-            let row = try? RowFragment(value)
-        else { return false }
-        return row.hasNoCells
+        guard value.count > 0, !RowFragment.isLasting(value) else { return false }
+        return RowFragment.isPlainDeletion(value) || isOver(value, at: now)
     }
 
-    private static func isOver(_ value: ByteView, at now: Int64) -> Bool {
-        // Nearly every row was inserted to stay, as its first byte says.
-        let lasts = RowFragment.hasLiveness | RowFragment.hasExpiry
-        guard value.count > 0, value[0] & lasts != RowFragment.hasLiveness, var row = try? RowFragment(value) else {
-            return false
+    private static func isOver(_ value: ByteView, at now: Int64?) -> Bool {
+        guard let now else {
+            let isDeletion = value[0] & ~RowFragment.hasBase == RowFragment.hasDeletion
+            return isDeletion && (try? RowFragment(value))?.hasNoCells == true
         }
+        guard var row = try? RowFragment(value) else { return false }
         if let liveness = row.liveness, liveness.isLive(at: now) { return false }
         if row.isStrict { return true }
         do throws(MalformedBytes) {

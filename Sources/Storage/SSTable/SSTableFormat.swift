@@ -43,7 +43,7 @@ package enum SSTableFormat {
     static let restartIntervalMax = 256
     /// From how many entries on a run of deletions gets data blocks of its own, and from how many of these on index blocks. To go
     /// to another block costs a read as much as so many entries.
-    static let deletedRunMin = 16
+    static let deletedRunMin = 8
     static let deletedBlocksMin = 4
     /// What compression must save for the compressed form to be kept: one part in eight.
     static let savingDivisor = 8
