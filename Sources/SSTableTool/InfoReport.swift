@@ -53,7 +53,7 @@ package struct InfoReport {
                 "written",
                 "\(Text.time(microseconds: statistics.createdAt)) by \(statistics.createdBy), "
                     + "format \(reader.version.major).\(reader.version.minor), "
-                    + "from \(statistics.origin.name), level \(statistics.level)"
+                    + "from \(statistics.origin.name), \(statistics.isOfLastLevel ? "last level" : "level \(statistics.level)")"
             )
         )
         lines += sizes(reader)
@@ -247,7 +247,7 @@ package struct InfoReport {
             ("format", .text("\(reader.version.major).\(reader.version.minor)")),
             ("createdBy", .text(statistics.createdBy)),
             ("createdAt", .integer(statistics.createdAt)),
-            ("origin", .text(statistics.origin.name)), ("level", .count(statistics.level)),
+            ("origin", .text(statistics.origin.name)), ("level", statistics.isOfLastLevel ? .null : .count(statistics.level)),
             ("size", .count(reader.count)), ("memory", .count(reader.memoryCount)),
             (
                 "memoryParts",

@@ -78,7 +78,7 @@ package struct ListReport {
             ("rows", .count(statistics.rowCount)),
             ("cells", .count(statistics.cellCount)),
             ("tombstones", .count(statistics.tombstoneCount)),
-            ("origin", .text(statistics.origin.name)), ("level", .count(statistics.level)),
+            ("origin", .text(statistics.origin.name)), ("level", statistics.isOfLastLevel ? .null : .count(statistics.level)),
             ("minTimestamp", InfoReport.json(statistics.minTimestamp)),
             ("maxTimestamp", InfoReport.json(statistics.maxTimestamp)),
         ])

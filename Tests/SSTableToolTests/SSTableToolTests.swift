@@ -351,6 +351,24 @@ struct SSTableToolTests {
         #expect(json.text.contains(#""codec":"zstd","blockSize":4096,"dictionary":{"id":\#(dictionary.id),"#))
     }
 
+    @Test(
+        "info tells a file of the last level from a flushed one",
+        arguments: [
+            (SSTableOrigin.flush, 0, "level 0", "0"), (.compaction, 2, "level 2", "2"), (.compaction, 0, "last level", "null"),
+        ]
+    )
+    func levels(origin: SSTableOrigin, level: Int, text: String, value: String) throws {
+        let fileSystem = try SSTableToolTests.fileSystem { options in
+            options.origin = origin
+            options.level = level
+        }
+        let (info, json) = (ReportOutput(), ReportOutput())
+        #expect(InfoReport(fileSystem: fileSystem, output: info, isJSON: false).run([SSTableToolTests.path]))
+        #expect(info.text.contains("from \(origin.name), \(text)\n"))
+        #expect(InfoReport(fileSystem: fileSystem, output: json, isJSON: true).run([SSTableToolTests.path]))
+        #expect(json.text.contains(#""level":\#(value)"#))
+    }
+
     @Test("info names the indexes, with what their postings are and take")
     func indexes() throws {
         let fileSystem = try SSTableToolTests.fileSystem(

@@ -109,7 +109,10 @@ package struct SSTableStatistics: Sendable, Equatable {
     /// 0 without a filter.
     package var filterProbeCount = 0
     package var origin = SSTableOrigin.flush
+    /// The level for which it was written, as the file states it; see `isOfLastLevel`.
     package var level = 0
+    /// Whether it was written for the last level, whatever number that has. It states 0 then, which is else that of flushed files.
+    package var isOfLastLevel: Bool { level == 0 && origin != .flush }
     /// Microseconds since 1970.
     package var createdAt: Int64 = 0
     package var createdBy = ""
