@@ -226,7 +226,8 @@
 # Takes a whole number from 0 to 1099511627776.
 # tombstone_warn_threshold: 1000
 
-# How many compactions may run at once; auto is one a core, and at least two.
+# How many threads compact at once; auto is one a core, and at least two. Each shard may have its
+# part of so many compactions under way, and at least two, which take turns on these threads.
 # Takes a whole number from 1 to 64, or auto.
 # concurrent_compactors: auto
 

@@ -355,7 +355,8 @@ extension Setting {
                     \.concurrentCompactors,
                     1...64,
                     absent: "auto",
-                    "How many compactions may run at once; auto is one a core, and at least two."
+                    "How many threads compact at once; auto is one a core, and at least two. Each shard may have its part of "
+                        + "so many compactions under way, and at least two, which take turns on these threads."
                 ),
                 .rate(
                     "compaction_throughput",
