@@ -51,7 +51,7 @@ package struct CompactionStatistics: Codable, Sendable, Equatable {
         package var shard: Int
         package var completed: Int
         package var total: Int
-        /// The bytes that its output will have at most, as far as is known.
+        /// The bytes that its output will have, by what has come of the part that is done.
         package var predictedBytes: Int
         package var bytesPerSecond: Int
         package var secondsLeft: Int?

@@ -365,8 +365,7 @@ import Testing
         #expect(node.sstablePaths(table).count == 1)
     }
 
-    /// A compaction of the lower levels goes on while the largest one is merged.
-    @Test func compactionsRunBesideEachOther() throws {
+    @Test func flushesGoOnBesideACompaction() throws {
         let node = try openWithTwoFiles()
         let shard = node.node.shards[0]
         let store = try #require(shard.store.table(storageID: table.storageID))
@@ -524,6 +523,23 @@ import Testing
         #expect(merged.contains { $0 > 0.2 && $0 < 0.6 } && merged.contains { $0 > 0.7 })
     }
 
+    /// Of three files with the same rows comes one.
+    @Test func thePredictedSizeIsByWhatHasComeOutSoFar() throws {
+        let node = try open()
+        try node.change(TestTables.keyspace, .putTable(table))
+        for timestamp in 1...3 as ClosedRange<Int64> {
+            try fill(node, rows: 1_500, at: timestamp)
+            try node.flush()
+        }
+        try startCompaction(node)
+        while node.readyCount > 0, node.node.tasks.all.first?.ratio ?? 0 < 0.3 { node.run(steps: 1) }
+        let task = try #require(node.node.tasks.all.first)
+        node.drain()
+        let size = try #require(node.node.tasks.finishedCompactions.first).sizeAfter
+        #expect(task.ratio < 0.7 && task.total > 2 * size)
+        #expect(abs(task.predictedSize - size) < size / 10)
+    }
+
     // MARK: Expiry
 
     @Test func whatHasExpiredIsDroppedUnread() throws {
@@ -547,10 +563,12 @@ import Testing
             try node.write(mutation)
         }
         try node.close()
-        node = try open { $0.store.compactsAutomatically = true }
+        let faults = FaultInjectingFileSystem(wrapping: fileSystem)
+        node = try TestNode(faults, clock: clock) { $0.store.compactsAutomatically = true }
         #expect(files.count == 1)
+        faults.plan = .matching { operation, path in operation == .read && path.hasSuffix(".sst") }
         for _ in 0..<5 { node.advance(seconds: 60) }
-        #expect(files == [])
+        #expect(files == [] && !faults.fired)
         #expect(try node.scan(schema).isEmpty)
     }
 

@@ -168,6 +168,12 @@ final class CompactionJob: @unchecked Sendable {  // Owner: the background step 
         return waiting.reduce(size - rest) { $0 - $1.size }
     }
 
+    /// The bytes of the outputs that are complete.
+    private var publishedSize = 0
+
+    /// About how many bytes have come of those that are merged.
+    var writtenSize: Int { publishedSize + (output?.writer.estimatedCount ?? 0) }
+
     /// Merges until about `budget` bytes of keys and values have passed or a slice is complete. After an
     /// error only `abandon` may follow.
     func step(_ files: TableFiles, budget: Int) throws(StorageError) -> Progress {
@@ -302,6 +308,7 @@ final class CompactionJob: @unchecked Sendable {  // Owner: the background step 
             ranges: current,
             removing: removals
         )
+        publishedSize += result?.reader.count ?? 0
         return CompactionOutput(sstable: result, removals: removals)
     }
 

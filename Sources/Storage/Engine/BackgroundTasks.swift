@@ -30,8 +30,8 @@ package struct BackgroundTask: Sendable, Equatable {
     /// The bytes that it has to work through, and those that it has.
     package let total: Int
     package fileprivate(set) var done = 0
-    /// The bytes that its output will have at most, as far as is known.
-    package let predictedSize: Int
+    /// The bytes that its output will have: at first the most that it can have, then by what has come of the part that is done.
+    package fileprivate(set) var predictedSize: Int
     /// About the most bytes that it takes on the disk beside what is there, at any time: an output takes the place of its part of
     /// the inputs.
     package let room: Int
@@ -62,6 +62,11 @@ package struct BackgroundTask: Sendable, Equatable {
         self.predictedSize = predictedSize
         self.room = room
         self.startedAt = startedAt
+    }
+
+    fileprivate mutating func advance(to done: Int, written: Int?) {
+        self.done = done
+        if let written, done > 0 { predictedSize = Int(min(Double(written) / ratio, Double(SSTableFormat.statedMax))) }
     }
 
     /// The part that is done, from 0 to 1.
@@ -188,7 +193,11 @@ package final class BackgroundTasks: Sendable {
     package func begin(_ task: BackgroundTask) { state.withLock { $0.tasks[task.id] = task } }
 
     /// Notes how many bytes of a task are done.
-    package func advance(_ id: UUID, to done: Int) { state.withLock { $0.tasks[id]?.done = done } }
+    ///
+    /// - Parameter written: the bytes of output that have come of them, if that is known.
+    package func advance(_ id: UUID, to done: Int, written: Int? = nil) {
+        state.withLock { $0.tasks[id]?.advance(to: done, written: written) }
+    }
 
     package func end(_ id: UUID) {
         state.withLock { state in

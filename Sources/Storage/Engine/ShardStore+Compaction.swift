@@ -331,7 +331,7 @@ extension ShardStore {
         let outcome = CompactionOutcome(choice: choice, inputSize: size, done: done)
         runInSteps(task.kind) { [self] in
             if step(compaction, table, outcome) { return nil }
-            files.tasks.advance(task.id, to: compaction.job.mergedSize)
+            files.tasks.advance(task.id, to: compaction.job.mergedSize, written: compaction.job.writtenSize)
             return compaction.job.takeReadCount()
         }
     }

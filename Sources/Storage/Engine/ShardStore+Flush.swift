@@ -80,7 +80,7 @@ extension ShardStore {
             runInSteps(.flush) { [self] in
                 do throws(StorageError) {
                     guard let sstable = try job.step(files, budget: ShardStore.stepSize) else {
-                        files.tasks.advance(task.id, to: Int(job.progress * Double(task.total)))
+                        files.tasks.advance(task.id, to: Int(job.progress * Double(task.total)), written: job.writtenSize)
                         return ShardStore.stepSize
                     }
                     executor.execute { [self] in finishFlush(table, memtable, .success(sstable)) }
@@ -211,6 +211,9 @@ final class FlushJob: @unchecked Sendable {  // Owner: the background step that 
     var progress: Double {
         Double(entryCount) / Double(max(1, memtable.rows.count + memtable.markers.count))
     }
+
+    /// About how many bytes of the file are written.
+    var writtenSize: Int { output?.writer.estimatedCount ?? 0 }
 
     /// Writes about `budget` bytes of keys and values. After an error only `abandon` may follow.
     ///
