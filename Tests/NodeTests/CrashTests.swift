@@ -2,6 +2,8 @@
 
 import Environment
 @testable import ModelTest
+import Node
+import Storage
 import TestEffort
 import Testing
 
@@ -45,10 +47,11 @@ import Testing
     @Test func scenariosDoEverything() throws {
         let done = Box<Set<String>>([])
         for scenario in FaultScenario.all {
-            _ = try PreparedScenario(scenario).run({ _ in .none }) { _, operation, path in
+            let finished = try PreparedScenario(scenario).run({ _ in .none }) { _, operation, path in
                 guard let operation else { return }
                 done.value.insert("\(operation.rawValue) \(CrashTests.kind(path))")
             }
+            done.value.formUnion(finished.run.node.node.tasks.endedCounts.keys.map(\.rawValue))
         }
         let expected = [
             "create data", "append data", "sync data", "rename data", "open data", "read data",
@@ -58,7 +61,7 @@ import Testing
             "create commitlog", "append commitlog", "sync commitlog", "remove commitlog",
             "sync folder commitlog", "open commitlog", "list commitlog", "create metadata",
             "append metadata", "sync metadata", "rename metadata", "remove metadata",
-            "sync folder metadata", "lock lock",
+            "sync folder metadata", "lock lock", "flush", "compaction", "expiry",
         ]
         #expect(expected.filter { !done.value.contains($0) } == [])
     }

@@ -39,6 +39,16 @@ struct FaultScenario: CustomTestStringConvertible, Sendable {
             }
         }
 
+        /// A file in each shard of nothing but rows that end in 30 seconds.
+        mutating func flushExpiring(second: Int) {
+            let fragment = ModelFragment(liveness: (run.now * 1_000_000, 30))
+            for partition in ModelTables.partitions.indices {
+                let row = ModelWrite.Change.row(ModelClustering(first: 1, second: second), fragment)
+                add(.write([ModelWrite(table: 0, partition: partition, change: row)]))
+            }
+            add(.flush)
+        }
+
         mutating func add(_ added: ModelOperation...) { operations += added }
 
         /// Rows are looked for, so that files are read.
@@ -113,6 +123,19 @@ struct FaultScenario: CustomTestStringConvertible, Sendable {
             script.add(.startCompaction, .step(count: 4, salt: 1), .startFlush)
             script.write(3)
             script.add(.compact(table: 0), .compact(table: 1))
+            script.read()
+        },
+        FaultScenario(
+            testDescription: "files of a time window that expire",
+            options: "automatic=1 strategy=2 grace=60",
+            preparation: { script in
+                script.flushExpiring(second: 1)
+                script.flushExpiring(second: 2)
+                script.add(.restart(shardCount: 2))
+            }
+        ) { script in
+            script.add(.advance(seconds: 600), .advance(seconds: 61))
+            script.flush(writing: 3)
             script.read()
         },
         FaultScenario(
