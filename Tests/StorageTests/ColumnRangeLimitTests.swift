@@ -80,7 +80,7 @@ import Testing
         #expect(entries[700].key.lexicographicallyPrecedes(late) && !entries[1_400].key.lexicographicallyPrecedes(late))
         // Without ranges by index block any of them may have such a value, but not one that the whole file hasn't.
         let column = try #require(coarse.min())
-        #expect(try candidate(column, [0x80], nil) == [])
+        #expect(try candidate(column, [0x80], nil) == entries[0].key)
         #expect(try candidate(column, nil, []) == nil)
     }
 }

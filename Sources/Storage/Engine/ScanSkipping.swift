@@ -10,7 +10,9 @@ extension SSTableReader {
     /// The first key, not below `key`, from which on the file may have a cell that meets `bounds`; nil
     /// when there is none. What the file doesn't say counts as a cell that does.
     func firstCandidate(_ bounds: ColumnBounds, from key: [UInt8]) -> [UInt8]? {
-        guard mayMeet(bounds) else { return nil }
+        guard mayMeet(bounds), !statistics.lastKey.lexicographicallyPrecedes(key) else { return nil }
+        // The index says neither where the first block begins nor where the last one ends.
+        let key = key.lexicographicallyPrecedes(statistics.firstKey) ? statistics.firstKey : key
         guard let sets = rangeSets, statistics.columnRanges?.columns[bounds.column] != nil else {
             return key
         }
@@ -33,7 +35,10 @@ extension SSTableReader {
     /// The end, not above `upper`, of the keys from `lower` on among which the file may have cells that meet `bounds`; nil when
     /// there are none. What the file doesn't say counts as a cell that does.
     func lastCandidateEnd(_ bounds: ColumnBounds, lower: [UInt8], upper: [UInt8]) -> [UInt8]? {
-        guard mayMeet(bounds) else { return nil }
+        guard mayMeet(bounds), statistics.firstKey.lexicographicallyPrecedes(upper),
+            !statistics.lastKey.lexicographicallyPrecedes(lower)
+        else { return nil }
+        let upper = statistics.lastKey.lexicographicallyPrecedes(upper) ? statistics.lastKey + [0] : upper
         guard let sets = rangeSets, statistics.columnRanges?.columns[bounds.column] != nil else {
             return upper
         }
