@@ -14,9 +14,9 @@ struct BlockOutput: ~Copyable {
 
     /// How much is gathered before it is handed to the file, in bytes.
     private static let pendingCount = 1 << 18
-    /// How much is handed to the file before it is made durable: in pieces, since one large sync at the end
-    /// would hold up those of commit logs.
-    private static let syncCount = 16 << 20
+    /// How much is handed to the file before it is made durable: in small pieces, since a sync of a commit log waits for
+    /// the one that the disk is busy with.
+    private static let syncCount = 1 << 20
     private var unsynced = 0
 
     /// Creates the file and its header.
