@@ -305,7 +305,7 @@ let package = Package(
         ),
         .testTarget(
             name: "BenchTests",
-            dependencies: ["Bench", "Client", "Environment"],
+            dependencies: ["Bench", "Client", "Environment", "Model", "Storage"],
             swiftSettings: settings
         ),
 

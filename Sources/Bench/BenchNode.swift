@@ -63,7 +63,7 @@ final class BenchNode: Sendable {
             keyspace: BenchNode.keyspace,
             name: name,
             columns: columns,
-            nextColumnID: UInt32(columns.count),
+            nextColumnID: (columns.map(\.id).max() ?? 0) + 1,
             options: options
         )
         try await change { schema in

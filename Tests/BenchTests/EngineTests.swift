@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import Foundation
+import Model
+import Storage
 import Testing
 
 @testable import Bench
@@ -22,6 +24,18 @@ import Testing
             let results = try await EngineRun(settings).measure(.rowcache)
             #expect(results.map(\.name) == ["memtable", "blockcache"])
             #expect(results.map(\.found) == [2_000, 2_000])
+        }
+    }
+
+    /// Its table's columns are numbered from 1, and the folder is opened a second time.
+    @Test func theFolderThatIsMadeForAStartOpens() async throws {
+        try await withFolder { folder in
+            try await StartLines(folder: folder, fileCount: 2, fileSize: 20_000).run()
+            let bench = try BenchNode(folder: folder)
+            let fileCount = try await bench.closing {
+                try await bench.read(try #require(bench.table("start")).storageID) { $0.sstables.count }
+            }
+            #expect(fileCount == 2)
         }
     }
 
