@@ -67,11 +67,13 @@ private struct Member {
         _ loops: ShardLoops,
         _ address: NodeAddress,
         cluster: String = "c",
-        certificates: InternodeCertificates? = nil
+        certificates: InternodeCertificates? = nil,
+        reconnectDelay: UInt64? = nil
     ) async throws {
         self.loops = loops
         var settings = InternodeSettings(address: address, cluster: cluster)
         settings.certificates = certificates
+        if let reconnectDelay { settings.reconnectDelays = reconnectDelay...reconnectDelay }
         settings.waitForSlowPeers()
         network = try await InternodeNetwork.start(settings, on: loops, notice: seen.said)
         network.receive { [seen] peer, message in
@@ -239,6 +241,29 @@ struct InternodeNetworkTests {
             }
             #expect(b.seen.shards == order)
         }
+    }
+
+    @Test("A node that is back is answered at once, however long others would wait before they try it again")
+    func answersAfterReturn() async throws {
+        let loops = ShardLoops(count: 2)
+        let port = Ports.next()
+        let address = NodeAddress(ip: [127, 0, 91, 2], port: port)
+        let a = try await Member(loops, NodeAddress(ip: [127, 0, 91, 1], port: port), reconnectDelay: 3_600_000_000_000)
+        // A refusal is a failure of which the test hears.
+        let former = try await Member(loops, address, cluster: "another")
+        a.network.send([1], to: address)
+        #expect(await eventually { !a.seen.sentences.isEmpty })
+        await former.network.shutdown()
+
+        let back = try await Member(loops, address)
+        // It asks on the second loop, and is answered by the first.
+        loops.executors[1].execute { back.network.send([2], to: a.network.address) }
+        #expect(await eventually { a.seen.messages == [[2]] })
+        a.network.send([3], to: address)
+        #expect(await eventually { back.seen.messages == [[3]] })
+        await a.network.shutdown()
+        await back.network.shutdown()
+        await loops.shutdown()
     }
 
     @Test("Who greets a node that stops is sent away")

@@ -22,6 +22,8 @@ package struct InternodeSettings: Sendable {
     /// The longest message that this node takes; others are told.
     package var payloadMax = InternodeFrame.payloadMax
     package var connectTimeout: UInt64 = 2_000_000_000
+    /// How long nothing is tried after the first failure to connect to a peer, and at most after many, in nanoseconds.
+    package var reconnectDelays: ClosedRange<UInt64> = 50_000_000...2_000_000_000
     /// How long a peer may take to welcome this node once it is connected, in nanoseconds.
     package var welcomeTimeout: UInt64 = 5_000_000_000
     /// How long who connects to this node may take to greet it, in nanoseconds.
@@ -130,6 +132,12 @@ package final class InternodeNetwork: Network {
     func hello(from loop: any EventLoop) -> InternodeHello {
         let shard = peers.firstIndex { $0.loop === loop }.map { InternodeHello.Shard(index: $0, count: peers.count) }
         return InternodeHello(cluster: settings.cluster, address: address, shard: shard)
+    }
+
+    /// Takes note that a peer is there, before it is welcomed and sends its first request. If it has just been started, the loops
+    /// would else drop their answers until their delays are over.
+    func noteGreeting(of peer: NodeAddress) {
+        for table in peers { table.loop.execute { table.connections[peer]?.endDelay() } }
     }
 
     /// The loop that a node's connection should be on: of two nodes with as many shards each, those of the same number have the

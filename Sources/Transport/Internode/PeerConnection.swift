@@ -10,7 +10,7 @@ internal import NIOSSL
 /// A way to one peer, from one loop. Used on the loop only.
 ///
 ///     idle ──send──> connecting ──welcome──> open ──lost──> idle
-///                        └── refused or unreachable ──> waiting ──delay──> idle
+///                        └── refused or unreachable ──> waiting ──delay, or the peer's greeting──> idle
 ///
 /// Messages wait while it connects, as far as there is room, and are dropped when that fails: whoever sent
 /// them goes by their deadlines. What one turn of the loop sends leaves in one write.
@@ -20,7 +20,7 @@ final class PeerConnection: @unchecked Sendable {  // Owner: the loop.
         case connecting
         case open(any Channel)
         /// After a failure: nothing is tried until the delay is over.
-        case waiting
+        case waiting(Scheduled<Void>)
         case closed
     }
 
@@ -36,9 +36,6 @@ final class PeerConnection: @unchecked Sendable {  // Owner: the loop.
     /// What was sent in more bytes than this doesn't leave its memory to what is sent next.
     private static let sentCapacityMax = 64 << 10
 
-    private static let delayMin = TimeAmount.milliseconds(50)
-    private static let delayMax = TimeAmount.seconds(2)
-
     let peer: NodeAddress
     private let loop: any EventLoop
     private let network: InternodeNetwork
@@ -47,7 +44,8 @@ final class PeerConnection: @unchecked Sendable {  // Owner: the loop.
     /// What was sent last. Mostly the channel is done with it when there is more to send, which then has the same memory.
     private var outgoing = ByteBuffer()
     private var flushIsScheduled = false
-    private var delay = PeerConnection.delayMin
+    /// How long nothing is tried after the next failure, in nanoseconds.
+    private var delay: UInt64
     private var lastRefusal = ""
     /// The longest message that the peer takes, as it said last.
     private var payloadMax = InternodeFrame.payloadMax
@@ -57,6 +55,7 @@ final class PeerConnection: @unchecked Sendable {  // Owner: the loop.
         self.loop = loop
         self.network = network
         state = isClosed ? .closed : .idle
+        delay = network.settings.reconnectDelays.lowerBound
     }
 
     /// Whether there is no connection, and none is being made.
@@ -136,7 +135,7 @@ final class PeerConnection: @unchecked Sendable {  // Owner: the loop.
         guard case .connecting = state else { return channel.close(promise: nil) }
         payloadMax = min(welcome.payloadMax, InternodeFrame.payloadMax)
         state = .open(channel)
-        delay = PeerConnection.delayMin
+        delay = network.settings.reconnectDelays.lowerBound
         lastRefusal = ""
         flush()
     }
@@ -158,12 +157,16 @@ final class PeerConnection: @unchecked Sendable {  // Owner: the loop.
             lastRefusal = refusal
             network.tell("There is no connection to the node at \(peer): \(refusal)")
         }
-        state = .waiting
+        state = .waiting(loop.scheduleTask(in: .nanoseconds(Int64(clamping: delay))) { [self] in endDelay() })
         queue.removeAll(keepingAtMost: Self.keptCapacity)
-        loop.scheduleTask(in: delay) { [self] in
-            if case .waiting = state { state = .idle }
-        }
-        delay = min(.nanoseconds(delay.nanoseconds * 2), PeerConnection.delayMax)
+        delay = min(delay * 2, network.settings.reconnectDelays.upperBound)
+    }
+
+    /// Lets the next message try to connect, if that was put off.
+    func endDelay() {
+        guard case .waiting(let timer) = state else { return }
+        timer.cancel()
+        state = .idle
     }
 
     func close() {
@@ -335,6 +338,7 @@ final class InternodeReceiver: ChannelInboundHandler, @unchecked Sendable {  // 
             return channel.close(promise: nil)
         }
         timer?.cancel()
+        network.noteGreeting(of: hello.address)
         guard let loop = network.loop(for: hello), loop !== channel.eventLoop else {
             return welcome(hello.address, channel)
         }
