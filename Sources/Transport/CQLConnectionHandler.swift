@@ -305,7 +305,7 @@ final class CQLConnectionHandler: ChannelDuplexHandler, @unchecked Sendable {
         if isStarted, frame.header.isExecute { return execute(frame) }
         // Until STARTUP has been answered, each frame may be of another version, and so is its answer.
         if !isStarted { encoder.negotiate(version: frame.header.version, codec: .none) }
-        if let error = outOfTurn(frame.header) { return refuse(error) }
+        if let error = Handshake.outOfTurn(frame.header, isStarted: isStarted) { return refuse(error) }
         let message: RequestMessage
         do throws(ProtocolError) {
             message = try RequestMessage(frame.copy)
@@ -357,18 +357,6 @@ final class CQLConnectionHandler: ChannelDuplexHandler, @unchecked Sendable {
         if encoder.pendingCount >= Self.writeThreshold { flush() } else { scheduleFlush() }
     }
 
-    /// What stands against a request that comes before STARTUP, or against a second STARTUP; nil if nothing does. The client may
-    /// go on: what was agreed holds, also for answers that are under way.
-    private func outOfTurn(_ header: FrameHeader) -> ProtocolError? {
-        let opcode = header.opcode
-        if isStarted {
-            guard opcode == .startup else { return nil }
-            return ProtocolError("Unexpected message STARTUP, the connection is already initialized", stream: header.stream)
-        }
-        if opcode == .startup || opcode == .options { return nil }
-        return ProtocolError("Unexpected message \(opcode.name), expecting STARTUP or OPTIONS", stream: header.stream)
-    }
-
     /// Counts a request as being in work; false if it is refused, since too many are.
     private func admit(_ frame: FrameView) -> Bool {
         if throwsOnOverload, let overload {
@@ -397,36 +385,12 @@ final class CQLConnectionHandler: ChannelDuplexHandler, @unchecked Sendable {
         CQLResponder(handler: self, stream: frame.header.stream, requestByteCount: RequestSpace.byteCount(of: frame))
     }
 
-    private func start(
-        _ options: [String: String],
-        _ message: RequestMessage
-    ) throws(ProtocolError) {
-        let stream = message.stream
-        guard let cqlVersion = options["CQL_VERSION"] else {
-            throw ProtocolError("Missing value CQL_VERSION in STARTUP message", stream: stream)
-        }
-        guard let major = Int(cqlVersion.prefix { $0 != "." }), major >= 3 else {
-            throw ProtocolError(
-                "CQL version \(cqlVersion) is not supported; the lowest is 3.0.0",
-                stream: stream
-            )
-        }
-        let codec: Codec
-        switch options["COMPRESSION"]?.lowercased() {
-        case nil, "": codec = .none
-        case "lz4": codec = .lz4
-        case "snappy" where message.version == .v4: codec = .snappy
-        case let name?:
-            throw ProtocolError(
-                "Unknown or unsupported compression algorithm \(name) in protocol "
-                    + message.version.name,
-                stream: stream
-            )
-        }
+    private func start(_ options: [String: String], _ message: RequestMessage) throws(ProtocolError) {
+        let codec = try Handshake.codec(agreedBy: options, message)
         isStarted = true
         throwsOnOverload = options["THROW_ON_OVERLOAD"] == "1"
         connection.start(version: message.version, options: options)
-        encoder.add(.ready, stream: stream)
+        encoder.add(.ready, stream: message.stream)
         encoder.negotiate(version: message.version, codec: codec)
         decoder.negotiate(version: message.version, codec: codec)
         decoder.bodyLimit = server.settings.frameLimit
