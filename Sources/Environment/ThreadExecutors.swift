@@ -35,10 +35,8 @@ package final class ThreadPoolExecutor: Executor {
     private let workers: WorkerThreads
 
     /// Starts the threads.
-    ///
-    /// - Parameter niceness: how much they yield to others, from 0 to 19.
-    package init(threads: Int, name: String = "background", niceness: Int32 = 0) {
-        workers = WorkerThreads(count: threads, name: name, niceness: niceness)
+    package init(threads: Int, name: String = "background", priority: ThreadPriority = .normal) {
+        workers = WorkerThreads(count: threads, name: name, priority: priority)
     }
 
     package func execute(_ job: @escaping @Sendable () -> Void) { workers.execute(job) }

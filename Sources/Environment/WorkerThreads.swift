@@ -17,15 +17,14 @@ final class WorkerThreads: @unchecked Sendable {  // State: `lock`.
     private var idleCount = 0
     private var begunCount = 0
     private let name: String
-    /// How much the threads yield to others, from 0 to 19.
-    private let niceness: Int32
+    private let priority: ThreadPriority
     private var threads: [pthread_t] = []
 
-    init(count: Int, name: String, niceness: Int32 = 0) {
+    init(count: Int, name: String, priority: ThreadPriority = .normal) {
         invariant(count >= 1, "an executor needs a thread")
         self.count = count
         self.name = name
-        self.niceness = niceness
+        self.priority = priority
         for _ in 0..<count { threads.append(WorkerThreads.start(self)) }
     }
 
@@ -38,12 +37,6 @@ final class WorkerThreads: @unchecked Sendable {  // State: `lock`.
         close(descriptor)
     }
 
-    /// Makes the calling thread yield: with 10 it has a tenth of the weight of others, with 19 a 70th. It runs when they
-    /// leave something, and a little when they don't. That it is refused does no harm.
-    private static func lowerPriority(by niceness: Int32) {
-        _ = setpriority(__priority_which_t(PRIO_PROCESS.rawValue), 0, niceness)
-    }
-
     private static func start(_ workers: WorkerThreads) -> pthread_t {
         var thread = pthread_t()
         let context = Unmanaged.passRetained(workers).toOpaque()
@@ -51,7 +44,7 @@ final class WorkerThreads: @unchecked Sendable {  // State: `lock`.
             guard let context else { return nil }
             let workers = Unmanaged<WorkerThreads>.fromOpaque(context).takeRetainedValue()
             WorkerThreads.setThreadName(workers.name)
-            if workers.niceness > 0 { WorkerThreads.lowerPriority(by: workers.niceness) }
+            workers.priority.giveToCurrentThread()
             CurrentExecutor.with(workers) { workers.work() }
             return nil
         }, context)

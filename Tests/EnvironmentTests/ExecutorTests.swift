@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import Environment
+import Glibc
 import Testing
 
 @Suite("Executors, clocks and random numbers")
@@ -50,6 +51,21 @@ struct ExecutorTests {
         }
         pool.stop()
         #expect(count.value == 500)
+    }
+
+    @Test("a pool's threads have its priority, and whoever makes it keeps their own")
+    func poolPriority() {
+        @Sendable func niceness() -> Int32 { getpriority(__priority_which_t(PRIO_PROCESS.rawValue), 0) }
+        let own = niceness()
+        let seen = Box<[Int32]>([])
+        for priority in [ThreadPriority.normal, .low, .idle] {
+            let pool = ThreadPoolExecutor(threads: 1, priority: priority)
+            pool.execute { seen.update { $0.append(niceness()) } }
+            pool.stop()
+        }
+        // Only a privileged process that is very nice already gets less so.
+        #expect(seen.value == [own, 10, 19] || seen.value == [own, max(own, 10), 19])
+        #expect(niceness() == own)
     }
 
     @Test("a pool tells how much it has to do")

@@ -154,10 +154,10 @@ package final class NodeServer: Sendable {
             ThreadPoolExecutor(
                 threads: NodeServer.compactors(configuration, processorCount),
                 name: "compaction",
-                niceness: 19
+                priority: .idle
             ),
             ThreadPoolExecutor(threads: max(8, shardCount * 4), name: "reading"),
-            ThreadPoolExecutor(threads: max(1, shardCount / 2), name: "flush", niceness: 10),
+            ThreadPoolExecutor(threads: max(1, shardCount / 2), name: "flush", priority: .low),
         ]
         let environment = Environment(
             fileSystem: POSIXFileSystem(closing: pools[2]),
