@@ -65,6 +65,7 @@ package final class SSTableWriter {
     // One thread owns all this.
     private var output: BlockOutput
     private var data: BlockBuilder
+    private var attempts = CompressionAttempts()
     private var index: BlockIndexBuilder
     private var statistics: StatisticsBuilder
     private var hashes: [UInt64] = []
@@ -259,13 +260,15 @@ package final class SSTableWriter {
 
     private func cutDataBlock() throws(StorageError) {
         let content = data.finish()
+        let isTried = attempts.triesNext()
         dataEntry.handle = try output.store(
             content,
-            codec: options.codec,
+            codec: isTried ? options.codec : .none,
             level: options.compressionLevel,
             dictionary: options.dictionary?.dictionary,
             ratioMin: options.compressionRatioMin
         )
+        if isTried { attempts.note(isCompressed: dataEntry.handle.storedCount < content.count + SSTableFormat.trailerCount) }
         dataBlockCount += 1
         statistics.endBlock(dataEntry)
         uncompressedCount += content.count
