@@ -111,11 +111,7 @@ package struct ByteReader {
         let ends = ~word & 0x8080_8080_8080_8080
         guard ends != 0 else { return try readVarintByBytes() }
         offset &+= (ends.trailingZeroBitCount &+ 1) &>> 3
-        // The groups of seven bits up to the first end, moved together in pairs, fours and eights.
-        var value = word & (ends ^ (ends &- 1)) & 0x7F7F_7F7F_7F7F_7F7F
-        value = value & 0x007F_007F_007F_007F | (value & 0x7F00_7F00_7F00_7F00) >> 1
-        value = value & 0x0000_3FFF_0000_3FFF | (value & 0x3FFF_0000_3FFF_0000) >> 2
-        return value & 0x0FFF_FFFF | (value & 0x0FFF_FFFF_0000_0000) >> 4
+        return Varint.value(ofWord: word & (ends ^ (ends &- 1)))
     }
 
     /// Reads any varint. Apart from `readLongVarint`, which would save registers for it.

@@ -14,6 +14,26 @@ extension ByteView {
         return UnsafeRawPointer(found) - base
     }
 
+    /// `firstIndex(of: 0, from: start)` where it is some bytes away, as in a key: then a call would take longer than the search.
+    @export(implementation)
+    @inline(__always)
+    package func firstZeroIndex(from start: Int) -> Int? {
+        invariant(start >= 0 && start <= count, "search start outside of the view")
+        var index = start
+        while count &- index >= 8 {
+            let word = UInt64(littleEndian: base.loadUnaligned(fromByteOffset: index, as: UInt64.self))
+            // The lowest bit that is set is of the first zero byte; higher ones may be wrong.
+            let zeros = (word &- 0x0101_0101_0101_0101) & ~word & 0x8080_8080_8080_8080
+            if zeros != 0 { return index &+ zeros.trailingZeroBitCount &>> 3 }
+            index &+= 8
+        }
+        while index < count {
+            if base.load(fromByteOffset: index, as: UInt8.self) == 0 { return index }
+            index &+= 1
+        }
+        return nil
+    }
+
     /// The index of the first byte of 0x80 or more at or after `start`; `count` if there is none.
     @export(implementation)
     package func firstNonASCIIIndex(from start: Int = 0) -> Int {

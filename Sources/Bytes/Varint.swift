@@ -20,6 +20,20 @@ package enum Varint {
         Int64(bitPattern: value >> 1) ^ -Int64(bitPattern: value & 1)
     }
 
+    /// The number that the eight bytes of `word` encode, least significant first, of which those behind the varint's end are 0.
+    @export(implementation)
+    package static func value(ofWord word: UInt64) -> UInt64 {
+        // The groups of seven bits, moved together in pairs, fours and eights.
+        var value = word & 0x7F7F_7F7F_7F7F_7F7F
+        value = value & 0x007F_007F_007F_007F | (value & 0x7F00_7F00_7F00_7F00) >> 1
+        value = value & 0x0000_3FFF_0000_3FFF | (value & 0x3FFF_0000_3FFF_0000) >> 2
+        return value & 0x0FFF_FFFF | (value & 0x0FFF_FFFF_0000_0000) >> 4
+    }
+
+    /// Whether the eight bytes of `word`, least significant first, are one varint: as microseconds since 1970 are in our days.
+    @export(implementation)
+    package static func fills(_ word: UInt64) -> Bool { word & 0x8080_8080_8080_8080 == 0x0080_8080_8080_8080 }
+
     /// The encoded length of `value`, in bytes.
     @export(implementation)
     package static func length(_ value: UInt64) -> Int {

@@ -5,6 +5,19 @@ import Testing
 
 @Suite("Byte views")
 struct ByteViewTests {
+    /// Ones and 0x80 are what a search by words could take for zeros.
+    @Test("The first zero is found wherever it stands, among any other bytes", arguments: [1, 0x80, 0xFF] as [UInt8])
+    func firstZero(other: UInt8) {
+        for count in 0...18 {
+            for place in 0...count {
+                let bytes = (0..<count).map { $0 == place || $0 == place + 2 ? 0 : other }
+                for start in 0...count {
+                    #expect(bytes.withView { $0.firstZeroIndex(from: start) } == bytes[start...].firstIndex(of: 0))
+                }
+            }
+        }
+    }
+
     @Test("An array that is refilled keeps its memory, unless somebody holds what was in it")
     func refill() {
         let (first, second): ([UInt8], [UInt8]) = ([9, 8], [7])

@@ -19,6 +19,27 @@ struct RowEncoderTests {
         #expect(found == expected)
     }
 
+    /// Varints of eight bytes are read in a way of their own: those from 2^48 on and below 2^55.
+    @Test(arguments: [0, 1 << 48 - 1, 1 << 48, -(1 << 48) - 1, 1_800_000_000_000_000, 1 << 55 - 1, 1 << 55, .max] as [Int64])
+    func anInsertedRowIsReadWhateverItsTimestamp(timestamp: Int64) throws {
+        var writer = ByteWriter()
+        RowEncoder.begin(liveness: Liveness(timestamp: timestamp), to: &writer)
+        let headerCount = writer.count
+        let values = [0, 1, 127, 128, 16_383, 16_384, 0].map { [UInt8](repeating: 7, count: $0) }
+        for (column, value) in values.enumerated() { value.withView { RowEncoder.append($0, of: UInt32(column), to: &writer) } }
+        try writer.array.withView { view in
+            var row = try RowFragment(view)
+            #expect(row.liveness == Liveness(timestamp: timestamp) && row.deletion == nil && row.usesBase && !row.isStrict)
+            for (column, value) in values.enumerated() {
+                let next = try row.nextCell()
+                let cell = try #require(next)
+                #expect(cell.column == column && cell.timestamp == timestamp && cell.value.array == value)
+            }
+            #expect(row.hasNoCells)
+            #expect(throws: MalformedBytes.self) { try RowFragment(view.prefix(headerCount - 1)) }
+        }
+    }
+
     /// Of all values that differ from it in one byte, too.
     @Test func whatIsTakenForAPlainDeletionIsOne() throws {
         var writer = ByteWriter()

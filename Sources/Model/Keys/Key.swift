@@ -58,7 +58,7 @@ package enum Key {
     /// Appends bytes with 00 escaped as 00 FF and a terminating 00.
     package static func appendEscaped(_ bytes: ByteView, to writer: inout ByteWriter) {
         var start = 0
-        while let zero = bytes.firstIndex(of: 0, from: start) {
+        while let zero = bytes.firstZeroIndex(from: start) {
             writer.append(bytes[start..<zero + 1])
             writer.append(0xFF)
             start = zero + 1
@@ -73,9 +73,10 @@ package enum Key {
     }
 
     /// The length of the partition part of a well-formed key; the whole length for any other bytes.
+    @export(implementation)
     package static func partitionLength(of key: ByteView) -> Int {
         var index = 8
-        while index < key.count, let zero = key.firstIndex(of: 0, from: index) {
+        while index < key.count, let zero = key.firstZeroIndex(from: index) {
             guard zero + 1 < key.count, key[zero + 1] == 0xFF else { return zero + 1 }
             index = zero + 2
         }
@@ -83,6 +84,7 @@ package enum Key {
     }
 
     /// The partition part of a key.
+    @export(implementation)
     package static func partition(of key: ByteView) -> ByteView {
         key.prefix(partitionLength(of: key))
     }
@@ -116,7 +118,7 @@ package enum Key {
         into writer: inout ByteWriter
     ) throws(MalformedBytes) -> Token {
         let token = Token(biased: try reader.readBigEndian())
-        while let zero = reader.view.firstIndex(of: 0, from: reader.offset) {
+        while let zero = reader.view.firstZeroIndex(from: reader.offset) {
             writer.append(reader.view[reader.offset..<zero])
             reader.offset = zero + 1
             guard reader.offset < reader.view.count, reader.view[reader.offset] == 0xFF else {

@@ -3,6 +3,7 @@
 package import Bytes
 
 /// A deletion of everything that it covers and that was written at or before its timestamp.
+@usableFromInline
 package struct Deletion: Hashable, Sendable, CustomStringConvertible {
     /// The write timestamp, in microseconds since 1970.
     package let timestamp: Int64
@@ -25,7 +26,7 @@ package struct Deletion: Hashable, Sendable, CustomStringConvertible {
         return a.localTime >= b.localTime ? a : b
     }
 
-    package var description: String { "deleted@\(timestamp) at \(localTime)s" }
+    @usableFromInline package var description: String { "deleted@\(timestamp) at \(localTime)s" }
 
     /// Appends the timestamp (signed varint) and the local time (signed varint).
     package func append(to writer: inout ByteWriter) {

@@ -3,14 +3,16 @@
 public import Bytes
 
 /// That a row exists by itself (an INSERT wrote it), whatever its cells are.
+@usableFromInline
 package struct Liveness: Hashable, Sendable {
     /// The write timestamp, in microseconds.
-    package let timestamp: Int64
+    @usableFromInline package let timestamp: Int64
     /// The time to live in seconds; 0 when it doesn't expire.
-    package let ttl: UInt32
+    @usableFromInline package let ttl: UInt32
     /// When it expires, in seconds since 1970; 0 when it doesn't.
-    package let expiry: Int64
+    @usableFromInline package let expiry: Int64
 
+    @export(implementation)
     package init(timestamp: Int64, ttl: UInt32 = 0, expiry: Int64 = 0) {
         self.timestamp = timestamp
         self.ttl = ttl
@@ -33,7 +35,7 @@ package struct Liveness: Hashable, Sendable {
     }
 
     /// Whether it only takes back what was.
-    package var isTakenBack: Bool { ttl >= Self.takingBackTTL }
+    @usableFromInline package var isTakenBack: Bool { ttl >= Self.takingBackTTL }
 
     /// Until when it holds, or what it takes back was to; 0 when that doesn't expire.
     private var end: Int64 { isTakenBack ? Int64(ttl - Self.takingBackTTL) : min(expiry, Self.endMax) }
@@ -44,6 +46,7 @@ package struct Liveness: Hashable, Sendable {
     }
 
     /// Whether it holds at `now`, in seconds since 1970.
+    @export(implementation)
     package func isLive(at now: Int64) -> Bool { ttl == 0 || expiry > now && !isTakenBack }
 
     /// Whether this one wins over `other`: the later timestamp; at a tie the expiring one, then the one that expires later, as
@@ -58,11 +61,13 @@ package struct Liveness: Hashable, Sendable {
 }
 
 /// One cell of a row fragment; the views point into the fragment.
+@usableFromInline
 package struct Cell {
     /// What a cell is, as bits of its second byte.
+    @usableFromInline
     package struct Flags: OptionSet, Sendable {
-        package let rawValue: UInt8
-        package init(rawValue: UInt8) { self.rawValue = rawValue }
+        @usableFromInline package let rawValue: UInt8
+        @export(implementation) package init(rawValue: UInt8) { self.rawValue = rawValue }
         /// The cell is deleted; `localTime` says when.
         package static var tombstone: Flags { Flags(rawValue: 1) }
         /// The cell has a TTL; `localTime` says when it ends.
@@ -70,7 +75,7 @@ package struct Cell {
         /// The cell is an element of a collection; `path` names it.
         package static var path: Flags { Flags(rawValue: 4) }
         /// The cell's timestamp is the fragment's base timestamp and not repeated.
-        package static var baseTimestamp: Flags { Flags(rawValue: 8) }
+        @export(implementation) package static var baseTimestamp: Flags { Flags(rawValue: 8) }
         /// All elements of the collection that were written at or before the timestamp are deleted.
         package static var collectionDeletion: Flags { Flags(rawValue: 16) }
 
@@ -86,7 +91,7 @@ package struct Cell {
         /// Whether the cell was deleted, and hasn't just expired (`Cell.withoutValue`).
         var isDeletion: Bool { rawValue & 0b11 == Flags.tombstone.rawValue }
 
-        package func contains(_ member: Flags) -> Bool { rawValue & member.rawValue != 0 }
+        @export(implementation) package func contains(_ member: Flags) -> Bool { rawValue & member.rawValue != 0 }
         package mutating func add(_ member: Flags) {
             self = Flags(rawValue: rawValue | member.rawValue)
         }
@@ -96,19 +101,20 @@ package struct Cell {
     }
 
     /// The column's id in the table's schema.
-    package var column: UInt32
-    package var flags: Flags
+    @usableFromInline package var column: UInt32
+    @usableFromInline package var flags: Flags
     /// The write timestamp, in microseconds.
-    package var timestamp: Int64
+    @usableFromInline package var timestamp: Int64
     /// The time to live in seconds; 0 when the cell doesn't expire.
-    package var ttl: UInt32
+    @usableFromInline package var ttl: UInt32
     /// Seconds since 1970: of a tombstone its making, of an expiring cell its end, else 0.
-    package var localTime: Int64
+    @usableFromInline package var localTime: Int64
     /// The element of a collection; empty for other cells.
-    package var path: ByteView
+    @usableFromInline package var path: ByteView
     /// The serialized value; empty for tombstones.
-    package var value: ByteView
+    @usableFromInline package var value: ByteView
 
+    @export(implementation)
     package init(
         column: UInt32,
         flags: Flags,
@@ -191,16 +197,16 @@ package struct Cell {
 @usableFromInline
 package struct RowFragment {
     /// That the row exists by itself.
-    package let liveness: Liveness?
+    @usableFromInline package let liveness: Liveness?
     /// A deletion of the whole row.
-    package let deletion: Deletion?
+    @usableFromInline package let deletion: Deletion?
     /// The timestamp of the cells that don't carry their own.
-    package let base: Int64
+    @usableFromInline package let base: Int64
     /// Whether the fragment states a base timestamp, in its liveness or by itself.
-    package let usesBase: Bool
+    @usableFromInline package let usesBase: Bool
     /// Whether the row is there only as long as its liveness holds, whatever cells it has.
-    package let isStrict: Bool
-    private var reader: ByteReader
+    @usableFromInline package let isStrict: Bool
+    @usableFromInline var reader: ByteReader
 
     @export(implementation) package static var hasLiveness: UInt8 { 1 }
     @export(implementation) package static var hasExpiry: UInt8 { 2 }
@@ -209,7 +215,34 @@ package struct RowFragment {
     @export(implementation) package static var strict: UInt8 { 16 }
 
     /// Reads the fragment's header; `nextCell` then gives its cells.
+    ///
+    /// That of an INSERT without TTL, as most are, is read where this is called: then the fragment stays in registers.
+    @export(implementation)
+    @inline(__always)
     package init(_ view: ByteView) throws(MalformedBytes) {
+        let word = view.count >= 9 && view[0] == RowFragment.hasLiveness ? view.loadLittleEndian(1, as: UInt64.self) : 0
+        guard Varint.fills(word) else {
+            try self.init(withAnyHeader: view)
+            return
+        }
+        self.init(view, insertedAt: Varint.unzigzag(Varint.value(ofWord: word)), headerCount: 9)
+    }
+
+    @export(implementation)
+    @inline(__always)
+    init(_ view: ByteView, insertedAt timestamp: Int64, headerCount: Int) {
+        liveness = Liveness(timestamp: timestamp)
+        deletion = nil
+        base = timestamp
+        usesBase = true
+        isStrict = false
+        reader = ByteReader(view)
+        reader.offset = headerCount
+    }
+
+    @inline(never)
+    @usableFromInline
+    init(withAnyHeader view: ByteView) throws(MalformedBytes) {
         var reader = ByteReader(view)
         let header = try reader.readByte()
         guard header & 0xE0 == 0 else {
@@ -249,11 +282,12 @@ package struct RowFragment {
     package static func isPlainDeletion(_ value: ByteView) -> Bool {
         // Microseconds since 1970 have eight bytes, and seconds five. Of each varint the last byte alone is below 80.
         guard value.count == 14, value[0] == hasDeletion else { return false }
-        return value.loadBigEndian(1, as: UInt64.self) & 0x8080_8080_8080_8080 == 0x8080_8080_8080_8000
+        return Varint.fills(value.loadLittleEndian(1, as: UInt64.self))
             && value.loadBigEndian(6, as: UInt64.self) & 0x80_8080_8080 == 0x80_8080_8000
     }
 
     /// The bytes of the cells that `nextCell` hasn't given yet.
+    @export(implementation)
     package var cells: ByteView { reader.view.dropFirst(reader.offset) }
 
     /// Passes over the first `count` bytes of `cells`, which must be whole cells.
@@ -273,6 +307,8 @@ package struct RowFragment {
 
     /// The next cell, if it is of the common kind: a value of less than 16 kB, with the base timestamp and without TTL, of one
     /// of the first columns. Nil for any other, and after the last: `nextCell` tells.
+    @export(implementation)
+    @inline(__always)
     package mutating func nextPlainCell() -> (column: Int, value: ByteView)? {
         let (view, offset) = (reader.view, reader.offset)
         // A length has two bytes at most; so an empty value at the end isn't seen here.
@@ -294,11 +330,24 @@ package struct RowFragment {
     }
 
     /// Whether there is no cell (left).
+    @export(implementation)
     package var hasNoCells: Bool { reader.isAtEnd }
 
     /// The next cell; nil after the last.
+    @export(implementation)
+    @inline(__always)
     package mutating func nextCell() throws(MalformedBytes) -> Cell? {
         guard !reader.isAtEnd else { return nil }
+        if let (column, value) = nextPlainCell() {
+            return Cell(column: UInt32(truncatingIfNeeded: column), flags: .baseTimestamp, timestamp: base, value: value)
+        }
+        return try RowFragment.readCell(&reader, base: base)
+    }
+
+    /// Reads a cell of any kind.
+    @inline(never)
+    @usableFromInline
+    static func readCell(_ reader: inout ByteReader, base: Int64) throws(MalformedBytes) -> Cell {
         let column = try reader.readCount(max: Int(UInt32.max))
         let flags = Cell.Flags(rawValue: try reader.readByte())
         var cell = Cell(column: UInt32(column), flags: flags, timestamp: base)
