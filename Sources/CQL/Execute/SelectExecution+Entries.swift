@@ -85,7 +85,7 @@ extension SelectExecution {
                 // The entry is not taken yet: the next page begins with it.
                 return outcome
             }
-            partition = key.prefix(cursor.partitionLength).array
+            partition.refill(key.prefix(cursor.partitionLength))
             inPartition = 0
             partitionHasRow = false
             try malformed { () throws(MalformedBytes) in
