@@ -34,6 +34,21 @@ import Testing
         try TestNode(fileSystem.crashClone(keepUnsynced: .none)).scan(table).count
     }
 
+    /// A program that has a database in it may open one after the other.
+    @Test func aClosedNodeGivesItsBlockCacheBack() throws {
+        weak var cache: BlockCache?
+        do {
+            let node = try openWithTable(fileSystem)
+            try node.write(insert(1))
+            try node.flush()
+            #expect(try node.scan(table).count == 1)
+            cache = node.node.shards[0].store.blocks.cache
+            try node.close()
+        }
+        let isThere = cache != nil
+        #expect(!isThere)
+    }
+
     /// The commit log is all that there is of the rows.
     @Test func aDrainThatCannotFlushKeepsTheCommitLog() throws {
         let faults = FaultInjectingFileSystem(wrapping: fileSystem)

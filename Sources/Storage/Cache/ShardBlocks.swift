@@ -149,6 +149,9 @@ package final class ShardBlocks: BlockSource {
         idleCursors.append(cursor)
     }
 
+    /// Lets go of the cursors that nobody uses. They refer to this object, which would never be freed with them.
+    func releaseCursors() { idleCursors.removeAll() }
+
     /// Gives back the memory that a long block has left. To be called now and then.
     func giveBackIdle() { scratch.removeAll(keepingAtMost: ShardBlocks.scratchSizeMax) }
 

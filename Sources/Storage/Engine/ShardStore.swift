@@ -104,6 +104,7 @@ package final class ShardStore: @unchecked Sendable {  // Owner: the shard's exe
             used?.onNoRoom = nil
             used?.onFailure = nil
         }
+        blocks.releaseCursors()
     }
 
     /// Begins to take writes, once recovery is done.
