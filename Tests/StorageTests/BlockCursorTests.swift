@@ -125,16 +125,18 @@ struct BlockCursorTests {
         #expect(last == keys.first)
         for next in keys.dropFirst() {
             let nextWord = next.withView { $0.leadingWord(from: start) }
-            let isBelow = cursor.next(below: nextWord, from: start, word: &word)
+            let isBelow = cursor.next(below: nextWord, from: start, word: &word) != nil
             #expect(!isBelow)
             #expect(cursor.key.array == last && cursor.value.array == last)
-            let isMoved = cursor.next(below: nextWord + 1, from: start, word: &word)
-            #expect(isMoved)
+            #expect(cursor.valueOfNext?.array == next)
+            let key = cursor.next(below: nextWord + 1, from: start, word: &word)?.array
+            #expect(key == next)
             #expect(word == nextWord && cursor.key.array == next && cursor.value.array == next)
             last = next
         }
-        let isBeyond = cursor.next(below: .max, from: start, word: &word)
+        let isBeyond = cursor.next(below: .max, from: start, word: &word) != nil
         #expect(!isBeyond)
+        #expect(cursor.valueOfNext?.array == nil)
         #expect(cursor.key.array == last)
     }
 
@@ -145,9 +147,33 @@ struct BlockCursorTests {
             #expect(cursor.attach(block([[1, 1, 5], [1, 2, 5]], restartInterval: interval)))
             #expect(cursor.seekToFirst())
             var word = cursor.key.leadingWord(from: 2)
-            let isMoved = cursor.next(below: .max, from: 2, word: &word)
+            let isMoved = cursor.next(below: .max, from: 2, word: &word) != nil
             #expect(!isMoved)
             #expect(cursor.key.array == [1, 1, 5])
+        }
+    }
+
+    @Test("Lengths of one, two and three bytes are read, also at the end of a block")
+    func lengths() {
+        let keys: [[UInt8]] = [[1], [UInt8](repeating: 2, count: 127), [UInt8](repeating: 2, count: 128) + [1]]
+            + [[UInt8](repeating: 2, count: 128) + [2], [UInt8](repeating: 3, count: 128), [4]]
+        for count in [0, 1, 127, 128, 129, 255, 256, 16_383, 16_384] {
+            let value = [UInt8](repeating: 0xFF, count: count)
+            var builder = BlockBuilder(restartInterval: 16, capacity: 4096)
+            for (last, key) in zip([[]] + keys, keys) {
+                let shared = zip(last, key).prefix { $0 == $1 }.count
+                key.withView { key in value.withView { builder.append(key: key, shared: shared, value: $0) } }
+            }
+            let cursor = BlockCursor()
+            #expect(cursor.attach(Block(copying: builder.finish())))
+            var found: [[UInt8]] = []
+            var isValid = cursor.seekToFirst()
+            while isValid {
+                found.append(cursor.key.array)
+                #expect(cursor.value.array == value)
+                isValid = cursor.next()
+            }
+            #expect(found == keys && !cursor.isMalformed)
         }
     }
 

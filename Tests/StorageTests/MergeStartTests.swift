@@ -27,6 +27,8 @@ struct MergeStartTests {
 
         func fetch(_ handle: BlockHandle, of reader: SSTableReader) { calls.append("fetch") }
 
+        func fetchInOrder(_ handle: BlockHandle, of reader: SSTableReader) { calls.append("fetch") }
+
         func block(_ handle: BlockHandle, of reader: SSTableReader) throws(StorageError) -> Block {
             calls.append("block")
             let place = [reader.fileNumber, UInt64(handle.offset)]
@@ -72,7 +74,8 @@ struct MergeStartTests {
         #expect(try cursor.next())
         #expect(cursor.key.array == Self.entries[90].key)
         let calls = ["fetch", "fetch", "fetch", "block", "block", "block"]
-        #expect(blocks.calls == calls + calls)
+        // Index blocks, data blocks, and the data blocks behind these.
+        #expect(blocks.calls == calls + calls + calls.prefix(3))
         for entry in Self.entries[91...] {
             #expect(try cursor.next())
             #expect(cursor.key.array == entry.key)

@@ -65,6 +65,8 @@ package final class BlockCache {
     /// How many lines of a block's end are fetched: its restart points, which a cursor reads first, and in an index block the
     /// last key among them, between which and the first one a search begins.
     private static let tailLineCount = 5
+    /// How many lines of its start are fetched for a walk, which fetches the others as it goes.
+    private static let headLineCount = 5
     /// How many lines of memory are fetched for the next block: as far as its decompression looks ahead.
     private static let fetchedLinesMax = 8
 
@@ -121,6 +123,15 @@ package final class BlockCache {
     func fetch(_ handle: BlockHandle, fileNumber: UInt64) {
         guard let place = find(handle, fileNumber), let block = place.pointee.block else { return }
         prefetch(block.toOpaque())
+        fetchEnd(of: block, place.pointee.end)
+    }
+
+    /// The same, with the block's first entries and the place of the block that stands behind it in the file.
+    func fetchInOrder(_ handle: BlockHandle, fileNumber: UInt64) {
+        guard blockCount > 0 else { return }
+        table.fetch(BlockTable.hash(fileNumber, handle.end))
+        guard let place = find(handle, fileNumber), let block = place.pointee.block else { return }
+        prefetch(block.toOpaque(), lines: BlockCache.headLineCount)
         fetchEnd(of: block, place.pointee.end)
     }
 

@@ -111,6 +111,9 @@ struct BlockTable {
         return nil
     }
 
+    /// Has the place fetched at which `find` begins.
+    func fetch(_ hash: UInt64) { prefetch(places + start(hash)) }
+
     /// Adds a block that isn't there, with the reference that is counted for it.
     ///
     /// - Returns: the number of its place.

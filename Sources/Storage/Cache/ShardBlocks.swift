@@ -86,6 +86,10 @@ package final class ShardBlocks: BlockSource {
         cache.fetch(handle, fileNumber: reader.fileNumber)
     }
 
+    package func fetchInOrder(_ handle: BlockHandle, of reader: SSTableReader) {
+        cache.fetchInOrder(handle, fileNumber: reader.fileNumber)
+    }
+
     package func cachedBytes(
         at offset: Int,
         count: Int,

@@ -72,12 +72,13 @@ extension MergeCursor {
         return file._withUnsafeGuaranteedRef { cursor in
             if isReversed {
                 guard cursor.previousInBlock(sharing: commonCount) else { return false }
-                word = ~cursor.key.leadingWord(from: commonCount)
+                heads[index].word = ~cursor.key.leadingWord(from: commonCount)
+                heads[index].key = cursor.key
             } else {
-                guard cursor.nextInBlock(below: limit, from: commonCount, word: &word) else { return false }
+                guard let key = cursor.nextInBlock(below: limit, from: commonCount, word: &word) else { return false }
+                heads[index].word = word
+                heads[index].key = key
             }
-            heads[index].word = word
-            heads[index].key = cursor.key
             return true
         }
     }
@@ -126,12 +127,16 @@ extension MergeCursor {
     }
 
     /// Whether a key is of the partition at which the merge stands. Nearly always the tokens, with which both begin, tell others.
+    ///
+    /// - Parameter word: that of the key's head.
     @inline(__always)
-    func isInPartition(_ key: ByteView) -> Bool {
+    func isInPartition(_ key: ByteView, word: UInt64) -> Bool {
         guard partition.count > 0 else { return false }
         // All keys of a read within one partition begin with it.
         if partition.count <= commonCount { return Key.endsPartition(key, at: partition.count) }
-        return key.leadingWord() == partition.view.leadingWord() && Key.belongs(key, to: partition.view)
+        // A key that was put together a moment ago is slow to read.
+        let token = commonCount == 0 && !isReversed ? word : key.leadingWord()
+        return token == partition.view.leadingWord() && Key.belongs(key, to: partition.view)
     }
 
     func isWithinBounds(_ key: ByteView) -> Bool {

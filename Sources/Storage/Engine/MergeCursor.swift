@@ -168,7 +168,7 @@ package final class MergeCursor {
         guard findLeader(), heads[leader].word < endWord else { return false }
         let (key, value) = (heads[leader].key, valueOfSource(leader))
         guard RowFragment.isLasting(value) else { return false }
-        if !isInPartition(key) { enterPartition(of: key) }
+        if !isInPartition(key, word: heads[leader].word) { enterPartition(of: key) }
         guard key.count > partition.count, key[partition.count] == Key.clustered, !Key.isMarker(key) else { return false }
         (self.key, self.value) = (key, value)
         pending[0] = leader
@@ -191,7 +191,7 @@ package final class MergeCursor {
                 pendingCount = 0
                 return false
             }
-            if !isInPartition(key) { enterPartition(of: key) }
+            if !isInPartition(key, word: heads[pending[0]].word) { enterPartition(of: key) }
             if let source = passedSource { try synchronize(source) }
             if try take(key) { return true }
             if cost.work >= workEnd {
@@ -376,15 +376,19 @@ package final class MergeCursor {
         }
     }
 
+    @inline(__always)
     private func enterPartition(of key: ByteView) {
         partition.removeAll()
         partition.append(Key.partition(of: key))
         partitionDeletion = nil
         rangeDeletion = nil
-        if hasOpen {
-            for index in open.indices { open[index] = nil }
-            hasOpen = false
-        }
+        if hasOpen { closeAll() }
+    }
+
+    @inline(never)
+    private func closeAll() {
+        for index in open.indices { open[index] = nil }
+        hasOpen = false
     }
 
     // MARK: Taking an entry

@@ -126,32 +126,33 @@ final class BlockCursor {
     /// Moves to the next entry if the eight bytes of its key from `start` on, as `ByteView.leadingWord` gives them, are below
     /// `limit`. `word` holds those of the current key, which has at least `start` bytes, and then those of the next.
     ///
-    /// False, and nothing has changed, when they are not below, when the keys differ before `start`, at the end of the block and
-    /// at a malformed entry: `next` tells these apart.
+    /// - Returns: the new key, which would take longer to read from where it has just been stored. Nil, and nothing has changed,
+    ///   when the bytes are not below, when the keys differ before `start`, at the end of the block and at a malformed entry:
+    ///   `next` tells these apart.
     @inline(__always)
-    func next(below limit: UInt64, from start: Int, word: inout UInt64) -> Bool {
+    func next(below limit: UInt64, from start: Int, word: inout UInt64) -> ByteView? {
         guard isValid, nextOffset < entriesEnd, let lengths = readLengths(at: nextOffset),
             lengths.shared <= keyCount
-        else { return false }
+        else { return nil }
         let suffix = ByteView(base + lengths.bodyOffset, count: lengths.unshared)
         var nextWord = word
         let kept = lengths.shared - start
         if kept < 0 {
             // At a restart point the whole key stands there.
-            guard suffix.hasPrefix(ByteView(keyBase + lengths.shared, count: -kept)) else { return false }
+            guard suffix.hasPrefix(ByteView(keyBase + lengths.shared, count: -kept)) else { return nil }
             nextWord = suffix.leadingWord(from: -kept)
         } else if kept < 8 {
             // What both keys have of the word stays, and the rest is how the suffix begins.
             let keptBits = UInt64(8 * kept)
             nextWord = word & ~(UInt64.max &>> keptBits) | suffix.leadingWord() &>> keptBits
         }
-        guard nextWord < limit else { return false }
+        guard nextWord < limit else { return nil }
         word = nextWord
         trailPosition = -1
         stand(at: nextOffset, lengths)
         // A merge reads several blocks in turn, a little of each: the processor by itself fetches too late what comes next.
         prefetch(base + nextOffset + BlockCursor.fetchedAhead, lines: 2)
-        return true
+        return ByteView(keyBase, count: lengths.shared &+ lengths.unshared)
     }
 
     /// Has the lines fetched with which the entries begin, of which a walk will fetch more.
@@ -215,6 +216,12 @@ final class BlockCursor {
         return nil
     }
 
+    /// The value of the entry after the current one; nil at the last, and before a malformed one.
+    var valueOfNext: ByteView? {
+        guard isValid, nextOffset < entriesEnd, let next = readLengths(at: nextOffset) else { return nil }
+        return ByteView(base + (next.bodyOffset + next.unshared), count: next.valueCount)
+    }
+
     /// The key after the current one; nil at the last.
     ///
     /// The cursor stays; for messages.
@@ -246,27 +253,26 @@ final class BlockCursor {
         let unshared: Int
         let valueCount: Int
         let bodyOffset: Int
-        var end: Int { bodyOffset + unshared + valueCount }
+        /// No part is longer than a block: the sum can't overflow.
+        var end: Int { bodyOffset &+ unshared &+ valueCount }
     }
 
     /// Reads an entry's lengths and checks that it ends within the entries; nil if it doesn't.
     @inline(__always)
     func readLengths(at offset: Int) -> Lengths? {
-        if offset + 3 <= entriesEnd {
-            let shared = base.load(fromByteOffset: offset, as: UInt8.self)
-            let unshared = base.load(fromByteOffset: offset + 1, as: UInt8.self)
-            let valueCount = base.load(fromByteOffset: offset + 2, as: UInt8.self)
-            if (shared | unshared | valueCount) < 0x80 {
-                let lengths = Lengths(
-                    shared: Int(shared),
-                    unshared: Int(unshared),
-                    valueCount: Int(valueCount),
-                    bodyOffset: offset + 3
-                )
-                return lengths.end <= entriesEnd ? lengths : nil
-            }
-        }
-        return readLongLengths(at: offset)
+        guard entriesEnd &- offset >= 4 else { return readLongLengths(at: offset) }
+        // Most keys have less than 128 bytes, and most values less than 16 kB: then their length has one byte or two.
+        let word = Int(UInt32(littleEndian: base.loadUnaligned(fromByteOffset: offset, as: UInt32.self)))
+        let hasSecond = word >> 23 & 1
+        let second = word >> 24 & (0 &- hasSecond)
+        guard word & 0x8080 | second & 0x80 == 0 else { return readLongLengths(at: offset) }
+        let lengths = Lengths(
+            shared: word & 0x7F,
+            unshared: word >> 8 & 0x7F,
+            valueCount: word >> 16 & 0x7F | second << 7,
+            bodyOffset: offset &+ 3 &+ hasSecond
+        )
+        return lengths.end <= entriesEnd ? lengths : nil
     }
 
     @inline(never)

@@ -16,6 +16,9 @@ package protocol BlockSource: AnyObject {
     /// about to ask for several blocks.
     func fetch(_ handle: BlockHandle, of reader: SSTableReader)
 
+    /// The same for whoever walks through the file: also the block's first entries, and what finds the one behind it.
+    func fetchInOrder(_ handle: BlockHandle, of reader: SSTableReader)
+
     /// `count` bytes of a block from `offset` on, valid until the source is asked for a block or a page of a filter; nil if it
     /// doesn't have the block in memory, or the block has fewer.
     ///
@@ -44,6 +47,8 @@ package protocol BlockSource: AnyObject {
 
 extension BlockSource {
     package func fetch(_ handle: BlockHandle, of reader: SSTableReader) {}
+
+    package func fetchInOrder(_ handle: BlockHandle, of reader: SSTableReader) {}
 
     package func cachedBytes(
         at offset: Int,

@@ -112,7 +112,7 @@ package final class SSTableCursor {
     /// Whoever seeks in several files takes each step in all of them before the next: so the memory of all is waited for at
     /// once, not of one after the other.
     enum SeekStep: CaseIterable {
-        case findIndexBlock, fetchIndexBlock, findDataBlock, fetchDataBlock, loadDataBlock, findEntry
+        case findIndexBlock, fetchIndexBlock, findDataBlock, fetchDataBlock, loadDataBlock, findEntry, fetchNextBlock
     }
 
     /// Takes one step of a seek to the first entry whose key is not below `target`.
@@ -141,12 +141,13 @@ package final class SSTableCursor {
             // One that is malformed is for the next step to complain of.
             if let handle = try? IndexEntry.handle(in: top.value) { source.fetch(handle, of: reader) }
         case .findDataBlock: try findDataBlock(target, orFirst: true)
-        case .fetchDataBlock: source.fetch(block.handle, of: reader)
+        case .fetchDataBlock: source.fetchInOrder(block.handle, of: reader)
         case .loadDataBlock: try loadData()
         case .findEntry:
             try findEntry(atOrAfter: target)
             // The rows are read when all files have been searched.
             if isValid { data.fetchEntries() }
+        case .fetchNextBlock: if isValid { fetchNextBlock() }
         }
     }
 
@@ -185,10 +186,10 @@ package final class SSTableCursor {
     }
 
     /// Moves to the next entry as `BlockCursor.next(below:from:word:)` does, in a block without markers: then no range deletion
-    /// begins or ends on the way, and no error can. False, and nothing has changed, for any other step.
+    /// begins or ends on the way, and no error can. Nil, and nothing has changed, for any other step.
     @inline(__always)
-    func nextInBlock(below limit: UInt64, from start: Int, word: inout UInt64) -> Bool {
-        isValid && !block.hasMarkers && data.next(below: limit, from: start, word: &word)
+    func nextInBlock(below limit: UInt64, from start: Int, word: inout UInt64) -> ByteView? {
+        isValid && !block.hasMarkers ? data.next(below: limit, from: start, word: &word) : nil
     }
 
     /// The same backward, as `BlockCursor.previous(sharing:)` does.
@@ -348,6 +349,14 @@ package final class SSTableCursor {
         data.fetchStart()
         guard data.seekToFirst() else { throw malformed(block.handle, "a block with entries") }
         try enter(openDeletion: block.openDeletion)
+        fetchNextBlock()
+    }
+
+    /// Has the data block behind the current one fetched, so that a walk doesn't wait for memory with each.
+    private func fetchNextBlock() {
+        // An entry that is malformed is complained of when the walk gets there.
+        guard let value = index.valueOfNext, let handle = try? IndexEntry.handle(in: value) else { return }
+        source.fetchInOrder(handle, of: reader)
     }
 
     func enterLastOfBlock() throws(StorageError) {
