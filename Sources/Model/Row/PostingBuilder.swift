@@ -18,7 +18,16 @@ package final class PostingBuilder {
         let type: CQLType
         let analysis: TermAnalysis?
     }
+    private struct ExtractedTarget {
+        let index: IndexSchema
+        let extractor: any TermExtractor
+        var multikeyFields: UInt32 = 0
+    }
 
+    /// The ids of the indexes whose postings it makes: not those with a definition for which there is no extractor.
+    package private(set) var covered: [UInt32] = []
+    private var extracted: [ExtractedTarget] = []
+    private var terms = TermList()
     private var byColumn: [UInt32: [CellTarget]] = [:]
     private var clustering: [KeyTarget] = []
     private var partitionKey: [KeyTarget] = []
@@ -32,9 +41,16 @@ package final class PostingBuilder {
     private var marks: [(start: Int, place: Int)] = []
 
     /// A builder for the indexes that `table` has, or for others.
-    package init(_ table: TableSchema, indexes: [IndexSchema]? = nil) {
+    package init(_ table: TableSchema, indexes: [IndexSchema]? = nil, extractors: TermExtractorFactory? = nil) {
         self.table = table
         for index in indexes ?? table.indexes {
+            if let definition = index.definition {
+                guard let extractor = extractors?(definition) else { continue }
+                extracted.append(ExtractedTarget(index: index, extractor: extractor))
+                covered.append(index.id)
+                continue
+            }
+            covered.append(index.id)
             guard let column = table.column(of: index) else { continue }
             let analysis = TermAnalysis(index, column.type)
             switch column.kind {
@@ -52,6 +68,9 @@ package final class PostingBuilder {
             }
         }
     }
+
+    /// `TermList.multikeyFields` of an index, over all fragments so far.
+    package func multikeyFields(of index: UInt32) -> UInt32 { extracted.first { $0.index.id == index }?.multikeyFields ?? 0 }
 
     /// How many postings the last fragment has.
     package var count: Int { marks.count }
@@ -87,6 +106,7 @@ package final class PostingBuilder {
             guard cell.flags.hasValue, now.map({ cell.isLive(at: $0) }) ?? true else { continue }
             isThere = true
             for target in byColumn[cell.column] ?? [] { append(cell, target, place) }
+            if !extracted.isEmpty, !isStatic { try appendExtracted(cell, key) }
         }
         guard isThere else { return }
         if !isStatic, !clustering.isEmpty { try appendClustering(key, partitionLength) }
@@ -111,6 +131,21 @@ package final class PostingBuilder {
         default: return bytes.truncate(to: start)
         }
         end(start, place)
+    }
+
+    private func appendExtracted(_ cell: Cell, _ key: ByteView) throws(MalformedBytes) {
+        for number in extracted.indices where extracted[number].index.column == cell.column {
+            scratch.removeAll()
+            var reader = ByteReader(key)
+            _ = try Key.readPartitionKey(from: &reader, into: &scratch)
+            terms.fill(by: extracted[number].extractor, cell: cell.value, partitionKey: scratch.view)
+            extracted[number].multikeyFields |= terms.multikeyFields
+            for term in 0..<terms.count {
+                let start = begin(extracted[number].index)
+                bytes.append(terms[term])
+                end(start, key)
+            }
+        }
     }
 
     private func appendClustering(

@@ -30,6 +30,10 @@ package struct IndexSchema: Hashable, Sendable {
     package let implementation: String?
     /// What `WITH OPTIONS` gave.
     package let options: [String: String]
+    /// What a `TermExtractor` makes the terms by; nil for an index of CQL. Opaque here.
+    ///
+    /// A change that gives other terms needs a new `id`. Such an index is on a regular column.
+    package let definition: [UInt8]?
 
     package init(
         id: UInt32,
@@ -37,7 +41,8 @@ package struct IndexSchema: Hashable, Sendable {
         column: UInt32,
         part: IndexPart,
         implementation: String? = nil,
-        options: [String: String] = [:]
+        options: [String: String] = [:],
+        definition: [UInt8]? = nil
     ) {
         self.id = id
         self.name = name
@@ -45,6 +50,7 @@ package struct IndexSchema: Hashable, Sendable {
         self.part = part
         self.implementation = implementation
         self.options = options
+        self.definition = definition
     }
 
     /// Whether several indexes of this kind answer a query together, and ranges too.

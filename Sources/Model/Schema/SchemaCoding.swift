@@ -8,13 +8,19 @@ internal import Synchronization
 // told apart: 2 is 1 and indexes, and is written for tables that have or had some; 3 is 2 and what makes the
 // table a materialized view. 4 is the definitions of the user-defined types that columns have, and then the table in one of
 // the other forms: it is complete by itself. 5 says that the table has COMPACT STORAGE, and then it comes in one of the other
-// forms, 4 included.
+// forms, 4 included. 6 is the folder name and the collection definition, and then the table in one of the other forms; only in
+// it may an index have a definition (docs/formats/schema.md).
 
 private let formatVersion: UInt8 = 1
 private let indexedVersion: UInt8 = 2
 private let viewVersion: UInt8 = 3
 private let typesVersion: UInt8 = 4
 private let compactVersion: UInt8 = 5
+private let collectionVersion: UInt8 = 6
+
+/// Bits of the byte that says which optional parts an index has.
+private let indexHasImplementation: UInt8 = 1
+private let indexHasDefinition: UInt8 = 2
 
 /// What stands before the parts of a table.
 private struct TableHead {
@@ -23,6 +29,8 @@ private struct TableHead {
     /// The user-defined types that the table's columns are made of.
     var types: [String: UserType] = [:]
     var isCompact = false
+    var folderName: String?
+    var collection: [UInt8]?
 }
 
 extension ByteWriter {
@@ -74,10 +82,10 @@ extension ByteReader {
 
     fileprivate mutating func readVersion() throws(MalformedBytes) -> UInt8 {
         let version = try readByte()
-        guard (formatVersion...compactVersion).contains(version) else {
+        guard (formatVersion...collectionVersion).contains(version) else {
             throw MalformedBytes(
                 offset: offset - 1,
-                expected: "schema format \(compactVersion), not \(version) of a newer Tholos"
+                expected: "schema format \(collectionVersion), not \(version) of a newer Tholos"
             )
         }
         return version
@@ -93,6 +101,11 @@ extension ByteReader {
 
     fileprivate mutating func readTableHead() throws(MalformedBytes) -> TableHead {
         var head = TableHead(version: try readVersion())
+        if head.version == collectionVersion {
+            head.folderName = try readText()
+            head.collection = try readByte() == 0 ? nil : try readLengthPrefixed().array
+            head.version = try readVersion()
+        }
         if head.version == compactVersion {
             head.isCompact = true
             head.version = try readVersion()
@@ -157,6 +170,12 @@ extension TableSchema {
     package func encode(to writer: inout ByteWriter) { writer.append(encoded) }
 
     private func encodeParts(to writer: inout ByteWriter) {
+        if collection != nil || folderName != name || indexes.contains(where: { $0.definition != nil }) {
+            writer.append(collectionVersion)
+            writer.append(text: folderName)
+            writer.append(collection == nil ? 0 : 1)
+            if let collection { writer.append(lengthPrefixed: collection) }
+        }
         if isCompact { writer.append(compactVersion) }
         let types = userTypes
         if !types.isEmpty {
@@ -251,7 +270,9 @@ extension TableSchema {
             indexes: indexes,
             nextIndexID: nextIndexID,
             view: view,
-            isCompact: head.isCompact
+            isCompact: head.isCompact,
+            collection: head.collection,
+            folderName: head.folderName
         )
     }
 }
@@ -311,8 +332,9 @@ extension IndexSchema {
         writer.append(text: name)
         writer.appendVarint(UInt64(column))
         writer.append(part.rawValue)
-        writer.append(implementation == nil ? 0 : 1)
+        writer.append((implementation == nil ? 0 : indexHasImplementation) | (definition == nil ? 0 : indexHasDefinition))
         if let implementation { writer.append(text: implementation) }
+        if let definition { writer.append(lengthPrefixed: definition) }
         writer.append(map: options)
     }
 
@@ -324,14 +346,17 @@ extension IndexSchema {
         guard let part = IndexPart(rawValue: try reader.readByte()) else {
             throw MalformedBytes(offset: reader.offset - 1, expected: "a part of a column")
         }
-        let implementation = try reader.readByte() == 0 ? nil : try reader.readText()
+        let flags = try reader.readByte()
+        let implementation = flags & indexHasImplementation == 0 ? nil : try reader.readText()
+        let definition = flags & indexHasDefinition == 0 ? nil : try reader.readLengthPrefixed().array
         self.init(
             id: id,
             name: name,
             column: column,
             part: part,
             implementation: implementation,
-            options: try reader.readMap()
+            options: try reader.readMap(),
+            definition: definition
         )
     }
 }

@@ -25,6 +25,10 @@ package final class TableSchema: Sendable {
     package let view: ViewDefinition?
     /// Whether it was made `WITH COMPACT STORAGE`. It is stored as all others are, and only behaves as such a table.
     package let isCompact: Bool
+    /// The document layer's definition of a collection or of one of its hidden tables; nil for tables of CQL. Opaque here.
+    package let collection: [UInt8]?
+    /// Names the table's folder, with `storageID`. Safe in a path, and kept when the table is renamed.
+    package let folderName: String
 
     /// The partition key's columns, in order.
     package let partitionKey: [ColumnSchema]
@@ -58,7 +62,9 @@ package final class TableSchema: Sendable {
         indexes: [IndexSchema] = [],
         nextIndexID: UInt32 = 1,
         view: ViewDefinition? = nil,
-        isCompact: Bool = false
+        isCompact: Bool = false,
+        collection: [UInt8]? = nil,
+        folderName: String? = nil
     ) {
         let keyOrder = { (a: ColumnSchema, b: ColumnSchema) in a.position < b.position }
         let nameOrder = { (a: ColumnSchema, b: ColumnSchema) in
@@ -75,6 +81,8 @@ package final class TableSchema: Sendable {
         self.nextIndexID = nextIndexID
         self.view = view
         self.isCompact = isCompact
+        self.collection = collection
+        self.folderName = FolderName.safe(folderName ?? name)
         isCounter = columns.contains { $0.type == .counter }
         self.partitionKey = columns.filter { $0.kind == .partitionKey }.sorted(by: keyOrder)
         self.clustering = columns.filter { $0.kind == .clustering }.sorted(by: keyOrder)
@@ -105,7 +113,10 @@ package final class TableSchema: Sendable {
     package var keepsEmptyRows: Bool { !isCompact || regulars.isEmpty }
 
     /// The same table with some parts changed.
+    ///
+    /// To rename a table, drop its old name and put the renamed one in one change: its ids stay, and so do its rows.
     package func changing(
+        name: String? = nil,
         storageID: UUID? = nil,
         columns: [ColumnSchema]? = nil,
         nextColumnID: UInt32? = nil,
@@ -113,13 +124,14 @@ package final class TableSchema: Sendable {
         droppedColumns: [DroppedColumn]? = nil,
         indexes: [IndexSchema]? = nil,
         nextIndexID: UInt32? = nil,
-        isCompact: Bool? = nil
+        isCompact: Bool? = nil,
+        collection: [UInt8]? = nil
     ) -> TableSchema {
         TableSchema(
             id: id,
             storageID: storageID ?? self.storageID,
             keyspace: keyspace,
-            name: name,
+            name: name ?? self.name,
             columns: columns ?? self.columns,
             nextColumnID: nextColumnID ?? self.nextColumnID,
             options: options ?? self.options,
@@ -127,7 +139,9 @@ package final class TableSchema: Sendable {
             indexes: indexes ?? self.indexes,
             nextIndexID: nextIndexID ?? self.nextIndexID,
             view: view,
-            isCompact: isCompact ?? self.isCompact
+            isCompact: isCompact ?? self.isCompact,
+            collection: collection ?? self.collection,
+            folderName: folderName
         )
     }
 }

@@ -1,0 +1,54 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import Bytes
+
+/// Computes the terms of an index that has a `definition`: storage knows neither the definition nor the cell's format.
+///
+/// An extractor is used by one thread, so it may keep scratch memory.
+package protocol TermExtractor {
+    /// Appends the terms of one cell to `terms`, which is empty; none if the index leaves the row out.
+    ///
+    /// It can't fail, since it runs after the commit log has the write, and equal input must give equal terms.
+    /// Terms are compared with `memcmp`. Each ends with `partitionKey`, so that ties come in key order, and no term is a
+    /// prefix of another. They may come in any order, and more than once.
+    func extract(cell: ByteView, partitionKey: ByteView, into terms: inout TermList)
+}
+
+/// Makes the extractor for an index definition, or nil if this process doesn't understand it. Called from any thread.
+package typealias TermExtractorFactory = @Sendable (_ definition: [UInt8]) -> (any TermExtractor)?
+
+/// The terms of one cell. Reused from row to row.
+package struct TermList: ~Copyable {
+    /// The terms, one after the other. Append a term here and call `endTerm`, or use `append`.
+    package var bytes = ByteWriter(capacity: 256)
+    /// Bit `n` says that field `n` of the index has several values in this cell.
+    ///
+    /// If a cell has different terms and no bit is set, all fields count as multikey.
+    package var multikeyFields: UInt32 = 0
+    private var ends: [Int] = []
+
+    package init() {}
+
+    package var count: Int { ends.count }
+
+    /// A term, valid until the list changes.
+    package subscript(number: Int) -> ByteView { bytes.view[(number == 0 ? 0 : ends[number - 1])..<ends[number]] }
+
+    /// Makes a term of what was appended to `bytes` since the last one.
+    package mutating func endTerm() { ends.append(bytes.count) }
+
+    package mutating func append(_ term: ByteView) {
+        bytes.append(term)
+        endTerm()
+    }
+
+    /// Replaces the content with the terms of a cell.
+    package mutating func fill(by extractor: any TermExtractor, cell: ByteView, partitionKey: ByteView) {
+        bytes.removeAll(keepingAtMost: 1 << 20)
+        ends.removeAll(keepingCapacity: true)
+        multikeyFields = 0
+        extractor.extract(cell: cell, partitionKey: partitionKey, into: &self)
+        guard multikeyFields == 0, count > 1 else { return }
+        for number in 1..<count where !self[number].equals(self[0]) { multikeyFields = .max }
+    }
+}
