@@ -79,6 +79,14 @@ let package = Package(
             swiftSettings: settings
         ),
 
+        // BSON: values, documents, their order, Extended JSON. Pure values.
+        system("CDecimal", "libintelrdfpmath-dev"),
+        .target(name: "BSON", dependencies: ["Bytes", "CDecimal", "Model"], swiftSettings: settings),
+
+        // DocumentQuery: MongoDB's query language: filters, updates, expressions, pipelines, index plans. No I/O.
+        system("CPCRE2", "libpcre2-dev"),
+        .target(name: "DocumentQuery", dependencies: ["BSON", "Bytes", "CPCRE2", "Model"], swiftSettings: settings),
+
         // Environment: clock, files, network, randomness, executors.
         system("CUIO", "libc6-dev"),
         .target(
@@ -313,7 +321,7 @@ let package = Package(
         .executableTarget(
             name: "tholos",
             dependencies: [
-                "Admin", "Bench", "Import", "Model", "SSTableTool", "Server", "Shell", "Simulator",
+                "Admin", "Bench", "DocumentQuery", "Import", "Model", "SSTableTool", "Server", "Shell", "Simulator",
                 .product(name: "ArgumentParser", package: "swift-argument-parser"),
             ],
             swiftSettings: settings

@@ -9,6 +9,8 @@ enum ImportRule {
         ("Model", ["Bytes", "Synchronization"]),
         ("Environment", ["Bytes", "CUIO", "Glibc", "Model", "Synchronization"]),
         ("Cluster", ["Bytes", "Model"]),
+        ("BSON", ["Bytes", "CDecimal", "Glibc", "Model"]),
+        ("DocumentQuery", ["BSON", "Bytes", "CPCRE2", "Glibc", "Model", "Synchronization"]),
         ("CQLProtocol", ["Bytes", "Model"]),
         (
             "Transport",

@@ -1,0 +1,108 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import Bytes
+
+/// A BSON document: immutable, well-formed bytes whose fields are decoded on access.
+///
+/// Copies and embedded documents share one buffer. `==` compares bytes.
+package struct Document: @unchecked Sendable {  // The bytes never change, and `owner` keeps them.
+    /// The most bytes of a document that is stored or returned.
+    package static let sizeMax = 16 << 20
+    /// The most levels of a stored document.
+    package static let depthMax = 100
+
+    private final class Buffer {
+        let memory: UnsafeMutableRawBufferPointer
+
+        init(copying bytes: ByteView) {
+            memory = .allocate(byteCount: bytes.count, alignment: 1)
+            memory.copyMemory(from: bytes.buffer)
+        }
+
+        deinit { memory.deallocate() }
+    }
+
+    private let owner: Buffer?
+    /// The encoded document, valid as long as this value lives.
+    package let bytes: ByteView
+
+    private init(owner: Buffer?, bytes: ByteView) {
+        self.owner = owner
+        self.bytes = bytes
+    }
+
+    /// The document without fields.
+    package init() {
+        let empty: StaticString = "\u{5}\0\0\0\0"
+        self.init(owner: nil, bytes: ByteView(empty.utf8Start, count: 5))
+    }
+
+    /// Copies bytes that are known to be well-formed: built here, or validated before they were stored.
+    package init(trusted bytes: ByteView) {
+        let buffer = Buffer(copying: bytes)
+        self.init(owner: buffer, bytes: ByteView(UnsafeRawBufferPointer(buffer.memory)))
+    }
+
+    /// Uses well-formed bytes in place. Neither the document nor a value taken from it may outlive them.
+    package init(borrowing bytes: ByteView) { self.init(owner: nil, bytes: bytes) }
+
+    /// Checks bytes from outside and copies them.
+    package init(validating bytes: ByteView, depthMax: Int = Validator.depthMax) throws(DocumentError) {
+        try Validator.validate(bytes, depthMax: depthMax)
+        self.init(trusted: bytes)
+    }
+
+    /// Field names must not contain NUL.
+    package init(_ fields: some Sequence<(String, Value)>) {
+        var builder = DocumentBuilder()
+        for (name, value) in fields { builder.append(name, value) }
+        self = builder.finish()
+    }
+
+    /// The document or array in `part`, which lies within `bytes`.
+    package func embedded(_ part: ByteView) -> Document { Document(owner: owner, bytes: part) }
+
+    /// A copy in a buffer of its own.
+    package var detached: Document { Document(trusted: bytes) }
+
+    package var size: Int { bytes.count }
+    package var isEmpty: Bool { bytes.count == 5 }
+    package var array: [UInt8] { withExtendedLifetime(owner) { bytes.array } }
+    package var first: Field? { first { _ in true } }
+
+    /// The first field of a name.
+    package func field(_ name: ByteView) -> Field? { first { $0.nameBytes.equals(name) } }
+
+    /// The first field of a name.
+    package func field(_ name: String) -> Field? {
+        var name = name
+        return name.withUTF8 { field(ByteView(UnsafeRawBufferPointer($0))) }
+    }
+
+    /// The value of the first field of a name. A dot in the name is no path.
+    package subscript(name: String) -> Value? { field(name)?.value }
+
+    /// The levels of documents and arrays, this one included.
+    package var depth: Int { 1 + reduce(0) { Swift.max($0, $1.container?.depth ?? 0) } }
+}
+
+extension Document: Sequence {
+    package struct Iterator: IteratorProtocol {
+        fileprivate let document: Document
+        fileprivate var offset = 4
+
+        package mutating func next() -> Field? {
+            guard let field = Field(in: document, at: offset) else { return nil }
+            offset += field.bytes.count
+            return field
+        }
+    }
+
+    package func makeIterator() -> Iterator { Iterator(document: self) }
+}
+
+extension Document: Equatable, ExpressibleByDictionaryLiteral {
+    package static func == (a: Document, b: Document) -> Bool { withExtendedLifetime((a, b)) { a.bytes.equals(b.bytes) } }
+
+    package init(dictionaryLiteral fields: (String, Value)...) { self.init(fields) }
+}

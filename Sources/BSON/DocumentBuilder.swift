@@ -1,0 +1,121 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Bytes
+
+/// Encodes a document field by field. The caller enforces limits of size and depth.
+///
+/// NUL cannot stand in a name or a regular expression. Callers refuse it in users' text; here it is left out, so that the
+/// result is always well-formed.
+package struct DocumentBuilder: Sendable {
+    private var bytes: [UInt8] = []
+
+    /// Where an embedded document or array begins.
+    package struct Mark: Sendable { fileprivate let offset: Int }
+
+    package init(capacity: Int = 128) {
+        bytes.reserveCapacity(capacity)
+        bytes.append(integer: Int32(0))
+    }
+
+    /// The size that the document would have if it ended here.
+    package var size: Int { bytes.count + 1 }
+
+    package mutating func append(_ name: String, _ value: Value) {
+        appendHeader(value.type, name)
+        appendPayload(value)
+    }
+
+    /// Copies a field as it is.
+    package mutating func append(_ field: Field) { withExtendedLifetime(field) { bytes.append(contentsOf: field.bytes.buffer) } }
+
+    /// Copies the value of a field under another name.
+    package mutating func append(_ name: String, valueOf field: Field) {
+        appendHeader(field.type, name)
+        withExtendedLifetime(field) { bytes.append(contentsOf: field.payload.buffer) }
+    }
+
+    /// Copies all fields of a document.
+    package mutating func append(contentsOf document: Document) {
+        withExtendedLifetime(document) { bytes.append(contentsOf: document.bytes[4..<document.size - 1].buffer) }
+    }
+
+    /// Opens an embedded document or array: what is appended until `end` goes into it. Array elements are named "0", "1", ….
+    package mutating func begin(_ name: String, isArray: Bool = false) -> Mark {
+        appendHeader(isArray ? .array : .document, name)
+        return open()
+    }
+
+    package mutating func end(_ mark: Mark) {
+        bytes.append(0)
+        putLength(at: mark)
+    }
+
+    package consuming func finish() -> Document {
+        end(Mark(offset: 0))
+        return bytes.withView { Document(trusted: $0) }
+    }
+
+    private mutating func open() -> Mark {
+        bytes.append(integer: Int32(0))
+        return Mark(offset: bytes.count - 4)
+    }
+
+    private mutating func putLength(at mark: Mark) {
+        let length = Int32(clamping: bytes.count - mark.offset).littleEndian
+        bytes.withUnsafeMutableBytes { $0.storeBytes(of: length, toByteOffset: mark.offset, as: Int32.self) }
+    }
+
+    private mutating func appendHeader(_ type: BSONType, _ name: String) {
+        bytes.append(type.rawValue)
+        appendCString(name)
+    }
+
+    private mutating func appendCString(_ text: String) {
+        for byte in text.utf8 where byte != 0 { bytes.append(byte) }
+        bytes.append(0)
+    }
+
+    private mutating func appendString(_ text: String) {
+        bytes.append(integer: Int32(clamping: text.utf8.count + 1).littleEndian)
+        bytes.append(contentsOf: text.utf8)
+        bytes.append(0)
+    }
+
+    private mutating func appendPayload(_ value: Value) {
+        switch value {
+        case .undefined, .null, .minKey, .maxKey: break
+        case .double(let number): bytes.append(integer: number.bitPattern.littleEndian)
+        case .string(let text), .code(let text), .symbol(let text): appendString(text)
+        case .document(let document): withExtendedLifetime(document) { bytes.append(contentsOf: document.bytes.buffer) }
+        case .array(let values):
+            let mark = open()
+            for (index, element) in values.enumerated() { append(String(index), element) }
+            end(mark)
+        case .binary(let subtype, let data):
+            bytes.append(integer: Int32(clamping: data.count).littleEndian)
+            bytes.append(subtype)
+            bytes.append(contentsOf: data)
+        case .objectID(let id): id.append(to: &bytes)
+        case .bool(let flag): bytes.append(flag ? 1 : 0)
+        case .date(let number), .int64(let number): bytes.append(integer: number.littleEndian)
+        case .regex(let pattern, let options):
+            appendCString(pattern)
+            appendCString(options)
+        case .dbPointer(let name, let id):
+            appendString(name)
+            id.append(to: &bytes)
+        case .codeWithScope(let code, let scope):
+            let mark = open()
+            appendString(code)
+            appendPayload(.document(scope))
+            putLength(at: mark)
+        case .int32(let number): bytes.append(integer: number.littleEndian)
+        case .timestamp(let seconds, let increment):
+            bytes.append(integer: increment.littleEndian)
+            bytes.append(integer: seconds.littleEndian)
+        case .decimal(let number):
+            bytes.append(integer: number.low.littleEndian)
+            bytes.append(integer: number.high.littleEndian)
+        }
+    }
+}

@@ -1,0 +1,105 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import Bytes
+
+/// One element of a document, still encoded. Its views are valid as long as it lives.
+package struct Field: @unchecked Sendable {  // The views are into `parent`, which never changes.
+    private let parent: Document
+    package let type: BSONType
+    /// The whole element: type, name and payload.
+    package let bytes: ByteView
+    private let nameLength: Int
+
+    /// Nil at the end of the document.
+    init?(in parent: Document, at offset: Int) {
+        let rest = parent.bytes.dropFirst(offset)
+        guard let type = BSONType(rawValue: rest[0]) else { return nil }
+        let nameLength = rest.dropFirst(1).cStringLength
+        self.parent = parent
+        self.type = type
+        self.nameLength = nameLength
+        bytes = rest.prefix(nameLength + 2 + Field.payloadSize(type, rest.dropFirst(nameLength + 2)))
+    }
+
+    private static func payloadSize(_ type: BSONType, _ payload: ByteView) -> Int {
+        switch type {
+        case .undefined, .null, .minKey, .maxKey: return 0
+        case .bool: return 1
+        case .int32: return 4
+        case .double, .date, .timestamp, .int64: return 8
+        case .objectID: return 12
+        case .decimal: return 16
+        case .string, .code, .symbol: return 4 + payload.length
+        case .document, .array, .codeWithScope: return payload.length
+        case .binary: return 5 + payload.length
+        case .dbPointer: return 16 + payload.length
+        case .regex:
+            let pattern = payload.cStringLength + 1
+            return pattern + payload.dropFirst(pattern).cStringLength + 1
+        }
+    }
+
+    package var nameBytes: ByteView { bytes[1..<1 + nameLength] }
+    package var name: String { withExtendedLifetime(parent) { nameBytes.text } }
+    /// The encoded value.
+    package var payload: ByteView { bytes.dropFirst(nameLength + 2) }
+
+    /// The UTF-8 of a string or symbol.
+    package var stringBytes: ByteView? { type == .string || type == .symbol ? payload.lengthPrefixedText : nil }
+
+    /// An embedded document, or an array as the document of its elements. Decodes nothing.
+    package var container: Document? { type == .document || type == .array ? parent.embedded(payload) : nil }
+
+    /// Allocates only for arrays, binary data, the rare types and text of more than 15 bytes.
+    package var value: Value {
+        defer { extendLifetime(parent) }
+        let payload = payload
+        switch type {
+        case .double: return .double(Double(bitPattern: payload.loadLittleEndian(0, as: UInt64.self)))
+        case .string: return .string(payload.lengthPrefixedText.text)
+        case .document: return .document(parent.embedded(payload))
+        case .array: return .array(parent.embedded(payload).map(\.value))
+        case .binary: return .binary(subtype: payload[4], payload.dropFirst(5).array)
+        case .undefined: return .undefined
+        case .objectID: return .objectID(ObjectID(payload))
+        case .bool: return .bool(payload[0] != 0)
+        case .date: return .date(payload.loadLittleEndian(0, as: Int64.self))
+        case .null: return .null
+        case .regex:
+            let end = payload.cStringLength
+            return .regex(pattern: payload.prefix(end).text, options: payload[end + 1..<payload.count - 1].text)
+        case .dbPointer: return .dbPointer(payload.lengthPrefixedText.text, ObjectID(payload.dropFirst(payload.count - 12)))
+        case .code: return .code(payload.lengthPrefixedText.text)
+        case .symbol: return .symbol(payload.lengthPrefixedText.text)
+        case .codeWithScope:
+            let code = payload.dropFirst(4)
+            return .codeWithScope(code.lengthPrefixedText.text, parent.embedded(code.dropFirst(4 + code.length)))
+        case .int32: return .int32(payload.loadLittleEndian(0, as: Int32.self))
+        case .timestamp:
+            return .timestamp(
+                seconds: payload.loadLittleEndian(4, as: UInt32.self),
+                increment: payload.loadLittleEndian(0, as: UInt32.self)
+            )
+        case .int64: return .int64(payload.loadLittleEndian(0, as: Int64.self))
+        case .decimal:
+            let (low, high) = (payload.loadLittleEndian(0, as: UInt64.self), payload.loadLittleEndian(8, as: UInt64.self))
+            return .decimal(Decimal128(low: low, high: high))
+        case .minKey: return .minKey
+        case .maxKey: return .maxKey
+        }
+    }
+}
+
+extension ByteView {
+    /// The int32 at the start.
+    var length: Int { Int(loadLittleEndian(0, as: Int32.self)) }
+    var lengthPrefixedText: ByteView { self[4..<3 + length] }
+    var text: String { String(decoding: buffer, as: UTF8.self) }
+
+    /// The bytes before the first NUL; all if there is none.
+    var cStringLength: Int {
+        var length = 0
+        while length < count, base.load(fromByteOffset: length, as: UInt8.self) != 0 { length += 1 }
+        return length
+    }
+}

@@ -1,0 +1,30 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import BSON
+
+/// Documents in batches: a scan, or a stage over another stream. One task at a time uses a stream.
+package protocol DocumentStream: AnyObject {
+    /// The next documents; nil at the end. A batch may be empty.
+    ///
+    /// - Parameter wanted: how many the caller needs at most, or `Int.max`. It is a hint that keeps scans short under a limit;
+    ///   more or fewer may come.
+    func next(wanted: Int) async throws(DocumentError) -> [Document]?
+}
+
+/// Documents that are known already.
+package final class ArrayStream: DocumentStream {
+    private var documents: [Document]?
+
+    package init(_ documents: [Document]) { self.documents = documents }
+
+    package func next(wanted: Int) -> [Document]? { documents.take() }
+}
+
+extension DocumentStream {
+    /// All remaining documents.
+    package func collect() async throws(DocumentError) -> [Document] {
+        var all: [Document] = []
+        while let batch = try await next(wanted: .max) { all += batch }
+        return all
+    }
+}

@@ -1,0 +1,26 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import BSON
+
+/// What filters, expressions and stages know of the command that they run in.
+package struct QueryContext: Sendable {
+    /// Nil compares strings by their bytes.
+    package var collator: (any Collator)?
+    /// The values of `let`, by name.
+    package var variables: [String: Value] = [:]
+    /// `$$NOW` and `$currentDate`, in milliseconds since 1970.
+    package var now: Int64
+    /// 64 random bits.
+    package var random: @Sendable () -> UInt64
+    /// Throws when the command's time is up or it was cancelled. Call it once a batch, and in long loops.
+    package var checkDeadline: @Sendable () throws(DocumentError) -> Void = {}
+    /// The TZif file of a time zone such as `Europe/Oslo`; nil if there is none.
+    package var timeZoneFile: @Sendable (String) -> [UInt8]? = { _ in nil }
+    /// The most bytes that a blocking stage may hold.
+    package var memoryMax = 100 << 20
+
+    package init(now: Int64 = 0, random: @escaping @Sendable () -> UInt64 = { 0 }) {
+        self.now = now
+        self.random = random
+    }
+}
