@@ -108,7 +108,8 @@ struct NodeOpener {
             environment: environment,
             root: root,
             manifest: manifest,
-            postingMemory: options.store.postingMemory
+            postingMemory: options.store.postingMemory,
+            termExtractors: options.store.termExtractors
         )
         let live = try openSSTables(schema, files, &report)
         try removeLeftovers(live, &report)

@@ -14,12 +14,18 @@ package protocol TermExtractor {
     func extract(cell: ByteView, partitionKey: ByteView, into terms: inout TermList)
 }
 
-/// Makes the extractor for an index definition, or nil if this process doesn't understand it. Called from any thread.
+/// Makes the extractor for an index definition, or nil if this process doesn't understand it.
+///
+/// Called from any thread.
 package typealias TermExtractorFactory = @Sendable (_ definition: [UInt8]) -> (any TermExtractor)?
 
-/// The terms of one cell. Reused from row to row.
+/// The terms of one cell.
+///
+/// Reused from row to row.
 package struct TermList: ~Copyable {
-    /// The terms, one after the other. Append a term here and call `endTerm`, or use `append`.
+    /// The terms, one after the other.
+    ///
+    /// Append a term here and call `endTerm`, or use `append`.
     package var bytes = ByteWriter(capacity: 256)
     /// Bit `n` says that field `n` of the index has several values in this cell.
     ///

@@ -20,11 +20,13 @@ package struct AttachedIndexes: Sendable {
     /// The block that lists the index blocks.
     let top: Block
     let topHandle: BlockHandle
+    private var multikey: [(index: UInt32, fields: UInt32)] = []
 
     init(
         top: Block,
         topHandle: BlockHandle,
-        list: ByteView
+        list: ByteView,
+        multikey: [UInt8] = []
     ) throws(MalformedBytes) {
         self.top = top
         self.topHandle = topHandle
@@ -40,13 +42,24 @@ package struct AttachedIndexes: Sendable {
             )
         }
         self.entries = entries
+        self.multikey = try multikey.withView { (view) throws(MalformedBytes) in
+            var reader = ByteReader(view)
+            var all: [(index: UInt32, fields: UInt32)] = []
+            while !reader.isAtEnd {
+                all.append((UInt32(try reader.readCount(max: Int(UInt32.max))), UInt32(try reader.readCount(max: Int(UInt32.max)))))
+            }
+            return all
+        }
     }
+
+    /// `TermList.multikeyFields` of an index, over the file's rows; all fields if the file doesn't say.
+    package func multikeyFields(of index: UInt32) -> UInt32 { multikey.first { $0.index == index }?.fields ?? .max }
 
     /// What is known of an index; nil when the file has no postings of it.
     package func entry(_ index: UInt32) -> Entry? { entries.first { $0.index == index } }
 }
 
-/// Walks the postings of an SSTable forward.
+/// Walks the postings of an SSTable.
 ///
 /// Used from one thread. It keeps the blocks that it stands in, whatever its source does.
 final class PostingSectionCursor {
@@ -100,6 +113,39 @@ final class PostingSectionCursor {
         isValid = false
         try check()
         try advanceBlock()
+    }
+
+    /// Moves to the last posting; invalid when there is none.
+    func seekToLast() throws(StorageError) {
+        isValid = false
+        guard top.attach(indexes.top) else { throw malformed(indexes.topHandle) }
+        try enterFromEnd(hasIndexBlock: top.seekToLast())
+    }
+
+    /// Moves to the posting before; invalid before the first.
+    func previous() throws(StorageError) {
+        if data.previous() { return }
+        isValid = false
+        try check()
+        if index.previous() { return try enterDataFromEnd() }
+        guard !index.isMalformed else { throw malformed(indexHandle) }
+        try enterFromEnd(hasIndexBlock: top.previous())
+    }
+
+    private func enterFromEnd(hasIndexBlock: Bool) throws(StorageError) {
+        guard hasIndexBlock else {
+            if top.isMalformed { throw malformed(indexes.topHandle) }
+            return
+        }
+        try loadIndex()
+        guard index.seekToLast() else { throw malformed(indexHandle) }
+        try enterDataFromEnd()
+    }
+
+    private func enterDataFromEnd() throws(StorageError) {
+        try loadData()
+        guard data.seekToLast() else { throw malformed(dataHandle) }
+        isValid = true
     }
 
     /// About how many postings there are in a range, as the index says of the blocks: of the first and

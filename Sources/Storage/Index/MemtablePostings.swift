@@ -19,17 +19,24 @@ package final class MemtablePostings {
     private var value = ByteWriter(capacity: 16)
 
     /// No postings yet; nil for a table without indexes. Arenas are of `arenaCapacity` bytes.
-    package init?(_ table: TableSchema, arenaCapacity: Int) {
+    package init?(_ table: TableSchema, arenaCapacity: Int, extractors: TermExtractorFactory? = nil) {
         guard !table.indexes.isEmpty else { return nil }
-        covered = Set(table.indexes.map(\.id))
         indexes = table.indexes
-        builder = PostingBuilder(table)
+        builder = PostingBuilder(table, extractors: extractors)
+        covered = Set(builder.covered)
         self.arenaCapacity = arenaCapacity
     }
 
     /// Takes note of the table's changed schema: a user-defined type may have got a field, which is a part of terms and keys
     /// from now on. The indexes stay those of the beginning.
-    func alter(_ table: TableSchema) { builder = PostingBuilder(table, indexes: indexes) }
+    func alter(_ table: TableSchema) {
+        // Extracted terms don't depend on types, and their builder has noted which fields are multikey.
+        guard indexes.allSatisfy({ $0.definition == nil }) else { return }
+        builder = PostingBuilder(table, indexes: indexes)
+    }
+
+    /// `TermList.multikeyFields` of an index, over all that was added.
+    func multikeyFields(of index: UInt32) -> UInt32 { builder.multikeyFields(of: index) }
 
     /// The bytes that the postings take.
     var byteCount: Int { arenas.reduce(0) { $0 + $1.used } }

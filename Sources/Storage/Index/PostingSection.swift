@@ -10,6 +10,8 @@ internal import Model
 ///     postings-top   = one block that lists the index blocks
 ///     indexes        = one block: for each index whose postings are all there
 ///                      id (varint) postings (varint) terms (varint)
+///     multikey       = one block, only if some of them have a definition: for each of those
+///                      id (varint) multikey fields (varint)
 ///
 /// The blocks are those of the region: entries are postings (`PostingKey`), the value is the offset of
 /// the place; the counts of index entries are those of postings. The reader is `AttachedIndexes`.
@@ -26,13 +28,22 @@ enum PostingSection {
 final class PostingCollector {
     private let builder: PostingBuilder
     private let sorter: PostingSorter
-    private let indexes: [UInt32]
+    /// The covered indexes that have a definition.
+    private let extracted: [UInt32]
 
     /// A collector for the indexes of `table` in the file `path`; nil when it has none.
-    init?(_ table: TableSchema, fileSystem: any FileSystem, path: String, sortMemory: Int) {
+    init?(
+        _ table: TableSchema,
+        fileSystem: any FileSystem,
+        path: String,
+        sortMemory: Int,
+        extractors: TermExtractorFactory? = nil
+    ) {
         guard !table.indexes.isEmpty else { return nil }
-        indexes = table.indexes.map(\.id)
-        builder = PostingBuilder(table)
+        let builder = PostingBuilder(table, extractors: extractors)
+        guard !builder.covered.isEmpty else { return nil }
+        self.builder = builder
+        extracted = table.indexes.filter { $0.definition != nil && builder.covered.contains($0.id) }.map(\.id)
         sorter = PostingSorter(fileSystem: fileSystem, path: path, memoryMax: sortMemory)
     }
 
@@ -68,7 +79,15 @@ final class PostingCollector {
         try sorter.drain { (key, placeOffset) throws(StorageError) in
             try writer.add(key, placeOffset: placeOffset, to: &output)
         }
-        return try writer.finish(indexes, start: start, to: &output)
+        let sections = try writer.finish(builder.covered, start: start, to: &output)
+        guard !extracted.isEmpty else { return sections }
+        var list = ByteWriter()
+        for id in extracted {
+            list.appendVarint(UInt64(id))
+            list.appendVarint(UInt64(builder.multikeyFields(of: id)))
+        }
+        let handle = try output.store(list.view, codec: .none, level: 0)
+        return sections + [Section(.multikey, offset: handle.offset, count: handle.storedCount, required: false)]
     }
 
     /// Removes the temporary files of a file that is given up.

@@ -17,7 +17,7 @@ enum PostingSource {
     }
 }
 
-/// A position among the postings of one source, moved forward.
+/// A position among the postings of one source.
 ///
 /// Used from one thread; a memtable must not change meanwhile.
 final class PostingCursor {
@@ -99,6 +99,23 @@ final class PostingCursor {
         case .memtable(let postings, let map, let position):
             place = .memtable(postings, map: map, postings.maps[map].next(position))
         case .section(let cursor): try cursor.next()
+        case .nowhere: break
+        }
+    }
+
+    func previous() throws(StorageError) {
+        switch place {
+        case .memtable(let postings, let map, let position):
+            place = .memtable(postings, map: map, postings.maps[map].previous(position))
+        case .section(let cursor): try cursor.previous()
+        case .nowhere: break
+        }
+    }
+
+    func seekToLast() throws(StorageError) {
+        switch place {
+        case .memtable(let postings, let map, _): place = .memtable(postings, map: map, postings.maps[map].last)
+        case .section(let cursor): try cursor.seekToLast()
         case .nowhere: break
         }
     }

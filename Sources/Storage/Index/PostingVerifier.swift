@@ -12,6 +12,8 @@ final class PostingVerifier {
     private let indexes: AttachedIndexes
     private let builder: PostingBuilder
     private let listed: Set<UInt32>
+    /// Indexes with a definition: their postings are checked for order and count, but not against the rows.
+    private let extracted: Set<UInt32>
     private let blocks = SequentialBlocks(windowCount: 1 << 20)
     private let indexBlocks = UncachedBlocks()
     /// What the rows have, by index.
@@ -42,6 +44,7 @@ final class PostingVerifier {
             throw reader.corruption(indexes.topHandle, "the schema of the postings' table", "none")
         }
         builder = PostingBuilder(table)
+        extracted = Set(table.indexes.filter { $0.definition != nil }.map(\.id))
     }
 
     /// Takes note of a row's postings.
@@ -84,7 +87,7 @@ final class PostingVerifier {
         }
         for entry in indexes.entries {
             let found = walk.sums[entry.index] ?? Sum()
-            guard found == expected[entry.index] ?? Sum(), found.count == entry.postingCount,
+            guard extracted.contains(entry.index) || found == expected[entry.index] ?? Sum(), found.count == entry.postingCount,
                 walk.terms[entry.index] ?? 0 == entry.termCount
             else {
                 throw reader.corruption(

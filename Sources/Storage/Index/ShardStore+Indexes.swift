@@ -15,7 +15,7 @@ extension ShardStore {
 
     /// Begins to build what a changed schema asks for: the memtable goes to a file if it lacks postings.
     func indexesChanged(_ table: TableStore) {
-        let wanted = table.schema.indexes.map(\.id)
+        let wanted = table.buildableIndexes
         if let active = table.active, !active.isEmpty,
             !wanted.allSatisfy({ active.postings?.covered.contains($0) ?? false })
         {
@@ -33,7 +33,7 @@ extension ShardStore {
     /// has just failed.
     func startIndexBuild(_ table: TableStore) {
         let id = table.schema.storageID
-        let wanted = table.schema.indexes.map(\.id)
+        let wanted = table.buildableIndexes
         guard !wanted.isEmpty, log != nil, !isClosed, has(table),
             !isRequested(table),
             !compactions.contains(where: { $0.table == id && $0.job.plan.reason == .index })

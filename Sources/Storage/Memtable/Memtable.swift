@@ -61,6 +61,7 @@ package final class Memtable: @unchecked Sendable {  // Owner: the shard; read-o
     package init(
         capacity: Int,
         table: TableSchema? = nil,
+        extractors: TermExtractorFactory? = nil,
         reserve: ArenaReserve? = nil,
         isLarge: Bool = false,
         rowSizeMax: Int = SSTableWriter.entryCountMax,
@@ -68,7 +69,7 @@ package final class Memtable: @unchecked Sendable {  // Owner: the shard; read-o
     ) {
         self.rowSizeMax = min(rowSizeMax, OrderedMap.valueCountMax)
         self.passedMarkersMax = passedMarkersMax
-        postings = table.flatMap { MemtablePostings($0, arenaCapacity: capacity) }
+        postings = table.flatMap { MemtablePostings($0, arenaCapacity: capacity, extractors: extractors) }
         arena = Arena(capacity: capacity, reserve: reserve, isLarge: isLarge)
         rows = OrderedMap(arena: arena)
         markers = OrderedMap(arena: arena)

@@ -104,6 +104,8 @@ package enum SectionID: UInt16, Sendable, CaseIterable {
     /// Which indexes the postings are of. (8 was this in files that have no postings of values with
     /// more than 65,535 bytes. They count as files without postings, and get them anew.)
     case indexes = 11
+    /// The multikey fields of indexes with extracted terms.
+    case multikey = 12
     /// The dictionary with which data blocks were compressed.
     case dictionary = 9
     /// Between what the columns' values lie, by index block.

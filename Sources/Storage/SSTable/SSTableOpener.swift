@@ -214,11 +214,16 @@ struct SSTableOpener: ~Copyable {
         guard let top, let list else { return nil }
         let listBlock = try block(of: list.handle)
         let topBlock = try block(of: top.handle)
+        var multikey: [UInt8] = []
+        if let section = sections.first(where: { $0.id == SectionID.multikey.rawValue }) {
+            multikey = try block(of: section.handle).array
+        }
         do throws(MalformedBytes) {
             return try AttachedIndexes(
                 top: topBlock,
                 topHandle: top.handle,
-                list: listBlock.view
+                list: listBlock.view,
+                multikey: multikey
             )
         } catch {
             throw corruption(list.handle, error.expected, "something else")

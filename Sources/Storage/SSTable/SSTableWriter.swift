@@ -27,6 +27,8 @@ package struct SSTableWriterOptions: Sendable {
     package var table: TableSchema?
     /// The memory in which postings are sorted, in bytes.
     package var postingMemory = 32 << 20
+    /// `StoreOptions.termExtractors`.
+    package var termExtractors: TermExtractorFactory?
     package var origin = SSTableOrigin.flush
     package var level = 0
     /// Microseconds since 1970.
@@ -102,7 +104,8 @@ package final class SSTableWriter {
                 $0,
                 fileSystem: fileSystem,
                 path: path,
-                sortMemory: options.postingMemory
+                sortMemory: options.postingMemory,
+                extractors: options.termExtractors
             )
         }
         data = BlockBuilder(

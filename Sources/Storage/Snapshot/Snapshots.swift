@@ -151,7 +151,7 @@ package final class Snapshots: Sendable {
         guard !files.manifest.liveFiles(of: table.schema.storageID).isEmpty else { return nil }
         var milliseconds = files.environment.clock.microsecondsSinceEpoch() / 1000
         while true {
-            let name = "\(fate)-\(milliseconds)-\(table.schema.name)"
+            let name = "\(fate)-\(milliseconds)-\(table.schema.folderName)"
             do throws(SnapshotError) {
                 try take(name, of: [table])
                 return "\(files.folder(table.schema))/\(Snapshots.folderName)/\(name)"
@@ -185,10 +185,12 @@ package final class Snapshots: Sendable {
                 let folder = "\(tableFolder)/\(Snapshots.folderName)"
                 for name in try names(in: folder) where !name.hasSuffix(Snapshots.unfinished) {
                     let end = table.lastIndex(of: "-") ?? table.endIndex
+                    // The folders of a collection needn't have its name.
+                    let collection = self.collection(in: "\(folder)/\(name)")
                     var facts = SnapshotFacts(
                         name: name,
-                        keyspace: keyspace,
-                        table: String(table[..<end]),
+                        keyspace: collection?.keyspace ?? keyspace,
+                        table: collection?.name ?? String(table[..<end]),
                         folder: "\(folder)/\(name)"
                     )
                     do throws(FileError) {
@@ -202,6 +204,15 @@ package final class Snapshots: Sendable {
             }
         }
         return all
+    }
+
+    /// The table of a snapshot if it is a collection, and can be read.
+    private func collection(in folder: String) -> TableSchema? {
+        let table = try? bytes("\(folder)/\(Snapshots.schemaFileName)").withView { view -> TableSchema? in
+            var reader = ByteReader(view)
+            return try? TableSchema.decode(from: &reader)
+        }
+        return table?.collection == nil ? nil : table
     }
 
     /// The names in a folder; none if there is no such folder, or none any more.
@@ -392,7 +403,7 @@ package struct SnapshotFacts: Sendable, Equatable {
     /// Whether it was made by itself, before its table was dropped or truncated.
     package var isAutomatic: Bool {
         let parts = name.split(separator: "-", maxSplits: 2)
-        return parts.count == 3 && ["dropped", "truncated"].contains(parts[0]) && parts[2] == table
+        return parts.count == 3 && ["dropped", "truncated"].contains(parts[0]) && parts[2] == FolderName.safe(table)
             && parts[1].allSatisfy(\.isNumber)
     }
 

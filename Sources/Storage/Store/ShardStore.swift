@@ -161,6 +161,7 @@ package final class ShardStore: @unchecked Sendable {  // Owner: the shard's exe
             memtableCapacity: options.memtableCapacity,
             reserve: memtableReserve,
             indexLimits: options.indexes,
+            extractors: options.termExtractors,
             tokens: tokenRanges
         )
         table.eras = CounterEras(eras, of: schema)

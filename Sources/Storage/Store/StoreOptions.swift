@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+package import Model
+
 /// The settings of a shard's store. Sizes are in bytes and a shard's own share.
 package struct StoreOptions: Sendable {
     /// Memtables are flushed when together they take more than this.
@@ -29,6 +31,8 @@ package struct StoreOptions: Sendable {
     package var indexes = IndexLimits()
     /// The memory in which the postings of a file that is written are sorted; beyond it they go to temporary files.
     package var postingMemory = 32 << 20
+    /// Makes the extractors of indexes that have a definition. Without it such indexes get no postings and aren't built.
+    package var termExtractors: TermExtractorFactory?
 
     package init() {}
 

@@ -17,6 +17,8 @@ package final class TableFiles: Sendable {
     package let manifest: Manifest
     /// `StoreOptions.postingMemory`.
     private let postingMemory: Int
+    /// `StoreOptions.termExtractors`.
+    private let termExtractors: TermExtractorFactory?
     /// How far secondary indexes are built.
     package let indexBuilds = IndexBuilds()
     /// What runs in the background.
@@ -34,18 +36,20 @@ package final class TableFiles: Sendable {
         environment: Environment,
         root: String,
         manifest: Manifest,
-        postingMemory: Int = StoreOptions().postingMemory
+        postingMemory: Int = StoreOptions().postingMemory,
+        termExtractors: TermExtractorFactory? = nil
     ) {
         self.environment = environment
         self.root = root
         self.manifest = manifest
         self.postingMemory = postingMemory
+        self.termExtractors = termExtractors
         quarantine = Quarantine(clock: environment.clock)
     }
 
     /// The folder of a table's SSTables.
     package func folder(_ schema: TableSchema) -> String {
-        "\(root)/data/\(schema.keyspace)/\(schema.name)-\(schema.storageID.digits)"
+        "\(root)/data/\(FolderName.safe(schema.keyspace))/\(schema.folderName)-\(schema.storageID.digits)"
     }
 
     /// The path of an SSTable.
@@ -90,6 +94,7 @@ package final class TableFiles: Sendable {
         options.schema = encoded.array
         options.table = schema
         options.postingMemory = postingMemory
+        options.termExtractors = termExtractors
         options.origin = origin
         options.createdAt = environment.clock.microsecondsSinceEpoch()
         options.replacedPercentage = replacedShare.map { Int($0 * 100) }

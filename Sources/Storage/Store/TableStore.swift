@@ -60,6 +60,7 @@ package final class TableStore: @unchecked Sendable {  // Owner: the shard's exe
             guard schema !== oldValue else { return }
             compaction = CompactionSettings(schema.options)
             rowAnswers = nil
+            termReaders = [:]
             active?.postings?.alter(schema)
         }
     }
@@ -79,6 +80,9 @@ package final class TableStore: @unchecked Sendable {  // Owner: the shard's exe
     /// The bytes of the memtable that was rotated last.
     private var rotatedBytes = 0
     let indexLimits: IndexLimits
+    let extractors: TermExtractorFactory?
+    /// By index id; see `termReader(of:)`.
+    var termReaders: [UInt32: IndexTermReader] = [:]
 
     /// Takes the writes; made with the first one.
     private(set) var active: Memtable?
@@ -171,6 +175,7 @@ package final class TableStore: @unchecked Sendable {  // Owner: the shard's exe
         memtableCapacity: Int,
         reserve: ArenaReserve? = nil,
         indexLimits: IndexLimits,
+        extractors: TermExtractorFactory? = nil,
         tokens: [TokenRange]
     ) {
         changes = TableChanges(tokens: tokens)
@@ -183,6 +188,7 @@ package final class TableStore: @unchecked Sendable {  // Owner: the shard's exe
         self.memtableCapacity = memtableCapacity
         self.reserve = reserve
         self.indexLimits = indexLimits
+        self.extractors = extractors
         let percentage = self.sstables.lazy.compactMap { $0.reader.statistics.replacedPercentage }.first
         replacedShare = percentage.map { min(1, Double($0) / 100) }
     }
@@ -291,7 +297,7 @@ package final class TableStore: @unchecked Sendable {  // Owner: the shard's exe
         }
         // A table that is hardly written to would keep the reserve for long, and use nothing of it.
         let isLarge = rotatedBytes >= ArenaReserve.byteCountMin
-        let fresh = Memtable(capacity: memtableCapacity, table: schema, reserve: reserve, isLarge: isLarge)
+        let fresh = Memtable(capacity: memtableCapacity, table: schema, extractors: extractors, reserve: reserve, isLarge: isLarge)
         active = fresh
         return fresh
     }

@@ -1,0 +1,92 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import Bytes
+
+/// A row that an `OrderedScan` has found.
+///
+/// Its views are valid as long as the row is.
+package struct IndexRow: Sendable {
+    fileprivate let buffer: IndexRowBuffer
+    fileprivate let start: Int
+    fileprivate let keyStart: Int
+    fileprivate let fragmentStart: Int
+    fileprivate let end: Int
+
+    /// The term under which the row was found, unique in the index.
+    package var position: ByteView { buffer.bytes.view[start..<keyStart] }
+    /// The row's whole key.
+    package var key: ByteView { buffer.bytes.view[keyStart..<fragmentStart] }
+    /// The merged `RowFragment`.
+    ///
+    /// The indexed column is current and live; other columns may be out of date.
+    package var fragment: ByteView { buffer.bytes.view[fragmentStart..<end] }
+    package var byteCount: Int { end - start }
+}
+
+/// Holds the bytes of many rows in one allocation.
+package final class IndexRowBuffer: @unchecked Sendable {  // Owner: whoever fills it; read-only once its rows are passed on.
+    fileprivate var bytes = ByteWriter(capacity: 512)
+
+    package init() {}
+
+    package var byteCount: Int { bytes.count }
+
+    /// Copies a row in.
+    ///
+    /// Views of earlier rows become invalid, the rows themselves don't.
+    package func add(position: ByteView, key: ByteView, fragment: ByteView) -> IndexRow {
+        let start = bytes.count
+        bytes.append(position)
+        bytes.append(key)
+        bytes.append(fragment)
+        let keyStart = start + position.count
+        return IndexRow(buffer: self, start: start, keyStart: keyStart, fragmentStart: keyStart + key.count, end: bytes.count)
+    }
+}
+
+/// One page of an `OrderedScan`.
+///
+/// It may be short or empty before the end: only `next` tells.
+package struct IndexPage: Sendable {
+    /// In scan order.
+    package var rows: [IndexRow] = []
+    /// Where the next page resumes (`OrderedScan.after`); nil at the end.
+    package var next: [UInt8]?
+    /// The postings that were looked at, stale ones included.
+    package var keysExamined = 0
+    /// The live rows that were found by them, before the predicate.
+    package var rowsExamined = 0
+    /// The multikey fields (`TermList.multikeyFields`) of the data that was scanned.
+    package var multikeyFields: UInt32 = 0
+
+    package init() {}
+
+    /// Merges pages that began at the same position, up to where the first of them ends.
+    ///
+    /// Equal positions are all kept.
+    package init(merging pages: [IndexPage], of scan: OrderedScan) {
+        for page in pages {
+            keysExamined += page.keysExamined
+            rowsExamined += page.rowsExamined
+            multikeyFields |= page.multikeyFields
+            rows += page.rows
+            guard let end = page.next else { continue }
+            if next?.withView({ known in end.withView { scan.precedes($0, known) } }) ?? true { next = end }
+        }
+        guard pages.count > 1 else { return }
+        if let next { next.withView { end in rows.removeAll { scan.precedes(end, $0.position) } } }
+        rows.sort { scan.precedes($0.position, $1.position) }
+    }
+
+    /// Ends the page at the scan's limits.
+    package mutating func truncate(to scan: OrderedScan) {
+        var (count, byteCount) = (0, 0)
+        while count < rows.count, count == 0 || (count < scan.rowsMax && byteCount < scan.bytesMax) {
+            byteCount += rows[count].byteCount
+            count += 1
+        }
+        guard count < rows.count else { return }
+        rows.removeLast(rows.count - count)
+        next = rows[count - 1].position.array
+    }
+}

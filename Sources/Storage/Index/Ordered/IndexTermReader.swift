@@ -1,0 +1,70 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import Bytes
+package import Model
+
+/// Finds where a merged row belongs in an `OrderedScan`, by extracting its terms again.
+///
+/// Used by one thread.
+package final class IndexTermReader {
+    /// The id of the indexed column.
+    let column: UInt32
+    private let extractor: any TermExtractor
+    private var terms = TermList()
+    private var partitionKey = ByteWriter(capacity: 64)
+
+    /// Nil unless the index has a definition that `extractors` understands.
+    package init?(_ index: IndexSchema, extractors: TermExtractorFactory?) {
+        guard let definition = index.definition, let extractor = extractors?(definition) else { return nil }
+        column = index.column
+        self.extractor = extractor
+    }
+
+    /// The row's first term in the scan's ranges and direction, valid until the next call; nil if it has none there.
+    ///
+    /// - Parameter now: what has expired by then has no terms, in seconds since 1970.
+    package func firstTerm(
+        key: ByteView,
+        fragment: ByteView,
+        in scan: OrderedScan,
+        now: Int64
+    ) throws(MalformedBytes) -> ByteView? {
+        var row = try RowFragment(fragment)
+        while let cell = try row.nextCell() {
+            guard cell.column == column, cell.isLive(at: now) else { continue }
+            partitionKey.removeAll()
+            var reader = ByteReader(key)
+            _ = try Key.readPartitionKey(from: &reader, into: &partitionKey)
+            terms.fill(by: extractor, cell: cell.value, partitionKey: partitionKey.view)
+            var first: ByteView?
+            for number in 0..<terms.count {
+                let term = terms[number]
+                if first.map({ scan.precedes(term, $0) }) ?? true, scan.contains(term) { first = term }
+            }
+            return first
+        }
+        return nil
+    }
+}
+
+extension TableStore {
+    /// The reader of an index, made once for each schema; nil if the table lacks the index or this process its extractor.
+    func termReader(of index: UInt32) -> IndexTermReader? {
+        if let known = termReaders[index] { return known }
+        let reader = schema.indexes.first { $0.id == index }.flatMap { IndexTermReader($0, extractors: extractors) }
+        termReaders[index] = reader
+        return reader
+    }
+
+    /// The ids of the indexes whose postings this process can make.
+    var buildableIndexes: [UInt32] { schema.indexes.filter { $0.definition == nil || termReader(of: $0.id) != nil }.map(\.id) }
+
+    /// The multikey fields of an index, over all sources; nil unless it is built.
+    func multikeyFields(of index: UInt32) -> UInt32? {
+        guard covers(index) else { return nil }
+        var fields = active?.postings?.multikeyFields(of: index) ?? 0
+        for memtable in flushing { fields |= memtable.postings?.multikeyFields(of: index) ?? 0 }
+        for sstable in sstables { fields |= sstable.reader.postings?.multikeyFields(of: index) ?? 0 }
+        return fields
+    }
+}

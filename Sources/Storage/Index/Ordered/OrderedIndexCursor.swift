@@ -1,0 +1,150 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Bytes
+package import Model
+
+/// Reads one page of an `OrderedScan` from one shard.
+///
+/// Each posting's row is read and its terms are extracted again. The row is given out only if the posting has its first term
+/// in the scan, which drops stale postings and multikey duplicates without remembering any row.
+package final class OrderedIndexCursor: @unchecked Sendable {  // Owner: the shard's executor.
+    /// A page ends after this many postings, or bytes of rows read, so that other requests get their turn.
+    private static let keysMax = 2048
+    private static let examinedBytesMax = 8 << 20
+    /// The most bytes of overlong terms that are sorted at once.
+    private static let sortedBytesMax = 16 << 20
+
+    private let scan: OrderedScan
+    private let tokens: [TokenRange]
+    private let now: Int64
+    private let buffer = IndexRowBuffer()
+    private var page = IndexPage()
+    private var examinedBytes = 0
+    /// The last term that is done with; empty before the first.
+    private var position = ByteWriter(capacity: 64)
+
+    /// Makes a cursor.
+    ///
+    /// - Parameters:
+    ///   - tokens: the rows to read, ascending. They must be the shard's own, since its files may have others' too.
+    ///   - now: in seconds since 1970.
+    package init(_ scan: OrderedScan, tokens: [TokenRange], now: Int64) {
+        self.scan = scan
+        self.tokens = tokens
+        self.now = now
+    }
+
+    /// Reads the page, within `ShardStore.read`.
+    ///
+    /// After `.wouldBlock` the next call goes on where this one stopped.
+    package func read(_ table: TableStore) throws(StorageError) -> OrderedScanResult {
+        guard let terms = table.termReader(of: scan.index), let fields = table.multikeyFields(of: scan.index) else {
+            return .notBuilt
+        }
+        guard fields & scan.singleKeyFields == 0 else { return .multikey(fields: fields) }
+        page.multikeyFields |= fields
+        let source = Source(table: table, terms: terms, wanted: WantedColumns([terms.column], now: now))
+        let ranges = withPosition { scan.ranges(after: $0) }
+        var postings = try PostingMerge(table.postingSources, index: scan.index, ranges: ranges, isReversed: scan.isReversed)
+        var hasMore = try postings.next()
+        while hasMore, !isFull {
+            if postings.term.count < PostingMerge.termLengthMax {
+                try take(postings.term, key: postings.place, source)
+                hasMore = try postings.next()
+            } else {
+                guard let goesOn = try takeOverlong(&postings, source) else { break }
+                hasMore = goesOn
+            }
+        }
+        page.next = hasMore ? position.array : nil
+        return .page(page)
+    }
+
+    private struct Source {
+        let table: TableStore
+        let terms: IndexTermReader
+        let wanted: WantedColumns
+    }
+
+    private var isFull: Bool {
+        guard position.count > 0 else { return false }
+        return page.rows.count >= max(scan.rowsMax, 1) || buffer.byteCount >= max(scan.bytesMax, 1)
+            || page.keysExamined >= Self.keysMax || examinedBytes >= Self.examinedBytesMax
+    }
+
+    private func withPosition<Result>(_ body: (ByteView?) -> Result) -> Result {
+        guard position.count == 0 else { return body(position.view) }
+        guard let after = scan.after else { return body(nil) }
+        return after.withView { body($0) }
+    }
+
+    /// Adds a row to the page if `term` is its first one, and moves the position there.
+    private func take(_ term: ByteView, key: ByteView, _ source: Source) throws(StorageError) {
+        if let row = try find(key, source), row.term.equals(term) {
+            page.rowsExamined += 1
+            if scan.predicate?(key, row.fragment) ?? true {
+                page.rows.append(buffer.add(position: term, key: key, fragment: row.fragment))
+            }
+        }
+        page.keysExamined += 1
+        position.removeAll()
+        position.append(term)
+        source.table.blocks.release()
+    }
+
+    /// A row and its first term in the scan, valid until the next call; nil if it has none or isn't among `tokens`.
+    private func find(_ key: ByteView, _ source: Source) throws(StorageError) -> (term: ByteView, fragment: ByteView)? {
+        let partitionLength = Key.partitionLength(of: key)
+        guard partitionLength < key.count else { return nil }
+        let token = Key.token(of: key)
+        let place = tokens.prefixCount { $0.last < token }
+        guard place < tokens.count, tokens[place].contains(token),
+            let fragment = try source.table.get(key, partitionLength: partitionLength, wanted: source.wanted)
+        else { return nil }
+        examinedBytes += fragment.count
+        do throws(MalformedBytes) {
+            return try source.terms.firstTerm(key: key, fragment: fragment, in: scan, now: now).map { ($0, fragment) }
+        } catch {
+            throw source.table.corrupt(error)
+        }
+    }
+
+    /// Takes the run of postings whose terms were cut to the same bytes.
+    ///
+    /// They are stored in token order, so their whole terms are extracted and sorted first.
+    ///
+    /// - Returns: whether postings follow the run; nil if the page ends within it.
+    private func takeOverlong(_ postings: inout PostingMerge, _ source: Source) throws(StorageError) -> Bool? {
+        let stored = postings.term.array
+        var rows: [(term: [UInt8], key: [UInt8])] = []
+        var byteCount = 0
+        // Rows from this term on are left to the next page.
+        var limit: [UInt8]?
+        let precedes = { [scan] (a: [UInt8], b: [UInt8]) in a.withView { a in b.withView { scan.precedes(a, $0) } } }
+        var hasMore = true
+        while hasMore, stored.withView({ postings.term.equals($0) }) {
+            if let term = try find(postings.place, source)?.term, stored.withView({ term.hasPrefix($0) }),
+                withPosition({ $0.map { scan.precedes($0, term) } ?? true }),
+                limit?.withView({ scan.precedes(term, $0) }) ?? true
+            {
+                let row = (term: term.array, key: postings.place.array)
+                rows.insert(row, at: rows.prefixCount { precedes($0.term, row.term) })
+                byteCount += term.count
+                while byteCount > Self.sortedBytesMax, rows.count > 1 {
+                    limit = rows.removeLast().term
+                    byteCount -= limit?.count ?? 0
+                }
+            }
+            hasMore = try postings.next()
+        }
+        // The bytes that sorting has read don't count: the next page would read them again.
+        examinedBytes = 0
+        for row in rows {
+            if isFull { return nil }
+            try row.term.withView { (term) throws(StorageError) in
+                try row.key.withView { (key) throws(StorageError) in try take(term, key: key, source) }
+            }
+        }
+        return limit == nil ? hasMore : nil
+    }
+}

@@ -1,0 +1,97 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import Bytes
+package import Model
+
+/// Asks for the next page of an index with extracted terms, in term order.
+///
+/// Each row comes once: at the first of its terms, in scan direction, that lies in `ranges`.
+package struct OrderedScan: Sendable {
+    /// Decides whether a row belongs in the page.
+    ///
+    /// Gets its whole key and its fragment, both borrowed; called on any shard.
+    package typealias Predicate = @Sendable (_ key: ByteView, _ fragment: ByteView) -> Bool
+
+    /// The index's id.
+    package let index: UInt32
+    /// Ranges of terms as the extractor makes them, ascending and disjoint.
+    ///
+    /// An empty `upper` is above every term.
+    package let ranges: [KeyBounds]
+    package let isReversed: Bool
+    /// Resumes behind this position: `IndexPage.next`, or the `position` of any row.
+    ///
+    /// Nil starts at the beginning.
+    package var after: [UInt8]?
+    /// The most rows of a page.
+    package var rowsMax = 1024
+    /// A page ends with the row that reaches this size.
+    package var bytesMax = 4 << 20
+    /// The fields (`TermList.multikeyFields`) that the plan takes to have one value in each row.
+    ///
+    /// If one of them is multikey, the page is refused. Clear it after the first page to go on regardless: only rows that
+    /// were written during the scan can be missed then.
+    package var singleKeyFields: UInt32 = 0
+    package var predicate: Predicate?
+
+    /// A scan of `ranges`, which may overlap and be in any order.
+    package init(index: UInt32, ranges: [KeyBounds] = [KeyBounds(lower: [], upper: [])], isReversed: Bool = false) {
+        self.index = index
+        self.ranges = Self.normalized(ranges)
+        self.isReversed = isReversed
+    }
+
+    private static func normalized(_ ranges: [KeyBounds]) -> [KeyBounds] {
+        if ranges.count == 1, ranges[0].endsAbove(ranges[0].lower) { return ranges }
+        var result: [KeyBounds] = []
+        let sorted = ranges.filter { $0.endsAbove($0.lower) }.sorted { $0.lower.lexicographicallyPrecedes($1.lower) }
+        for range in sorted {
+            guard let last = result.last, last.endsAbove(range.lower) else {
+                result.append(range)
+                continue
+            }
+            guard !last.upper.isEmpty, range.endsAbove(last.upper) else { continue }
+            result[result.count - 1] = KeyBounds(lower: last.lower, upper: range.upper)
+        }
+        return result
+    }
+
+    /// Whether position `a` comes before position `b` in scan direction.
+    package func precedes(_ a: ByteView, _ b: ByteView) -> Bool { isReversed ? a.compare(b) > 0 : a.compare(b) < 0 }
+
+    func contains(_ term: ByteView) -> Bool {
+        let place = ranges.prefixCount { !$0.endsAbove(term) }
+        return place < ranges.count && ranges[place].lower.withView { $0.compare(term) <= 0 }
+    }
+
+    /// What is left of `ranges` behind a position, in scan direction.
+    func ranges(after position: ByteView?) -> [KeyBounds] {
+        guard let position else { return isReversed ? ranges.reversed() : ranges }
+        if isReversed {
+            let count = ranges.prefixCount { range in range.lower.withView { $0.compare(position) < 0 } }
+            var rest = Array(ranges[..<count].reversed())
+            if let first = rest.first, first.endsAbove(position) { rest[0] = KeyBounds(lower: first.lower, upper: position.array) }
+            return rest
+        }
+        var rest = Array(ranges[ranges.prefixCount { !$0.endsAbove(position) }...])
+        if let first = rest.first, first.lower.withView({ $0.compare(position) <= 0 }) {
+            rest[0] = KeyBounds(lower: position.array + [0], upper: first.upper)
+        }
+        return rest
+    }
+}
+
+extension KeyBounds {
+    func endsAbove(_ term: ByteView) -> Bool { upper.isEmpty || upper.withView { term.compare($0) < 0 } }
+
+    fileprivate func endsAbove(_ term: [UInt8]) -> Bool { term.withView { endsAbove($0) } }
+}
+
+/// What an `OrderedScan` gives.
+package enum OrderedScanResult: Sendable {
+    case page(IndexPage)
+    /// Some of `singleKeyFields` are multikey. Has all multikey fields that were seen; plan again with them.
+    case multikey(fields: UInt32)
+    /// The index is still being built, is being rebuilt after damage, or was dropped. Read the table in another way.
+    case notBuilt
+}

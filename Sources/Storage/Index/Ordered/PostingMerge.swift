@@ -1,0 +1,112 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Bytes
+internal import Model
+
+/// Iterates over the postings of one index in some term ranges, merged from all sources, forward or backward.
+///
+/// A posting that several sources have comes once. A term that was cut comes if the whole one could be in a range.
+/// Use it within one turn of the shard: the sources must not change.
+struct PostingMerge: ~Copyable {
+    /// The most bytes of a term that a posting stores.
+    static let termLengthMax = PostingKey.storedTermMax - indexLength
+    private static let indexLength = 4
+
+    private let index: UInt32
+    private let isReversed: Bool
+    /// In scan direction; those before `rangeNumber` are done.
+    private let ranges: [KeyBounds]
+    private var rangeNumber = 0
+    /// The cursors that stand at a posting of the index, the next one last.
+    private var cursors: [PostingCursor] = []
+    private var target = ByteWriter(capacity: 128)
+    private var current = ByteWriter(capacity: 128)
+    private var placeOffset = 0
+
+    /// A merge that stands before its first posting.
+    ///
+    /// `ranges` are in scan direction.
+    init(_ sources: [PostingSource], index: UInt32, ranges: [KeyBounds], isReversed: Bool) throws(StorageError) {
+        self.index = index
+        self.ranges = ranges
+        self.isReversed = isReversed
+        guard let first = ranges.first else { return }
+        cursors.reserveCapacity(sources.count)
+        for source in sources {
+            let cursor = PostingCursor(source)
+            try seek(cursor, to: first)
+            insert(cursor)
+        }
+    }
+
+    /// The stored term of the current posting; valid until `next`.
+    var term: ByteView { current.view[Self.indexLength..<placeOffset - 1] }
+    /// The key of its row.
+    var place: ByteView { current.view.dropFirst(placeOffset) }
+
+    /// Moves to the next posting; false at the end.
+    mutating func next() throws(StorageError) -> Bool {
+        while let cursor = cursors.last, rangeNumber < ranges.count {
+            if cursor.key.equals(current.view) {
+                cursors.removeLast()
+                try isReversed ? cursor.previous() : cursor.next()
+                insert(cursor)
+                continue
+            }
+            let range = ranges[rangeNumber]
+            let offset = try cursor.placeOffset()
+            let term = cursor.key[Self.indexLength..<offset - 1]
+            let isBelow = range.lower.withView { term.compare(Self.stored($0)) < 0 }
+            let isAbove = !range.endsAbove(term)
+            if isReversed ? isBelow : isAbove {
+                rangeNumber += 1
+            } else if isBelow || isAbove {
+                cursors.removeLast()
+                try seek(cursor, to: range)
+                insert(cursor)
+            } else {
+                current.removeAll()
+                current.append(cursor.key)
+                placeOffset = offset
+                return true
+            }
+        }
+        return false
+    }
+
+    private static func stored(_ term: ByteView) -> ByteView { term.prefix(min(term.count, termLengthMax)) }
+
+    /// Moves a cursor to its first posting, in scan direction, that isn't before a range.
+    private mutating func seek(_ cursor: PostingCursor, to range: KeyBounds) throws(StorageError) {
+        let bound = isReversed ? range.upper : range.lower
+        target.removeAll()
+        PostingKey.appendIndex(isReversed && bound.isEmpty ? index &+ 1 : index, to: &target)
+        bound.withView { target.append(Self.stored($0)) }
+        try cursor.seek(atOrAfter: target.view)
+        // A term that is a prefix of the bound is below it, though its posting may sort above.
+        while isInIndex(cursor) {
+            let term = cursor.key[Self.indexLength..<(try cursor.placeOffset()) - 1]
+            guard bound.withView({ term.compare(isReversed ? $0 : Self.stored($0)) < 0 }) else { break }
+            try cursor.next()
+        }
+        guard isReversed else { return }
+        try cursor.isValid ? cursor.previous() : cursor.seekToLast()
+    }
+
+    private func isInIndex(_ cursor: PostingCursor) -> Bool {
+        cursor.isValid && cursor.key.count > Self.indexLength && cursor.key.loadBigEndian(0, as: UInt32.self) == index
+    }
+
+    /// Puts a cursor in its place among the others, or drops it if it has left the index.
+    private mutating func insert(_ cursor: PostingCursor) {
+        guard isInIndex(cursor) else { return }
+        let key = cursor.key
+        var place = cursors.count
+        while place > 0 {
+            let order = cursors[place - 1].key.compare(key)
+            guard isReversed ? order > 0 : order < 0 else { break }
+            place -= 1
+        }
+        cursors.insert(cursor, at: place)
+    }
+}
