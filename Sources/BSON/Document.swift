@@ -82,6 +82,9 @@ package struct Document: @unchecked Sendable {  // The bytes never change, and `
     /// The value of the first field of a name. A dot in the name is no path.
     package subscript(name: String) -> Value? { field(name)?.value }
 
+    /// Where one of this document's fields begins in `bytes`.
+    package func offset(of field: Field) -> Int { field.bytes.base - bytes.base }
+
     /// The levels of documents and arrays, this one included.
     package var depth: Int { 1 + reduce(0) { Swift.max($0, $1.container?.depth ?? 0) } }
 }

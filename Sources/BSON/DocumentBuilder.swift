@@ -35,8 +35,11 @@ package struct DocumentBuilder: Sendable {
     }
 
     /// Copies all fields of a document.
-    package mutating func append(contentsOf document: Document) {
-        withExtendedLifetime(document) { bytes.append(contentsOf: document.bytes[4..<document.size - 1].buffer) }
+    package mutating func append(contentsOf document: Document) { append(fieldsOf: document, in: 4..<document.size - 1) }
+
+    /// Copies the fields in a range of a document's bytes, which must begin and end between fields.
+    package mutating func append(fieldsOf document: Document, in range: Range<Int>) {
+        withExtendedLifetime(document) { bytes.append(contentsOf: document.bytes[range].buffer) }
     }
 
     /// Opens an embedded document or array: what is appended until `end` goes into it. Array elements are named "0", "1", ….

@@ -63,6 +63,9 @@ package enum Value: Sendable {
     package var asArray: [Value]? { if case .array(let values) = self { values } else { nil } }
     package var asBool: Bool? { if case .bool(let flag) = self { flag } else { nil } }
 
+    /// The levels of documents and arrays in it; 0 for other values.
+    package var depth: Int { asDocument?.depth ?? asArray.map { 1 + $0.reduce(0) { max($0, $1.depth) } } ?? 0 }
+
     /// Whether it is null or undefined.
     package var isNullish: Bool { type == .null || type == .undefined }
 

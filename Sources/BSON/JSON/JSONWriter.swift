@@ -1,0 +1,104 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Bytes
+internal import Model
+
+/// Writes values as Extended JSON.
+struct JSONWriter {
+    let mode: ExtendedJSON.Mode
+    var bytes: [UInt8] = []
+
+    /// The years 1970 to 9999, which relaxed mode writes as text.
+    private static let readableDates: Range<Int64> = 0..<253_402_300_800_000
+
+    mutating func append(_ value: Value) {
+        switch value {
+        case .string(var text): text.withUTF8 { appendString(ByteView(.init($0))) }
+        case .document(let document): appendFields(document)
+        case .array(let values):
+            bytes.append(UInt8(ascii: "["))
+            for (index, element) in values.enumerated() {
+                if index > 0 { bytes.append(UInt8(ascii: ",")) }
+                append(element)
+            }
+            bytes.append(UInt8(ascii: "]"))
+        case .null: bytes += "null".utf8
+        case .bool(let flag): bytes += String(flag).utf8
+        case .int32(let number): appendNumber(String(number), as: "$numberInt")
+        case .int64(let number): appendNumber(String(number), as: "$numberLong")
+        case .double(let number):
+            if number.isFinite { return appendNumber(number.description.uppercased(), as: "$numberDouble") }
+            wrap("$numberDouble", number.isNaN ? "NaN" : number < 0 ? "-Infinity" : "Infinity")
+        case .decimal(let number): wrap("$numberDecimal", .string(number.description))
+        case .objectID(let id): wrap("$oid", .string(id.description))
+        case .date(let milliseconds):
+            guard mode == .relaxed, Self.readableDates.contains(milliseconds) else {
+                return wrap("$date", ["$numberLong": .string(String(milliseconds))])
+            }
+            let text = TimestampText.iso(milliseconds: milliseconds)
+            wrap("$date", .string(milliseconds % 1000 == 0 ? text.dropLast(".000Z".count) + "Z" : text))
+        case .binary(let subtype, let data):
+            let text = Base64.encode(data.dropFirst(subtype == 2 ? 4 : 0))
+            wrap("$binary", ["base64": .string(text), "subType": .string(TextDigits.hexadecimal([subtype]))])
+        case .timestamp(let seconds, let increment): bytes += #"{"$timestamp":{"t":\#(seconds),"i":\#(increment)}}"#.utf8
+        case .regex(let pattern, let options):
+            wrap("$regularExpression", ["pattern": .string(pattern), "options": .string(options.sortedOptions)])
+        case .dbPointer(let name, let id): wrap("$dbPointer", ["$ref": .string(name), "$id": .objectID(id)])
+        case .code(let text): wrap("$code", .string(text))
+        case .codeWithScope(let text, let scope): appendFields(["$code": .string(text), "$scope": .document(scope)])
+        case .symbol(let text): wrap("$symbol", .string(text))
+        case .undefined: wrap("$undefined", true)
+        case .minKey: bytes += #"{"$minKey":1}"#.utf8
+        case .maxKey: bytes += #"{"$maxKey":1}"#.utf8
+        }
+    }
+
+    private mutating func appendNumber(_ text: String, as key: String) {
+        if mode == .relaxed { bytes += text.utf8 } else { wrap(key, .string(text)) }
+    }
+
+    private mutating func wrap(_ key: String, _ value: Value) {
+        bytes += "{\"".utf8
+        bytes += key.utf8
+        bytes += "\":".utf8
+        append(value)
+        bytes.append(UInt8(ascii: "}"))
+    }
+
+    private mutating func appendFields(_ document: Document) {
+        bytes.append(UInt8(ascii: "{"))
+        for (index, field) in document.enumerated() {
+            if index > 0 { bytes.append(UInt8(ascii: ",")) }
+            appendString(field.nameBytes)
+            bytes.append(UInt8(ascii: ":"))
+            if field.type == .string, let text = field.stringBytes { appendString(text) } else { append(field.value) }
+            extendLifetime(field)
+        }
+        bytes.append(UInt8(ascii: "}"))
+    }
+
+    private mutating func appendString(_ text: ByteView) {
+        bytes.append(UInt8(ascii: "\""))
+        if text.buffer.allSatisfy({ $0 >= 0x20 && $0 < 0x7F && $0 != UInt8(ascii: "\"") && $0 != UInt8(ascii: "\\") }) {
+            bytes += text.buffer
+        } else {
+            for scalar in text.text.unicodeScalars { append(scalar) }
+        }
+        bytes.append(UInt8(ascii: "\""))
+    }
+
+    private mutating func append(_ scalar: Unicode.Scalar) {
+        switch scalar.value {
+        case 0x22, 0x5C: bytes += [UInt8(ascii: "\\"), UInt8(scalar.value)]
+        case 0x08: bytes += #"\b"#.utf8
+        case 0x09: bytes += #"\t"#.utf8
+        case 0x0A: bytes += #"\n"#.utf8
+        case 0x0C: bytes += #"\f"#.utf8
+        case 0x0D: bytes += #"\r"#.utf8
+        // Beyond what JSON asks: terminals act on DEL, C1 controls, line separators and changes of direction.
+        case 0..<0x20, 0x7F...0x9F, 0x2028...0x202E, 0x2066...0x2069:
+            bytes += (#"\u"# + TextDigits.padded(String(scalar.value, radix: 16), 4)).utf8
+        default: UTF8.encode(scalar) { bytes.append($0) }
+        }
+    }
+}
