@@ -32,6 +32,12 @@ package struct PlantedBugs: OptionSet, Sendable {
     package static let forgetViewRows = PlantedBugs(rawValue: 1 << 9)
     /// Movements end though a quorum of the old owners hasn't heard that the ranges are handed over.
     package static let endUnfenced = PlantedBugs(rawValue: 1 << 10)
+    /// A document is written even if it has changed since it was read.
+    package static let skipDocumentCondition = PlantedBugs(rawValue: 1 << 11)
+    /// A document is written without claiming its values in unique indexes.
+    package static let skipUniqueClaim = PlantedBugs(rawValue: 1 << 12)
+    /// A retried write ignores the receipt of its earlier attempt.
+    package static let skipRetryReceipt = PlantedBugs(rawValue: 1 << 13)
 
     /// All, with the names that `tholos simulate --planted` knows them by.
     package static let named: [(name: String, bug: PlantedBugs)] = [
@@ -46,5 +52,8 @@ package struct PlantedBugs: OptionSet, Sendable {
         ("purge-unproven", .purgeUnproven),
         ("forget-view-rows", .forgetViewRows),
         ("end-unfenced", .endUnfenced),
+        ("skip-document-condition", .skipDocumentCondition),
+        ("skip-unique-claim", .skipUniqueClaim),
+        ("skip-retry-receipt", .skipRetryReceipt),
     ]
 }

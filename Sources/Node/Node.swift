@@ -24,6 +24,8 @@ package final class Node: Sendable {
     package let viewBuilder: ViewBuilder
     /// Keeps the timestamps of conditional writes in order across restarts.
     package let timestampBound: TimestampBound
+    /// Gives the timestamps of all writes that this node coordinates.
+    package let writeClock: WriteClock
     /// The memory of answers to clients.
     package let answerSpace: AnswerSpace
     let files: TableFiles
@@ -56,6 +58,7 @@ package final class Node: Sendable {
         hostID = parts.metadata.hostID
         recovery = parts.recovery
         timestampBound = parts.timestampBound
+        writeClock = WriteClock(parts.environment.clock, parts.timestampBound)
         answerSpace = AnswerSpace(sizeMax: parts.options.answerSpaceMax)
         files = parts.files
         snapshots = Snapshots(parts.files)

@@ -21,6 +21,8 @@ package final class Shard: @unchecked Sendable {  // Owner: its executor.
     /// What tables had before they were truncated, with their ids: the latest ones.
     private var truncated: [(storageID: UUID, table: UUID)] = []
     private static let truncatedMax = 1024
+    /// The compare-and-set writes that the shard coordinates.
+    var paxosQueues = PaxosQueues()
 
     init(index: Int, executor: any Executor, store: ShardStore, schema: Schema) {
         self.index = index

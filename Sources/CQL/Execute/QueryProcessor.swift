@@ -142,7 +142,7 @@ package final class QueryProcessor: Sendable {
             textSizeMax: limits.preparedTextSizeMax
         )
         builders = node.shards.map { _ in WriteBuilder(node) }
-        clock = WriteClock(node.environment.clock, node.timestampBound)
+        clock = node.writeClock
         let sharedReads = node.shards.map { _ in SharedReads(of: node) }
         self.sharedReads = sharedReads
         trips = node.shards.map { OutgoingTrips(from: $0, among: node.shards, sharedReads) }

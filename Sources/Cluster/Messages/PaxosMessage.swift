@@ -6,7 +6,7 @@ package import Model
 /// A step of Paxos for one partition, on its way to a replica. The answer is a `PaxosAnswer`.
 ///
 ///     body = timeout (varint, microseconds) storage-id (16) partition (length-prefixed)
-///            count (varint) read* request          read = `ReadRequest`, length-prefixed
+///            count (varint) read* request [index-fence (varint)]          read = `ReadRequest`, length-prefixed
 package struct PaxosMessage: MessageBody {
     /// The most runs of keys that a conditional write reads.
     package static let readsMax = 4096
@@ -20,6 +20,8 @@ package struct PaxosMessage: MessageBody {
     /// What is to be read with a promise.
     package var reads: [ReadRequest]
     package var request: PaxosRequest
+    /// The `nextIndexID` of the schema that a proposal was planned with. A replica with a later one refuses it.
+    package var indexFence: UInt32?
 
     package init(
         timeout: UInt64,
@@ -42,6 +44,7 @@ package struct PaxosMessage: MessageBody {
         writer.appendVarint(reads.count)
         for read in reads { read.bytes.withView { writer.appendLengthPrefixed($0) } }
         request.encode(to: &writer)
+        if let indexFence { writer.appendVarint(UInt64(indexFence)) }
     }
 
     package init(from reader: inout ByteReader) throws(MalformedBytes) {
@@ -57,6 +60,7 @@ package struct PaxosMessage: MessageBody {
             reads.append(try ReadRequest(decoding: try reader.readLengthPrefixed().array))
         }
         request = try PaxosRequest(from: &reader)
+        if case .propose = request, !reader.isAtEnd { indexFence = UInt32(try reader.readCount(max: Int(UInt32.max))) }
     }
 }
 

@@ -21,6 +21,8 @@ package struct RequestFailure: MessageBody, Hashable, Error {
         case behind = 0x104
         /// The replica can't take it however often it is asked: it is too large.
         case invalid = 0x105
+        /// The table has an index that the write was planned without.
+        case staleSchema = 0x106
     }
 
     package var reason: Reason
@@ -30,7 +32,7 @@ package struct RequestFailure: MessageBody, Hashable, Error {
     package var isLasting: Bool {
         switch reason {
         // A replica is at the request's epoch at least: what it doesn't know of a table is gone.
-        case .diskFull, .corruption, .invalid, .readTooManyTombstones, .incompatibleSchema: true
+        case .diskFull, .corruption, .invalid, .readTooManyTombstones, .incompatibleSchema, .staleSchema: true
         case .unknown, .timeout, .nodeDown, .overloaded, .staleEpoch, .behind: false
         }
     }

@@ -22,6 +22,12 @@ package struct PaxosOperation: Sendable {
     package let level: Consistency
     /// In nanoseconds.
     package private(set) var timeout: UInt64
+    /// The tables of those `reads` that are not of `table`.
+    var otherTables: [TableSchema] = []
+    /// Whether the write is abandoned if the table has gained an index since `table`.
+    var fencesIndexes = false
+    /// Called with the time that `decide` was given for a value, when that value is committed.
+    var onCommit: (@Sendable (Int64) -> Void)?
 
     /// - Parameter decide: nil gives up: the caller knows why.
     package init(
@@ -41,6 +47,8 @@ package struct PaxosOperation: Sendable {
         self.timeout = timeout
         self.decide = decide
     }
+
+    func table(of read: ReadRequest) -> TableSchema { otherTables.first { $0.storageID == read.storageID } ?? table }
 
     /// The same when some nanoseconds of its time are over.
     func after(_ nanoseconds: UInt64) -> PaxosOperation {
@@ -63,7 +71,7 @@ package struct PaxosOperation: Sendable {
 package enum PaxosResult: Sendable {
     /// With the rows of each run of keys; of a serial read's, where they have many bytes, maybe of the first ones alone.
     case finished(PaxosOutcome, [MergedAnswers])
-    /// `decide` gave up.
+    /// `decide` gave up, or the table has gained an index (`fencesIndexes`).
     case abandoned
     /// So many requests wait for replicas that this one wasn't begun.
     case overloaded(limit: Int)
@@ -90,6 +98,8 @@ final class PaxosDriver: @unchecked Sendable {  // Owner: the shard's executor.
     private var number: UInt64 = 0
     private var merged: [MergedAnswers] = []
     private var isOver = false
+    /// Whether a replica has refused a proposal because the table has gained an index.
+    private var isFenced = false
     /// Why the last evaluation has proposed nothing, if that wasn't the condition: told when it is sure that nothing was written.
     private var obstacle: PaxosResult?
     /// What was decided and who hasn't said yet that it has it, with the ballots of the commits: mostly one.
@@ -191,6 +201,11 @@ final class PaxosDriver: @unchecked Sendable {  // Owner: the shard's executor.
                 return hear(answer, from: id)
             }
             let failure = RequestFailure(answer: message)
+            if failure.reason == .staleSchema {
+                isFenced = true
+                // Fetches the replica's schema, for the caller's next attempt.
+                coordinator.retry(message, from: address, owner: owner) {}
+            }
             if let restart = takeRestart(after: failure) {
                 return coordinator.retry(message, from: address, owner: owner, restart)
             }
@@ -227,7 +242,10 @@ final class PaxosDriver: @unchecked Sendable {  // Owner: the shard's executor.
         for action in actions where !isOver {
             switch action {
             case .send(let request, let ids):
-                if case .commit(let vote) = request { note(vote, ids) }
+                if case .commit(let vote) = request {
+                    note(vote, ids)
+                    operation.onCommit?(Int64(vote.value.origin.micros))
+                }
                 send(request, to: ids)
             case .decide(let reads): decide(reads)
             case .finish(let outcome): finish(outcome)
@@ -245,13 +263,17 @@ final class PaxosDriver: @unchecked Sendable {  // Owner: the shard's executor.
         // Replicas are to have it, whoever still waits for that.
         case .commit: timeout = operation.timeout / 1000
         }
-        let message = PaxosMessage(
+        var message = PaxosMessage(
             timeout: timeout,
             storageID: operation.table.storageID,
             partition: operation.partition,
             reads: reads,
             request: request
         )
+        // A value from an earlier attempt may be decided already, so it has to be finished whatever the schema.
+        if operation.fencesIndexes, case .propose(let vote) = request, vote.value.origin == vote.ballot, !vote.value.isEmpty {
+            message.indexFence = operation.table.nextIndexID
+        }
         // The others get the same bytes.
         var bytes: [UInt8] = []
         for id in ids {
@@ -315,6 +337,7 @@ final class PaxosDriver: @unchecked Sendable {  // Owner: the shard's executor.
             return perform(proposer.decide(.keep, at: moment))
         }
         obstacle = nil
+        if operation.fencesIndexes, isFenced || owner.hasNewerIndexes(than: operation.table) { return giveUp(.abandoned) }
         guard let decision = decide(merged, Int64(proposer.currentBallot.micros)) else { return giveUp(.abandoned) }
         if case .propose(let mutation) = decision, let refusal = refusal(ofSize: mutation.count) {
             return giveUp(.finished(refusal, []))
@@ -367,7 +390,7 @@ final class PaxosDriver: @unchecked Sendable {  // Owner: the shard's executor.
                     try AnswerMerge.merge(
                         answers,
                         ReplicaRead.Run(request).unlimited,
-                        operation.table
+                        operation.table(of: request)
                     )
                 )
             }
@@ -433,13 +456,15 @@ final class PaxosDriver: @unchecked Sendable {  // Owner: the shard's executor.
         _ run: ReadRequest,
         beside mutation: [UInt8]
     ) -> Bool {
+        // The answers are of one table, and merging takes no notice of which table an entry is for.
+        guard let mutation = try? MutationReader.entries(of: mutation, for: run.storageID) else { return true }
         var completed: [(id: NodeID, data: ReadAnswer.Data)] = []
         for (id, answer) in answers {
             guard var data = answer.data else { continue }
             data.mutation += mutation
             completed.append((id, data))
         }
-        let merged = try? AnswerMerge.merge(completed, ReplicaRead.Run(run).unlimited, operation.table)
+        let merged = try? AnswerMerge.merge(completed, ReplicaRead.Run(run).unlimited, operation.table(of: run))
         return merged?.repairs.isEmpty != true
     }
 
@@ -460,7 +485,7 @@ final class PaxosDriver: @unchecked Sendable {  // Owner: the shard's executor.
         let driver = ReadDriver(
             operation: ReadOperation(rule, candidates: readers + others, comparesDigests: false),
             request: request,
-            table: operation.table,
+            table: operation.table(of: run),
             view: view,
             requests: requests,
             statistics: statistics,

@@ -174,6 +174,11 @@ package enum PaxosStore {
         if let vote = state.accepted, vote != old.accepted {
             vote.bytes.withView { append(Column.proposal, vote.ballot, $0, &row) }
         }
+        if state.accepted == nil, let vote = old.accepted {
+            // The commit supersedes it, and has its bytes. A deletion wins against a cell with the same timestamp.
+            let cell = Cell(column: Column.proposal, flags: .tombstone, timestamp: timestamp(vote.ballot), localTime: now)
+            RowEncoder.append(cell, base: 0, to: &row)
+        }
         if let vote = state.committed, vote != old.committed {
             vote.bytes.withView { append(Column.commit, vote.ballot, $0, &row) }
         }

@@ -78,10 +78,18 @@ extension ReplicaService {
         guard shard.store.hasRoom else {
             throw RequestFailure(.overloaded, "the memtables are full and being flushed; try again")
         }
+        if let fence = message.indexFence, table.schema.nextIndexID > fence {
+            throw RequestFailure(.staleSchema, "the table has an index that the write was planned without")
+        }
         switch message.request {
         case .prepare: break
         case .propose(let vote), .commit(let vote):
             if let failure = refusal(of: vote.value.bytes, on: shard) { throw failure }
+        }
+        // A write may depend on rows of other tables that have the same partition key.
+        let tables = try message.reads.map { (read) throws(RequestFailure) in
+            guard let table = shard.store.table(storageID: read.storageID) else { throw .unknownTable(read.storageID) }
+            return table
         }
         do throws(StorageError) {
             var stored = try PaxosStore.read(message.partition, message.storageID, on: shard, now: now)
@@ -93,7 +101,7 @@ extension ReplicaService {
             )
             var answer = transition.answer
             if case .promised(let ballot, var promise) = answer {
-                promise.put(try answers(to: message, of: table))
+                promise.put(try answers(to: message, of: tables))
                 answer = .promised(ballot, promise)
             }
             let decided = transition.mutation ?? []
@@ -120,12 +128,12 @@ extension ReplicaService {
 
     /// What is read with a promise. A conditional write is decided by all runs of keys; a serial read asks again for the last ones,
     /// if those before have many bytes: hundreds of large rows may be named.
-    private static func answers(to message: PaxosMessage, of table: TableStore) throws(StorageError) -> [ReadAnswer] {
+    private static func answers(to message: PaxosMessage, of tables: [TableStore]) throws(StorageError) -> [ReadAnswer] {
         var bytesMax = Int.max
         if case .prepare(_, isRead: true) = message.request { bytesMax = serialBytesMax }
         var answers: [ReadAnswer] = []
         var byteCount = 0
-        for read in message.reads where byteCount < bytesMax {
+        for (read, table) in zip(message.reads, tables) where byteCount < bytesMax {
             let run = ReplicaRead.Run(read).forOneTurn(of: message.reads.count)
             let result = try ReplicaRead.read(run, of: table)
             byteCount += result.mutation.count

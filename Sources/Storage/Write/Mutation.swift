@@ -112,6 +112,17 @@ extension MutationReader {
         }
     }
 
+    /// The part of a mutation that writes to one table.
+    package static func entries(of mutation: [UInt8], for storageID: UUID) throws(MalformedBytes) -> [UInt8] {
+        var part = MutationWriter(capacity: mutation.count)
+        part.begin(table: storageID)
+        try forEachEntry(of: mutation) { table, key, value in
+            if table == storageID { part.add(key: key, value: value) }
+        }
+        part.dropEmptyGroup()
+        return part.bytes.array
+    }
+
     /// The same entries for other data of their tables, which `target` gives for each storage id; nil if it gives none for one.
     package static func moved(
         _ mutation: ByteView,

@@ -50,6 +50,9 @@ extension ShardStore {
     /// How many writes are held up.
     package var heldWriteCount: Int { heldWrites.count }
 
+    /// By how many nanoseconds writes are delayed so that flushes and compactions catch up.
+    package var writeDelay: UInt64 { backlog.delay }
+
     /// Holds a write up if the backlog asks for it; false when it may go on at once.
     func holdUp(
         _ mutation: ByteView,

@@ -103,7 +103,7 @@ struct ConditionalWrite {
         case .failure(let error): return completion(StatementOutcome(.failure(error)))
         }
         let success: StatementResult = write.answer.map { .rows($0) } ?? .void
-        let kind = write.answer == nil ? StatementKind.write : .conditionalWrite
+        let kind = StatementKind.write
         guard let mutation = write.mutation, !mutation.isEmpty else {
             // What stood against it may be a write that isn't durable yet: nobody may hear of it before.
             return shard.store.whenDurable { error in

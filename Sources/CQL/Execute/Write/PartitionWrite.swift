@@ -8,13 +8,7 @@ internal import Model
 internal import Node
 internal import Storage
 
-/// Where a write that reads first finds the rows that it depends on.
-enum RowLookup {
-    /// In the store of the shard on whose executor the call is.
-    case shard(Shard)
-    /// In what replicas have answered to reads of one key each, in the order of the keys.
-    case answers([MergedAnswers], to: [ReadRequest])
-
+extension RowLookup {
     /// The image of a row by its whole key.
     func row(
         _ key: [UInt8],
@@ -23,34 +17,8 @@ enum RowLookup {
         now: Int64
     ) throws(CQLError) -> RowImage {
         do throws(StorageError) {
-            switch self {
-            case .shard(let shard):
-                guard let store = shard.store.table(storageID: table.storageID) else {
-                    return try Self.image(nil, of: table, now: now)
-                }
-                return try key.withView { (view) throws(StorageError) in
-                    let fragment = try store.get(view, partitionLength: partitionLength)
-                    return try Self.image(fragment, of: table, now: now)
-                }
-            case .answers(let answers, let reads):
-                // There may be thousands: no row is looked for in the answers for others.
-                let place = reads.prefixCount { $0.bounds.lower.lexicographicallyPrecedes(key) }
-                guard place < answers.count, reads[place].bounds.lower == key else {
-                    return try Self.image(nil, of: table, now: now)
-                }
-                let plain = try key.withView { (view) throws(StorageError) -> RowImage? in
-                    try answers[place].onlyRow(view) { (value) throws(StorageError) in
-                        try Self.image(value, of: table, now: now)
-                    }
-                }
-                if let plain { return plain }
-                let memtable = try answers[place].memtable
-                let cursor = MergeCursor(
-                    sources: [.memtable(MemtableCursor(memtable), memtable)],
-                    lower: key,
-                    upper: key + [0]
-                )
-                return try Self.image(try cursor.next() ? cursor.value : nil, of: table, now: now)
+            return try withRow(key, partitionLength: partitionLength, of: table) { (fragment) throws(StorageError) in
+                try Self.image(fragment, of: table, now: now)
             }
         } catch {
             throw CQLError(storage: error)
@@ -102,18 +70,14 @@ struct PartitionWrite: Sendable {
             let text = "Invalid consistency for conditional update. Must be one of SERIAL or LOCAL_SERIAL"
             return completion(StatementOutcome(.failure(.invalid(text))))
         }
+        guard !isConditional else { return compareAndSet() }
         let token = partition.withView { Key.token(of: $0) }
         processor.node.shard(of: token).run { shard in
             guard let source = processor.replicas(of: table.keyspace, consistency) else {
                 return startHere(shard)
             }
             do throws(CQLError) {
-                let reads = try keys().map { read($0, source) }
-                if isConditional {
-                    propose(reads, source, shard)
-                } else {
-                    readThenWrite(reads, source, shard, token)
-                }
+                readThenWrite(try keys().map { read($0, source) }, source, shard, token)
             } catch {
                 completion(StatementOutcome(.failure(error)))
             }
@@ -155,14 +119,8 @@ struct PartitionWrite: Sendable {
 
     private func read(_ key: [UInt8], _ source: ReplicaSource) -> ReadRequest {
         // What a replica takes for expired isn't in its answer.
-        let now = Bindings.now(givenAs: nowInSeconds) ?? processor.node.environment.clock.secondsSinceEpoch()
-        return ReadRequest(
-            storageID: table.storageID,
-            bounds: KeyBounds(lower: key, upper: key + [0]),
-            rowsMax: 1,
-            now: now,
-            timeout: source.coordinator.options.casTimeout / 1000
-        )
+        let now = expiryTime ?? processor.node.environment.clock.secondsSinceEpoch()
+        return ReadRequest(row: key, of: table, now: now, timeout: source.coordinator.options.casTimeout)
     }
 
     // MARK: This node alone
@@ -173,9 +131,7 @@ struct PartitionWrite: Sendable {
             // Where the rows had to come from the disk, others may own them since.
             guard processor.placement(of: table.keyspace) == nil else { return nil }
             try shard.requireRoom()
-            let timestamp = isConditional ? processor.clock.nextConditional() : nil
-            if isConditional, timestamp == nil { return nil }
-            var write = try evaluate(.shard(shard), timestamp)
+            var write = try evaluate(.shard(shard), nil)
             do throws(StorageError) {
                 if let mutation = write.mutation { write.changes = try shard.store.viewChanges(of: mutation) }
             } catch {
@@ -186,69 +142,37 @@ struct PartitionWrite: Sendable {
             switch result {
             case .success(.some(let write)):
                 ConditionalWrite.finish(.success(write), on: shard, completion)
-            case .success(.none): startWhenCovered()
+            case .success(.none): start()
             case .failure(let error): completion(StatementOutcome(.failure(error)))
             }
         }
     }
 
-    /// After the first conditional write of a node, or of a long time, or when the wall clock has jumped ahead.
-    private func startWhenCovered() {
-        processor.clock.whenCovered { failure in
-            guard let failure else { return start() }
-            let text = "the timestamp of a conditional write can't be kept: \(failure); nothing was written"
-            completion(StatementOutcome(.failure(CQLError(.overloaded, text))))
-        }
-    }
-
     // MARK: Conditions
 
-    /// What evaluations came to: a write may be evaluated again before it turns out that what was proposed first was
-    /// decided.
-    private final class Evaluated: @unchecked Sendable {  // Owner: the shard's executor.
-        var last: Result<ConditionalWrite, CQLError>?
-        /// The last that had something to write.
-        var proposed: Result<ConditionalWrite, CQLError>?
-    }
-
-    private func propose(_ reads: [ReadRequest], _ source: ReplicaSource, _ shard: Shard) {
-        let evaluated = Evaluated()
-        let operation = PaxosOperation(
-            table: table,
-            partition: partition,
-            reads: reads,
-            serial: serialConsistency,
-            level: consistency,
-            timeout: source.coordinator.options.casTimeout
-        ) { rows, timestamp in
-            let result = Result { () throws(CQLError) in
-                try evaluate(.answers(rows, to: reads), timestamp)
+    private func compareAndSet() {
+        var options = UpdateOptions()
+        options.serial = serialConsistency
+        options.commit = consistency
+        options.queues = false
+        processor.node.proxy.compareAndSet([self], options: options) { outcomes in
+            let outcome = outcomes[0].flatMap { result in result.unconfirmed.map { .failure(failure($0)) } ?? .success(result.value) }
+            if case .success(let write) = outcome, let refusal = write.unanswered, let coordinator = processor.node.coordinator {
+                return processor.node.shard(of: partition.withView { Key.token(of: $0) }).run { answer(refusal, coordinator, $0) }
             }
-            evaluated.last = result
-            guard case .success(let write) = result else { return nil }
-            guard let mutation = write.mutation, !mutation.isEmpty else { return .keep }
-            evaluated.proposed = result
-            return .propose(mutation)
-        }
-        source.coordinator.perform(operation, in: source.keyspace, owner: shard) { result in
-            if case .finished(.notApplied, _) = result, case .success(let write) = evaluated.last,
-                let refusal = write.unanswered
-            {
-                return answer(refusal, source, shard)
-            }
-            completion(StatementOutcome(outcome(result, evaluated, source), kind: .conditionalWrite))
+            completion(StatementOutcome(outcome.map { write in write.answer.map { .rows($0) } ?? .void }, kind: .conditionalWrite))
         }
     }
 
     /// Reads the partition's first row for the answer to a refusal. Others may have written in between: the row is shown, and
     /// nothing is decided by it.
-    private func answer(_ refusal: ConditionRefusal, _ source: ReplicaSource, _ shard: Shard) {
+    private func answer(_ refusal: ConditionRefusal, _ coordinator: Coordinator, _ shard: Shard) {
         let level: Consistency = serialConsistency == .localSerial ? .localQuorum : .quorum
-        source.coordinator.read(
-            refusal.firstRowRequest(timeout: source.coordinator.options.readTimeout / 1000),
+        coordinator.read(
+            refusal.firstRowRequest(timeout: coordinator.options.readTimeout / 1000),
             of: table,
             token: partition.withView { Key.token(of: $0) },
-            in: source.keyspace,
+            in: table.keyspace,
             level,
             owner: shard
         ) { result in
@@ -259,32 +183,9 @@ struct PartitionWrite: Sendable {
                     let firstRow = try refusal.firstRow(of: answers)
                     return .rows(try refusal.answer(firstRow: firstRow))
                 }
-            case .failure(let error): answer = .failure(CQLError(error, level, source.coordinator))
+            case .failure(let error): answer = .failure(CQLError(error, level, coordinator))
             }
             completion(StatementOutcome(answer, kind: .conditionalWrite))
-        }
-    }
-
-    private func outcome(
-        _ result: PaxosResult,
-        _ evaluated: Evaluated,
-        _ source: ReplicaSource
-    ) -> Result<StatementResult, CQLError> {
-        switch result {
-        case .refused(let refusal): return .failure(CQLError(refusal, serialConsistency, source.coordinator))
-        case .overloaded(let limit): return .failure(.overloaded(limit))
-        case .abandoned:
-            if case .failure(let error) = evaluated.last { return .failure(error) }
-            return .failure(CQLError(.server, "the condition could not be evaluated"))
-        case .finished(let outcome, _):
-            if let error = CQLError(outcome, serialConsistency, consistency, isRead: false, source.coordinator) {
-                return .failure(error)
-            }
-            let isApplied = outcome == .applied
-            guard case .success(let write) = isApplied ? evaluated.proposed : evaluated.last else {
-                return .failure(CQLError(.server, "a conditional write ended without evaluation"))
-            }
-            return .success(write.answer.map { .rows($0) } ?? .void)
         }
     }
 
@@ -356,6 +257,29 @@ struct PartitionWrite: Sendable {
                 // after the other, they would take more than the whole stack.
                 shard.executor.execute { next(reads.dropFirst(), answered, level, source, shard, done) }
             }
+        }
+    }
+}
+
+extension PartitionWrite: PartitionUpdate {
+    var expiryTime: Int64? { Bindings.now(givenAs: nowInSeconds) }
+
+    func rowKeys() throws(CQLError) -> [RowKey] { try keys().map { RowKey(table, $0) } }
+
+    func decide(_ lookup: RowLookup, timestamp: Int64) throws(CQLError) -> UpdateDecision<ConditionalWrite> {
+        let write = try evaluate(lookup, timestamp)
+        return write.mutation.map { .write($0, write) } ?? .keep(write)
+    }
+
+    func failure(_ error: ProxyError) -> CQLError {
+        switch (error, processor.node.coordinator) {
+        case (.storage(let error), _): CQLError(storage: error)
+        case (.write(let error), _): CQLError(write: error)
+        case (.overloaded(let text), _): CQLError(.overloaded, text)
+        case (.replicaRead(let refusal), let coordinator?): CQLError(refusal, serialConsistency, coordinator)
+        case (.paxos(let outcome), let coordinator?):
+            CQLError(outcome, serialConsistency, consistency, isRead: false, coordinator) ?? CQLError(.server, error.description)
+        default: CQLError(.server, error.description)
         }
     }
 }

@@ -3,6 +3,7 @@
 internal import Bytes
 internal import CQLProtocol
 internal import Model
+internal import Node
 
 /// Writes without conditions to several partitions, some of which change elements of lists by their index or value.
 ///

@@ -1,14 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import Environment
-internal import Node
 import Synchronization
 
 /// Gives write timestamps: microseconds since 1970, never the same twice and never going back while the node runs.
 ///
 /// Those of conditional writes don't go back at a restart either. Plain writes begin with the wall clock again, so that
 /// one that was years ahead once isn't followed for ever.
-final class WriteClock: Sendable {
+package final class WriteClock: Sendable {
     private let clock: any Clock
     private let last = Atomic<Int64>(0)
     private let bound: TimestampBound
@@ -19,10 +18,10 @@ final class WriteClock: Sendable {
     }
 
     /// The next timestamp.
-    func next() -> Int64 { next(at: clock.microsecondsSinceEpoch()) }
+    package func next() -> Int64 { next(at: clock.microsecondsSinceEpoch()) }
 
     /// The next timestamp for what has come at a time of the wall clock.
-    func next(at now: Int64) -> Int64 {
+    package func next(at now: Int64) -> Int64 {
         var seen = last.load(ordering: .relaxed)
         while true {
             let next = max(now, seen &+ 1)
@@ -38,10 +37,10 @@ final class WriteClock: Sendable {
 
     /// The time for what writes nothing. It may be the same twice, but is never in an earlier second than before, so that what
     /// has expired stays so. All shards share the clock: those that only read change it once a second.
-    func now() -> Int64 { now(at: clock.microsecondsSinceEpoch()) }
+    package func now() -> Int64 { now(at: clock.microsecondsSinceEpoch()) }
 
     /// The same for what has come at a time of the wall clock.
-    func now(at now: Int64) -> Int64 {
+    package func now(at now: Int64) -> Int64 {
         let seen = last.load(ordering: .relaxed)
         if now <= seen { return seen }
         return now / 1_000_000 == seen / 1_000_000 ? now : next(at: now)

@@ -1,0 +1,138 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Bytes
+package import Model
+internal import Storage
+
+/// A row of a table, by its whole key.
+package struct RowKey: Sendable {
+    package let table: TableSchema
+    package let key: [UInt8]
+
+    package init(_ table: TableSchema, _ key: [UInt8]) {
+        self.table = table
+        self.key = key
+    }
+}
+
+/// What an update makes of the rows that it read.
+package struct UpdateDecision<Value: Sendable>: Sendable {
+    /// Empty if nothing is to be written.
+    let mutation: [UInt8]
+    let value: Value
+
+    /// Writes a mutation (`MutationWriter`). It may cover several tables of the keyspace, all under the update's partition key.
+    package static func write(_ mutation: [UInt8], _ value: Value) -> Self { Self(mutation: mutation, value: value) }
+
+    /// Leaves the rows as they are.
+    package static func keep(_ value: Value) -> Self { Self(mutation: [], value: value) }
+}
+
+/// The decision of an update that took effect.
+package struct UpdateResult<Value: Sendable>: Sendable {
+    /// Whether the decision was to write.
+    package let isApplied: Bool
+    package let value: Value
+    /// Set if the write is applied, but fewer replicas than `UpdateOptions.commit` confirmed it in time.
+    package internal(set) var unconfirmed: ProxyError?
+}
+
+/// How `StorageProxy.compareAndSet` runs its updates.
+package struct UpdateOptions: Sendable {
+    /// Which replicas decide: `serial` or `localSerial`.
+    package var serial = Consistency.serial
+    /// How many replicas must have applied a write before it is reported.
+    package var commit = Consistency.quorum
+    /// On a lone node, waits for the sync even if `commitlog_sync` is periodic.
+    package var durable = false
+    /// Refuses an update with `ProxyError.staleSchema` if its table has gained an index since it was planned.
+    ///
+    /// The test is `TableSchema.nextIndexID`, on the deciding shard and on each replica that is asked to accept the write.
+    package var fencesIndexes = false
+    /// Whether an update waits for memtable space, and behind this node's earlier updates of its partition.
+    ///
+    /// Otherwise it is refused when the memtables are full, and competes with the others in Paxos.
+    package var queues = true
+
+    package init() {}
+}
+
+/// An atomic read-modify-write of one partition. `CompareAndSet` is the usual one.
+package protocol PartitionUpdate: Sendable {
+    associatedtype Value: Sendable
+    associatedtype Failure: Error
+    typealias Outcome = Result<UpdateResult<Value>, Failure>
+
+    /// Updates exclude each other if they have the same table and partition.
+    var table: TableSchema { get }
+    /// The partition part of its keys.
+    var partition: [UInt8] { get }
+    /// The time by which replicas judge expiry, in seconds since 1970; nil for the present.
+    var expiryTime: Int64? { get }
+
+    /// All rows that `decide` may look at.
+    func rowKeys() throws(Failure) -> [RowKey]
+
+    /// Looks at the rows and decides, on a shard's executor. A mutation must carry `timestamp`.
+    ///
+    /// It may be called several times, so it must have no side effects. The result names the decision that took effect.
+    func decide(_ lookup: RowLookup, timestamp: Int64) throws(Failure) -> UpdateDecision<Value>
+
+    /// Translates a failure of the proxy.
+    func failure(_ error: ProxyError) -> Failure
+}
+
+/// An update that names its rows in advance and decides on their fragments.
+package struct CompareAndSet<Value: Sendable>: PartitionUpdate {
+    /// Gets the rows as `StorageProxy.read` returns them, and a timestamp that is later than everything in them.
+    package typealias Decide = @Sendable (_ fragments: [[UInt8]?], _ timestamp: Int64) -> UpdateDecision<Value>
+
+    package let partition: [UInt8]
+    private let rows: [RowKey]
+    private let body: Decide
+
+    /// - Parameters:
+    ///   - rows: at least one, all with one partition key. The first one's table is the update's `table`.
+    ///   - decide: may be called several times, on a shard's executor.
+    package init(_ rows: [RowKey], decide: @escaping Decide) {
+        invariant(!rows.isEmpty, "a compare-and-set names a row")
+        partition = rows[0].key.withView { Key.partition(of: $0).array }
+        self.rows = rows
+        body = decide
+    }
+
+    package var table: TableSchema { rows[0].table }
+    package var expiryTime: Int64? { nil }
+    package func rowKeys() throws(ProxyError) -> [RowKey] { rows }
+    package func failure(_ error: ProxyError) -> ProxyError { error }
+
+    package func decide(_ lookup: RowLookup, timestamp: Int64) throws(ProxyError) -> UpdateDecision<Value> {
+        var fragments: [[UInt8]?] = []
+        fragments.reserveCapacity(rows.count)
+        // A row may be ahead of the clock if another node wrote it before this one joined a cluster, or was left alone.
+        var latest = timestamp - 1
+        do throws(StorageError) {
+            for row in rows {
+                try lookup.withRow(row.key, partitionLength: partition.count, of: row.table) { (fragment) throws(StorageError) in
+                    fragments.append(fragment?.array)
+                    if let fragment { latest = max(latest, try Self.latestTimestamp(in: fragment, of: row.table)) }
+                }
+            }
+        } catch {
+            throw .storage(error)
+        }
+        return body(fragments, min(latest, .max - 1) + 1)
+    }
+
+    private static func latestTimestamp(in fragment: ByteView, of table: TableSchema) throws(StorageError) -> Int64 {
+        do throws(MalformedBytes) {
+            var row = try RowFragment(fragment)
+            var latest = max(row.liveness?.timestamp ?? .min, row.deletion?.timestamp ?? .min)
+            while let cell = try row.nextCell() { latest = max(latest, cell.timestamp) }
+            return latest
+        } catch {
+            let path = "\(table.keyspace).\(table.name)"
+            throw .corruption(CorruptionError(path: path, offset: error.offset, expected: error.expected, found: "a malformed row"))
+        }
+    }
+}

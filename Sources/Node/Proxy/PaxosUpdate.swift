@@ -1,0 +1,143 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Bytes
+internal import Cluster
+internal import Environment
+internal import Model
+internal import Storage
+
+/// The updates that a shard coordinates, by partition. One of each runs at a time, since they would only abort each other.
+struct PaxosQueues {
+    struct Partition: Hashable {
+        let storageID: UUID
+        let key: [UInt8]
+    }
+
+    /// A partition has an entry while one of its updates runs.
+    private var waiting: [Partition: ArraySlice<@Sendable () -> Void>] = [:]
+
+    /// Returns true if the caller may run now. Otherwise `leave` returns `start` when its turn has come.
+    mutating func enter(_ partition: Partition, _ start: @escaping @Sendable () -> Void) -> Bool {
+        guard waiting[partition]?.append(start) == nil else { return false }
+        waiting[partition] = []
+        return true
+    }
+
+    /// Ends the running update of a partition and returns the next, if any.
+    mutating func leave(_ partition: Partition) -> (@Sendable () -> Void)? {
+        if let next = waiting[partition]?.popFirst() { return next }
+        waiting[partition] = nil
+        return nil
+    }
+}
+
+/// Runs one update through Paxos.
+final class PaxosUpdate<Update: PartitionUpdate>: @unchecked Sendable {  // Owner: the shard's executor.
+    /// How long an update may wait behind others of its partition, in nanoseconds.
+    private static var queueTimeout: UInt64 { 10_000_000_000 }
+
+    private let update: Update
+    private let options: UpdateOptions
+    private let coordinator: Coordinator
+    private let shard: Shard
+    private let completion: @Sendable (Update.Outcome) -> Void
+    private var lastDecision: Result<Update.Value, Update.Failure>?
+    /// The values of the decisions to write, by ballot time: a proposal may win after a later one was made.
+    private var proposals: [(time: Int64, value: Update.Value)] = []
+    private var committedTime: Int64?
+
+    init(
+        _ update: Update,
+        options: UpdateOptions,
+        coordinator: Coordinator,
+        shard: Shard,
+        completion: @escaping @Sendable (Update.Outcome) -> Void
+    ) {
+        self.update = update
+        self.options = options
+        self.coordinator = coordinator
+        self.shard = shard
+        self.completion = completion
+    }
+
+    private var clock: any Clock { coordinator.node.environment.clock }
+    private var partition: PaxosQueues.Partition { .init(storageID: update.table.storageID, key: update.partition) }
+
+    func start() {
+        guard options.queues else { return perform() }
+        let deadline = clock.monotonicNanoseconds() + Self.queueTimeout
+        let isFirst = shard.paxosQueues.enter(partition) { [self] in
+            guard clock.monotonicNanoseconds() >= deadline else { return perform() }
+            finish(.failure(update.failure(.overloaded("too many writes to one key are waiting; nothing was written, try again"))))
+        }
+        if isFirst { perform() }
+    }
+
+    private func perform() {
+        let rows: [RowKey]
+        do throws(Update.Failure) {
+            rows = try update.rowKeys().sorted { $0.key.lexicographicallyPrecedes($1.key) }
+        } catch {
+            return finish(.failure(error))
+        }
+        let timeout = coordinator.options.casTimeout
+        let now = update.expiryTime ?? clock.secondsSinceEpoch()
+        let reads = rows.map { ReadRequest(row: $0.key, of: $0.table, now: now, timeout: timeout) }
+        var operation = PaxosOperation(
+            table: update.table,
+            partition: update.partition,
+            reads: reads,
+            serial: options.serial,
+            level: options.commit,
+            timeout: timeout
+        ) { [self] answers, time in
+            decide(.answers(answers, to: reads), at: time)
+        }
+        operation.otherTables = rows.map(\.table).filter { $0.storageID != update.table.storageID }
+        operation.fencesIndexes = options.fencesIndexes
+        operation.onCommit = { [self] in committedTime = $0 }
+        coordinator.perform(operation, in: update.table.keyspace, owner: shard) { [self] in finish(outcome(of: $0)) }
+    }
+
+    private func decide(_ lookup: RowLookup, at time: Int64) -> PaxosDecision? {
+        do throws(Update.Failure) {
+            let decision = try update.decide(lookup, timestamp: time)
+            lastDecision = .success(decision.value)
+            guard !decision.mutation.isEmpty else { return .keep }
+            proposals.append((time, decision.value))
+            return .propose(decision.mutation)
+        } catch {
+            lastDecision = .failure(error)
+            return nil
+        }
+    }
+
+    private func outcome(of result: PaxosResult) -> Update.Outcome {
+        switch result {
+        case .finished(.applied, _): return .success(applied)
+        case .finished(.appliedUnconfirmed(let received, let required), _):
+            var result = applied
+            result.unconfirmed = .paxos(.appliedUnconfirmed(received: received, required: required))
+            return .success(result)
+        case .finished(.notApplied, _):
+            guard let lastDecision else { invariantFailure("a conditional write ended without a decision") }
+            return lastDecision.map { UpdateResult(isApplied: false, value: $0) }
+        case .abandoned:
+            if case .failure(let failure) = lastDecision { return .failure(failure) }
+        default: break
+        }
+        return .failure(update.failure(ProxyError(result)))
+    }
+
+    private var applied: UpdateResult<Update.Value> {
+        guard let proposal = proposals.last(where: { $0.time == committedTime }) else {
+            invariantFailure("a conditional write was applied without a proposal")
+        }
+        return UpdateResult(isApplied: true, value: proposal.value)
+    }
+
+    private func finish(_ outcome: Update.Outcome) {
+        if options.queues, let next = shard.paxosQueues.leave(partition) { shard.executor.execute(next) }
+        completion(outcome)
+    }
+}

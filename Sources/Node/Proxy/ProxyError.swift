@@ -1,0 +1,129 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Bytes
+package import Cluster
+internal import Model
+package import Storage
+
+/// Why a request to the `StorageProxy` failed.
+///
+/// Most callers need only `kind`, `mayHaveWritten` and `description`.
+package enum ProxyError: Error, Sendable, CustomStringConvertible {
+    /// This node could not read the rows, or could not make what it read durable.
+    case storage(StorageError)
+    /// This node's store refused the write or failed at it.
+    case write(WriteError)
+    case replicaRead(ReadRefusal)
+    case replicaWrite(ReplicaOutcome)
+    case paxos(PaxosOutcome)
+    /// The node is too busy to start the request; the text says why.
+    case overloaded(String)
+    /// The table has an index that the write was planned without. Plan it again with the current schema.
+    case staleSchema
+    /// The table was dropped or truncated during a scan.
+    case tableDropped
+
+    /// The classes of failure that a client is told apart.
+    package enum Kind: Sendable {
+        case overloaded
+        /// Too few replicas are up.
+        case unavailable
+        case timeout
+        case tooLarge
+        case diskFull
+        case tableDropped
+        case staleSchema
+        case shuttingDown
+        /// A damaged file, a failed disk, or any other fault of a node.
+        case failure
+    }
+
+    package var kind: Kind {
+        switch self {
+        case .overloaded: .overloaded
+        case .staleSchema: .staleSchema
+        case .tableDropped, .write(.unknownTable): .tableDropped
+        case .write(.closed), .write(.drained), .write(.commitLog(.closed)): .shuttingDown
+        case .write(let error): Self.kind(of: RequestFailure(error))
+        case .storage, .replicaRead(.malformed): .failure
+        case .replicaRead(.outcome(let outcome)), .replicaWrite(let outcome): Self.kind(of: outcome)
+        case .paxos(.unavailable): .unavailable
+        case .paxos(.failure(_, _, let failures)): Self.kind(of: failures.first?.failure)
+        case .paxos: .timeout
+        }
+    }
+
+    /// Whether the write may have been applied, or may still be. If false, it never will be.
+    package var mayHaveWritten: Bool {
+        switch self {
+        case .write(.commitLog(.tooLarge)): false
+        case .write(.commitLog), .replicaWrite(.timeout), .replicaWrite(.failure): true
+        case .paxos(.unknown), .paxos(.appliedUnconfirmed): true
+        default: false
+        }
+    }
+
+    package var description: String {
+        switch self {
+        case .storage(let error): error.description
+        case .write(let error): error.description
+        case .overloaded(let text): text
+        case .staleSchema: "an index was added to the table while the write was under way; nothing was written, try again"
+        case .tableDropped: "the table was dropped or truncated during the read"
+        case .replicaRead(.malformed(let id, let error)): "the answer of node \(id) cannot be decoded: \(error)"
+        case .replicaRead(.outcome(let outcome)), .replicaWrite(let outcome): Self.describe(outcome)
+        case .paxos(let outcome): Self.describe(outcome)
+        }
+    }
+
+    private static func kind(of outcome: ReplicaOutcome) -> Kind {
+        switch outcome {
+        case .overloaded: .overloaded
+        case .unavailable: .unavailable
+        case .timeout: .timeout
+        case .failure(_, _, let failures, _): kind(of: failures.first?.failure)
+        case .success: .failure
+        }
+    }
+
+    private static func kind(of failure: RequestFailure?) -> Kind {
+        switch failure?.reason {
+        case .overloaded, .staleEpoch, .behind: .overloaded
+        case .invalid: .tooLarge
+        case .diskFull: .diskFull
+        case .incompatibleSchema: .tableDropped
+        case .staleSchema: .staleSchema
+        case .timeout: .timeout
+        case .nodeDown: .unavailable
+        case .unknown, .corruption, .readTooManyTombstones, nil: .failure
+        }
+    }
+
+    private static func describe(_ outcome: ReplicaOutcome) -> String {
+        switch outcome {
+        case .success: "the request succeeded"
+        case .overloaded(let limit): "\(limit) requests of this shard are already waiting for other nodes; try again later"
+        case .unavailable(let required, let alive): "\(required) replicas are needed, but only \(alive) are up"
+        case .timeout(let received, let required, _): "timed out: \(received) of \(required) replicas answered"
+        case .failure(let received, let required, let failures, _):
+            "\(received) of \(required) replicas answered; "
+                + failures.map { "node \($0.id): \($0.failure.text)" }.joined(separator: "; ")
+        }
+    }
+
+    private static func describe(_ outcome: PaxosOutcome) -> String {
+        switch outcome {
+        case .applied, .notApplied, .read: "the request succeeded"
+        case .appliedUnconfirmed(let received, let required):
+            "the write was applied, but only \(received) of \(required) replicas confirmed it in time"
+        case .unknown(let received, let required):
+            "timed out after \(received) of \(required) replicas accepted the write; it may still be applied"
+        case .timeout(let received, let required, let contended):
+            "timed out: \(received) of \(required) replicas answered, after \(contended) conflicts with other writes;"
+                + " nothing was written"
+        case .failure(let received, let required, let failures):
+            describe(ReplicaOutcome.failure(received: received, required: required, failures: failures, hasData: false))
+        case .unavailable(let required, let alive): describe(ReplicaOutcome.unavailable(required: required, alive: alive))
+        }
+    }
+}

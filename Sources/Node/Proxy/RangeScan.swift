@@ -1,0 +1,164 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import Bytes
+internal import Cluster
+internal import Environment
+package import Model
+internal import Storage
+
+/// Asks for one page of a scan. To get the next, set `bounds` to the page's `remaining`.
+package struct ScanRequest: Sendable {
+    package typealias Filter = @Sendable (_ key: ByteView, _ fragment: ByteView) -> Bool
+
+    package var table: TableSchema
+    /// Must not be serial.
+    package var level: Consistency
+    /// The keys still to be read; the lower bound starts with a token. The default is the whole table.
+    package var bounds = KeyBounds(TokenRange(.min, .max))
+    /// The page ends when it has this many rows.
+    package var rowsMax = Int.max
+    /// The page ends when its rows have this many bytes.
+    package var bytesMax = 1 << 20
+    /// The page ends when about this many rows and tombstones were examined. A page is one turn of a shard.
+    package var examinedMax = 4096
+    /// On a lone node, waits until what was read is durable.
+    package var durable = false
+    /// Chooses the rows that are copied into the page. It runs on a shard's executor, once for each live row, in order.
+    ///
+    /// The views are valid during the call only. To fold rows without copying them, return false.
+    package var filter: Filter?
+
+    package init(_ table: TableSchema, at level: Consistency, bounds: KeyBounds? = nil, filter: Filter? = nil) {
+        self.table = table
+        self.level = level
+        self.filter = filter
+        if let bounds { self.bounds = bounds }
+    }
+}
+
+/// Some rows of a scan. A page may be short or empty before the scan ends.
+package struct ScanPage: Sendable {
+    /// Live rows with their whole keys. A partition's static row comes first, as a row of its own.
+    package internal(set) var rows: [(key: [UInt8], fragment: [UInt8])] = []
+    /// How many live rows were examined, those that the filter rejected included.
+    package internal(set) var examinedCount = 0
+    /// The keys still to be read; nil at the end of the scan.
+    package internal(set) var remaining: KeyBounds?
+}
+
+/// Reads one page of a scan, from the shard or the replicas that own its first key.
+final class RangeScan: @unchecked Sendable {  // Owner: the shard's executor.
+    private let request: ScanRequest
+    private let proxy: StorageProxy
+    private let completion: @Sendable (Result<ScanPage, ProxyError>) -> Void
+    private let token: Token
+    private let now: Int64
+    /// The first key that has not been examined.
+    private var lower: [UInt8]
+    private var page = ScanPage()
+    private var byteCount = 0
+    private var work = 0
+
+    init(_ request: ScanRequest, proxy: StorageProxy, completion: @escaping @Sendable (Result<ScanPage, ProxyError>) -> Void) {
+        invariant(request.bounds.lower.count >= 8, "a scan starts at a token")
+        self.request = request
+        self.proxy = proxy
+        self.completion = completion
+        lower = request.bounds.lower
+        token = request.bounds.lower.withView { Key.token(of: $0) }
+        now = proxy.node.environment.clock.secondsSinceEpoch()
+    }
+
+    func start() {
+        let shard = proxy.node.shard(of: token)
+        // Always in a new turn, so that a long scan lets other requests have the shard between its pages.
+        shard.executor.execute { [self] in
+            guard let coordinator = proxy.coordinator(of: request.table.keyspace, on: shard) else { return readLocally(shard) }
+            readReplicas(coordinator, on: shard)
+        }
+    }
+
+    private func readLocally(_ shard: Shard) {
+        var run = ReplicaRead.Run(bounds: request.bounds, now: now)
+        let shardEnd = ReplicaService.cut(&run, at: token, to: shard)
+        shard.store.read { [self] () throws(ProxyError) in
+            guard let table = shard.store.table(storageID: request.table.storageID) else { throw .tableDropped }
+            do throws(StorageError) {
+                try fill(from: table.cursor(lower: lower, upper: shardEnd ?? request.bounds.upper, now: now), upTo: shardEnd, shard)
+            } catch {
+                throw .storage(error)
+            }
+        } done: { [self] result in
+            guard request.durable, case .success = result else { return completion(result.map { page }) }
+            shard.store.whenDurable { [self] error in completion(error.map { .failure(.storage($0)) } ?? .success(page)) }
+        }
+    }
+
+    private func readReplicas(_ coordinator: Coordinator, on shard: Shard) {
+        let read = ReadRequest(
+            storageID: request.table.storageID,
+            bounds: request.bounds,
+            // A few more than one, since a replica that missed deletions counts deleted rows as live.
+            rowsMax: request.filter == nil ? max(min(request.rowsMax, request.examinedMax), 16) : request.examinedMax,
+            bytesMax: request.bytesMax,
+            workMax: request.examinedMax,
+            now: now,
+            timeout: coordinator.options.rangeTimeout / 1000
+        )
+        let table = request.table
+        coordinator.read(read, of: table, token: token, in: table.keyspace, request.level, owner: shard) { [self] result in
+            completion(result.mapError { .replicaRead($0) }.flatMap { page(of: $0) })
+        }
+    }
+
+    private func page(of answers: MergedAnswers) -> Result<ScanPage, ProxyError> {
+        // A horizon is the last key that was read, or a bare token, where the next range begins and no key is.
+        let end = answers.horizon.map { $0 + [0] }
+        do throws(StorageError) {
+            let memtable = try answers.memtable
+            let sources: [SourceCursor] = [.memtable(MemtableCursor(memtable), memtable)]
+            try fill(
+                from: MergeCursor(sources: sources, lower: lower, upper: end ?? request.bounds.upper, now: now),
+                upTo: end,
+                nil
+            )
+            return .success(page)
+        } catch {
+            return .failure(.storage(error))
+        }
+    }
+
+    /// Adds rows to the page until it is full or the cursor ends. After `.wouldBlock` a new cursor continues at `lower`.
+    ///
+    /// - Parameter end: where the cursor ends, if that is before the end of the scan.
+    private func fill(from cursor: MergeCursor, upTo end: [UInt8]?, _ shard: Shard?) throws(StorageError) {
+        let workMax = max(request.examinedMax - work, 1)
+        cursor.workMax = workMax
+        do throws(StorageError) {
+            while try cursor.next() {
+                page.examinedCount += 1
+                if request.filter?(cursor.key, cursor.value) ?? true {
+                    page.rows.append((cursor.key.array, cursor.value.array))
+                    byteCount += cursor.key.count + cursor.value.count
+                }
+                if page.rows.count >= request.rowsMax || byteCount >= request.bytesMax || cursor.cost.work >= workMax {
+                    return resume(at: cursor.key.array + [0])
+                }
+            }
+        } catch {
+            if let key = cursor.resumeKey {
+                lower = key + [0]
+                work += cursor.cost.work
+                shard?.store.blocks.release()
+            }
+            throw error
+        }
+        resume(at: cursor.isPaused ? cursor.resumeKey.map { $0 + [0] } : end)
+    }
+
+    private func resume(at key: [UInt8]?) {
+        let upper = request.bounds.upper
+        guard let key, upper.isEmpty || key.lexicographicallyPrecedes(upper) else { return }
+        page.remaining = KeyBounds(lower: key, upper: upper)
+    }
+}

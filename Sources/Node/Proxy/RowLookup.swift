@@ -1,0 +1,64 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import Bytes
+package import Cluster
+package import Model
+package import Storage
+
+/// Where a write that reads first finds the rows that it depends on.
+package enum RowLookup {
+    /// In the store of the shard on whose executor the call is.
+    case shard(Shard)
+    /// In what replicas have answered to reads of one key each, in the order of the keys.
+    case answers([MergedAnswers], to: [ReadRequest])
+
+    /// Calls `body` with the merged fragment of a row, tombstones included, or with nil if there is none.
+    package func withRow<Output>(
+        _ key: [UInt8],
+        partitionLength: Int,
+        of table: TableSchema,
+        _ body: (ByteView?) throws(StorageError) -> Output
+    ) throws(StorageError) -> Output {
+        switch self {
+        case .shard(let shard):
+            guard let store = shard.store.table(storageID: table.storageID) else { return try body(nil) }
+            return try key.withView { (view) throws(StorageError) in try body(store.get(view, partitionLength: partitionLength)) }
+        case .answers(let answers, let reads):
+            // There may be thousands: no row is looked for in the answers for others.
+            let first = reads.prefixCount { $0.bounds.lower.lexicographicallyPrecedes(key) }
+            let candidates = reads[first...].prefix { $0.bounds.lower == key }
+            guard let place = candidates.firstIndex(where: { $0.storageID == table.storageID }), place < answers.count else {
+                return try body(nil)
+            }
+            return try answers[place].withRow(key, body)
+        }
+    }
+
+    /// A copy of a row's merged fragment.
+    func fragment(_ key: [UInt8], of table: TableSchema) throws(StorageError) -> [UInt8]? {
+        try withRow(key, partitionLength: key.withView { Key.partitionLength(of: $0) }, of: table) { $0?.array }
+    }
+}
+
+extension MergedAnswers {
+    /// Calls `body` with the fragment in the answers to a read of one row.
+    func withRow<Output>(_ key: [UInt8], _ body: (ByteView?) throws(StorageError) -> Output) throws(StorageError) -> Output {
+        if let output = try key.withView({ (view) throws(StorageError) in try onlyRow(view, body) }) { return output }
+        let memtable = try memtable
+        let sources: [SourceCursor] = [.memtable(MemtableCursor(memtable), memtable)]
+        let cursor = MergeCursor(sources: sources, lower: key, upper: key + [0], emitsDeletions: true)
+        let output = try body(try cursor.next() ? cursor.value : nil)
+        withExtendedLifetime(cursor) {}
+        return output
+    }
+}
+
+extension ReadRequest {
+    /// A read of one row by its whole key.
+    ///
+    /// - Parameter timeout: in nanoseconds.
+    package init(row key: [UInt8], of table: TableSchema, now: Int64, timeout: UInt64) {
+        let bounds = KeyBounds(lower: key, upper: key + [0])
+        self.init(storageID: table.storageID, bounds: bounds, rowsMax: 1, now: now, timeout: timeout / 1000)
+    }
+}

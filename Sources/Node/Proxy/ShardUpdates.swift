@@ -1,0 +1,165 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Bytes
+internal import Environment
+internal import Model
+internal import Storage
+
+/// Runs the updates of a batch that one shard owns. Used on that shard's executor.
+///
+/// A lone node decides a chunk of updates and writes their mutations as one log record in the same turn, so no other write
+/// can come between. In a cluster each update goes through Paxos.
+final class ShardUpdates<Update: PartitionUpdate>: Sendable {
+    private static var updatesPerTurn: Int { 1024 }
+    private static var bytesPerTurn: Int { 1 << 20 }
+    /// How often, and for how long, an update checks for memtable space, in nanoseconds.
+    private static var roomInterval: UInt64 { 5_000_000 }
+    private static var roomTimeout: UInt64 { 30_000_000_000 }
+
+    /// Consecutive updates of different partitions that were decided in one turn.
+    private struct Chunk: Sendable {
+        var results: [UpdateResult<Update.Value>] = []
+        var mutation: [UInt8] = []
+        var viewChanges: ViewChanges?
+    }
+
+    private enum Step: Sendable {
+        case decided(Chunk)
+        /// The node has joined a cluster meanwhile.
+        case reroute
+        case noRoom
+        /// `WriteClock` must first make its bound durable.
+        case noTimestamp
+    }
+
+    private let updates: [Update]
+    private let options: UpdateOptions
+    private let batch: ShardedBatch<Update.Outcome>
+    private let shard: Shard
+    private let proxy: StorageProxy
+
+    init(_ updates: [Update], options: UpdateOptions, batch: ShardedBatch<Update.Outcome>, shard: Shard, proxy: StorageProxy) {
+        self.updates = updates
+        self.options = options
+        self.batch = batch
+        self.shard = shard
+        self.proxy = proxy
+    }
+
+    private var coordinator: Coordinator? { proxy.coordinator(of: updates[0].table.keyspace, on: shard) }
+
+    func start(_ indices: ArraySlice<Int>) {
+        if let coordinator {
+            return batch.runConcurrently(indices, on: shard) { [self] index, done in
+                PaxosUpdate(updates[index], options: options, coordinator: coordinator, shard: shard, completion: done).start()
+            }
+        }
+        // The store cannot delay a write that must follow its read, so backpressure is applied before the read.
+        let delay = options.queues ? shard.store.writeDelay : 0
+        guard delay > 0 else { return run(indices) }
+        shard.executor.schedule(after: delay) { [self] in run(indices) }
+    }
+
+    /// - Parameter waited: for how many nanoseconds the first update has waited for memtable space.
+    private func run(_ indices: ArraySlice<Int>, waited: UInt64 = 0) {
+        shard.store.read { [self] () throws(Update.Failure) -> Step in
+            guard coordinator == nil else { return .reroute }
+            guard shard.store.hasRoom else { return .noRoom }
+            guard let timestamp = proxy.node.writeClock.nextConditional() else { return .noTimestamp }
+            return .decided(try decide(indices.prefix(Self.updatesPerTurn), timestamp: timestamp))
+        } done: { [self] result in
+            switch result {
+            case .success(.decided(let chunk)):
+                // Queued before the log's own turn, so that the next chunk shares the sync.
+                runLater(indices.dropFirst(chunk.results.count))
+                write(chunk, indices.prefix(chunk.results.count))
+            case .failure(let failure):
+                runLater(indices.dropFirst())
+                batch.finish(indices.prefix(1)) { _ in .failure(failure) }
+            case .success(.reroute): start(indices)
+            case .success(.noRoom):
+                guard options.queues, waited < Self.roomTimeout else {
+                    return fail(indices, .overloaded("the memtables are full and being flushed; try the conditional write again"))
+                }
+                shard.executor.schedule(after: Self.roomInterval) { [self] in run(indices, waited: waited + Self.roomInterval) }
+            case .success(.noTimestamp):
+                proxy.node.writeClock.whenCovered { [self] cause in
+                    guard let cause else { return runLater(indices) }
+                    fail(indices, .overloaded("the timestamp of a conditional write can't be kept: \(cause); nothing was written"))
+                }
+            }
+        }
+    }
+
+    private func runLater(_ indices: ArraySlice<Int>) {
+        if !indices.isEmpty { shard.executor.execute { [self] in run(indices) } }
+    }
+
+    /// Decides updates until one fails, waits for the disk, or depends on an earlier one. Throws only if that is the first.
+    private func decide(_ indices: ArraySlice<Int>, timestamp: Int64) throws(Update.Failure) -> Chunk {
+        let sizeMax = min(Self.bytesPerTurn, proxy.node.options.writeSizeMax)
+        var chunk = Chunk()
+        var written: Set<Token> = []
+        for index in indices {
+            let update = updates[index]
+            let token = update.partition.withView { Key.token(of: $0) }
+            if written.contains(token) { break }
+            let decision: UpdateDecision<Update.Value>
+            do throws(Update.Failure) {
+                if options.fencesIndexes, shard.hasNewerIndexes(than: update.table) { throw update.failure(.staleSchema) }
+                decision = try update.decide(.shard(shard), timestamp: timestamp)
+            } catch {
+                guard chunk.results.isEmpty else { break }
+                prefetch(indices.dropFirst().prefix(KeyRead.prefetchCount))
+                throw error
+            }
+            if !chunk.results.isEmpty, chunk.mutation.count + decision.mutation.count > sizeMax { break }
+            chunk.results.append(UpdateResult(isApplied: !decision.mutation.isEmpty, value: decision.value))
+            if chunk.mutation.isEmpty { chunk.mutation = decision.mutation } else { chunk.mutation += decision.mutation }
+            if chunk.mutation.count >= sizeMax { break }
+            if !decision.mutation.isEmpty, indices.count > 1 { written.insert(token) }
+        }
+        do throws(StorageError) {
+            if !chunk.mutation.isEmpty { chunk.viewChanges = try shard.store.viewChanges(of: chunk.mutation) }
+        } catch {
+            throw updates[indices[indices.startIndex]].failure(.storage(error))
+        }
+        return chunk
+    }
+
+    /// Touches the rows of some updates, so that their blocks are read from the disk together.
+    private func prefetch(_ indices: ArraySlice<Int>) {
+        for index in indices {
+            for row in (try? updates[index].rowKeys()) ?? [] { _ = try? RowLookup.shard(shard).fragment(row.key, of: row.table) }
+        }
+    }
+
+    private func write(_ chunk: Chunk, _ indices: ArraySlice<Int>) {
+        let report = { @Sendable [self, results = chunk.results] (error: ProxyError?) in
+            if let error { return fail(indices, error) }
+            batch.finish(indices) { .success(results[$0]) }
+        }
+        // What the updates read may not be durable yet, and nobody may hear of it before it is.
+        guard !chunk.mutation.isEmpty else { return shard.store.whenDurable { report($0.map { .storage($0) }) } }
+        chunk.mutation.withView { view in
+            shard.store.write(view, atOnce: true, chunk.viewChanges) { [self] error in
+                guard error == nil, options.durable else { return report(error.map { .write($0) }) }
+                shard.store.beforeTelling { failure in
+                    guard case .commitLog(let cause) = failure else { return report(nil) }
+                    report(.write(.commitLog(cause)))
+                }
+            }
+        }
+    }
+
+    private func fail(_ indices: ArraySlice<Int>, _ error: ProxyError) {
+        batch.finish(indices) { .failure(updates[indices[indices.startIndex + $0]].failure(error)) }
+    }
+}
+
+extension Shard {
+    /// Whether the shard's store knows an index of the table that `planned` does not have. Call it on the executor.
+    func hasNewerIndexes(than planned: TableSchema) -> Bool {
+        store.table(storageID: planned.storageID).map { $0.schema.nextIndexID > planned.nextIndexID } ?? false
+    }
+}

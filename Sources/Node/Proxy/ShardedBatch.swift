@@ -1,0 +1,65 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Bytes
+internal import Environment
+internal import Model
+import Synchronization
+
+/// Divides the items of a request among the shards that own their keys, and collects their results in order.
+final class ShardedBatch<Output: Sendable>: Sendable {
+    /// How many items of one shard may wait for replicas at once. Their messages and log syncs are shared.
+    private static var concurrencyMax: Int { 128 }
+
+    private let count: Int
+    private let state: Mutex<(outputs: [Output?], missing: Int)>
+    private let completion: @Sendable ([Output]) -> Void
+
+    init(count: Int, completion: @escaping @Sendable ([Output]) -> Void) {
+        self.count = count
+        self.completion = completion
+        state = Mutex((Array(repeating: nil, count: count), count))
+    }
+
+    /// Calls `body` on each shard that owns some items, with their indices in ascending order.
+    func start(on node: Node, keyAt: (Int) -> [UInt8], _ body: @escaping @Sendable ([Int], Shard, ShardedBatch) -> Void) {
+        guard count > 0 else { return completion([]) }
+        func owner(_ index: Int) -> Shard { node.shard(of: keyAt(index).withView { Key.token(of: $0) }) }
+        guard count > 1 else { return owner(0).run { body([0], $0, self) } }
+        var byShard = [[Int]](repeating: [], count: node.shards.count)
+        for index in 0..<count { byShard[owner(index).index].append(index) }
+        // Queued even on the caller's own shard, so that the others do not wait for its share of the work.
+        for (shard, indices) in zip(node.shards, byShard) where !indices.isEmpty {
+            shard.executor.execute { body(indices, shard, self) }
+        }
+    }
+
+    /// Records the results of some items, and completes the batch after the last.
+    func finish(_ indices: ArraySlice<Int>, with output: (_ offset: Int) -> Output) {
+        let outputs = state.withLock { state -> [Output]? in
+            for (offset, index) in indices.enumerated() { state.outputs[index] = output(offset) }
+            state.missing -= indices.count
+            return state.missing == 0 ? state.outputs.compactMap { $0 } : nil
+        }
+        if let outputs { completion(outputs) }
+    }
+
+    /// Starts `body` for each item in order, a bounded number at a time. Call it on the shard's executor.
+    func runConcurrently(
+        _ indices: ArraySlice<Int>,
+        on shard: Shard,
+        _ body: @escaping @Sendable (Int, @escaping @Sendable (Output) -> Void) -> Void
+    ) {
+        let waiting = Collected(indices)
+        @Sendable func startNext() {
+            var next: Int?
+            waiting.change { next = $0.popFirst() }
+            guard let next else { return }
+            body(next) { output in
+                self.finish([next]) { _ in output }
+                // In a new turn: an item may complete within its call, and the stack would grow with each.
+                if indices.count > Self.concurrencyMax { shard.executor.execute(startNext) }
+            }
+        }
+        for _ in 0..<min(indices.count, Self.concurrencyMax) { startNext() }
+    }
+}

@@ -1,0 +1,131 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Bytes
+internal import Cluster
+internal import Environment
+package import Model
+internal import Storage
+
+/// Reads and writes rows for a query language, on a lone node and in a cluster alike.
+///
+/// Every function may be called on any thread. A completion is called once, on any thread, possibly within the call.
+/// The async forms resume on the task's preferred executor.
+package struct StorageProxy: Sendable {
+    let node: Node
+
+    /// The coordinator for a keyspace; nil if this node's store alone has its rows. Call it on the shard's executor.
+    func coordinator(of keyspace: String, on shard: Shard) -> Coordinator? {
+        node.coordinator.flatMap { $0.placement(of: keyspace, owner: shard) == nil ? nil : $0 }
+    }
+
+    /// Reads rows by their whole keys, in parallel, and returns their merged fragments in the order of the keys.
+    ///
+    /// A fragment includes the row's deletion and its cell tombstones. It is nil if nothing is stored for the row, or if a
+    /// partition or range deletion hides all of it.
+    ///
+    /// - Parameters:
+    ///   - level: `serial` and `localSerial` also finish pending compare-and-set writes to the same table.
+    ///   - durable: on a lone node, waits until what was read is durable. A serial read always does.
+    package func read(
+        _ keys: [[UInt8]],
+        of table: TableSchema,
+        at level: Consistency,
+        durable: Bool = false,
+        completion: @escaping @Sendable (Result<[[UInt8]?], ProxyError>) -> Void
+    ) {
+        let read = KeyRead(proxy: self, keys: keys, table: table, level: level, isDurable: durable || level.isSerial)
+        let batch = ShardedBatch<Result<[UInt8]?, ProxyError>>(count: keys.count) { rows in
+            completion(Result { () throws(ProxyError) in try rows.map { (row) throws(ProxyError) in try row.get() } })
+        }
+        batch.start(on: node, keyAt: { keys[$0] }, read.start)
+    }
+
+    /// Reads the next page of a scan, in key order: by token, and within a partition by clustering key.
+    package func scan(_ request: ScanRequest, completion: @escaping @Sendable (Result<ScanPage, ProxyError>) -> Void) {
+        RangeScan(request, proxy: self, completion: completion).start()
+    }
+
+    /// One key range for each run of tokens that a shard owns, in token order. Scans of them can run in parallel.
+    package var shardRanges: [KeyBounds] {
+        node.shards.flatMap(\.store.tokenRanges).sorted { $0.first < $1.first }.map { KeyBounds($0) }
+    }
+
+    /// Writes a mutation (`MutationWriter`) of one partition key unconditionally. Take its timestamp from `Node.writeClock`.
+    package func write(
+        _ mutation: [UInt8],
+        token: Token,
+        in keyspace: String,
+        at level: Consistency,
+        completion: @escaping @Sendable (ProxyError?) -> Void
+    ) {
+        node.shard(of: token).run { shard in
+            if let coordinator = coordinator(of: keyspace, on: shard) {
+                return coordinator.write(mutation, token: token, in: keyspace, level, owner: shard) { outcome in
+                    completion(outcome == .success ? nil : .replicaWrite(outcome))
+                }
+            }
+            mutation.withView { view in
+                shard.store.write(view) { error in
+                    guard case .rowsMoved = error else { return completion(error.map { .write($0) }) }
+                    write(mutation, token: token, in: keyspace, at: level, completion: completion)
+                }
+            }
+        }
+    }
+
+    /// Runs each update as an atomic read-modify-write of its partition, and returns a result for each, in order.
+    ///
+    /// The updates are independent: some may fail while others are applied. Those of one partition run in order. All must be
+    /// of one keyspace. A lone node decides them in one turn of each shard, with one sync; a cluster runs Paxos for each.
+    package func compareAndSet<Update: PartitionUpdate>(
+        _ updates: [Update],
+        options: UpdateOptions = UpdateOptions(),
+        completion: @escaping @Sendable ([Update.Outcome]) -> Void
+    ) {
+        let batch = ShardedBatch<Update.Outcome>(count: updates.count, completion: completion)
+        batch.start(on: node, keyAt: { updates[$0].partition }) { indices, shard, batch in
+            ShardUpdates(updates, options: options, batch: batch, shard: shard, proxy: self).start(indices[...])
+        }
+    }
+}
+
+extension StorageProxy {
+    package func read(
+        _ keys: [[UInt8]],
+        of table: TableSchema,
+        at level: Consistency,
+        durable: Bool = false
+    ) async throws(ProxyError) -> [[UInt8]?] {
+        let result: Result<[[UInt8]?], ProxyError> = await withUnsafeContinuation { continuation in
+            read(keys, of: table, at: level, durable: durable) { continuation.resume(returning: $0) }
+        }
+        return try result.get()
+    }
+
+    package func scan(_ request: ScanRequest) async throws(ProxyError) -> ScanPage {
+        let result: Result<ScanPage, ProxyError> = await withUnsafeContinuation { continuation in
+            scan(request) { continuation.resume(returning: $0) }
+        }
+        return try result.get()
+    }
+
+    package func write(_ mutation: [UInt8], token: Token, in keyspace: String, at level: Consistency) async throws(ProxyError) {
+        let error: ProxyError? = await withUnsafeContinuation { continuation in
+            write(mutation, token: token, in: keyspace, at: level) { continuation.resume(returning: $0) }
+        }
+        if let error { throw error }
+    }
+
+    package func compareAndSet<Update: PartitionUpdate>(
+        _ updates: [Update],
+        options: UpdateOptions = UpdateOptions()
+    ) async -> [Update.Outcome] {
+        await withUnsafeContinuation { continuation in
+            compareAndSet(updates, options: options) { continuation.resume(returning: $0) }
+        }
+    }
+}
+
+extension Node {
+    package var proxy: StorageProxy { StorageProxy(node: self) }
+}
