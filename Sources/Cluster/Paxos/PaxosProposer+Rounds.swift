@@ -73,7 +73,7 @@ extension PaxosProposer {
         yes = ReplicaList()
         no = ReplicaList()
         rejections = 0
-        roundDeadline = moment.now + settings.roundTimeout
+        roundDeadline = moment.now + (settings.roundTimeout << roundDoublings)
     }
 
     /// A majority has promised.

@@ -155,6 +155,8 @@ package struct PaxosProposer: Sendable {
     package struct Settings: Sendable {
         /// How long one round waits for a majority before it is tried anew.
         package var roundTimeout: Int64 = 500_000
+        /// How often that time may double, once for each round that has run out of it.
+        package var roundDoublingsMax = 0
         /// Pause before another attempt; up to twice as long with each.
         package var backoffMin: Int64 = 2_000
         package var backoffMax: Int64 = 200_000
@@ -201,6 +203,7 @@ package struct PaxosProposer: Sendable {
     /// Whether a value of one's own was ever proposed: if not, nothing of the request will ever be applied.
     package internal(set) var hasProposed = false
     var attempts = 0
+    var roundDoublings = 0
     var contended = 0
     private var randomState: UInt64
     var actions: [PaxosAction] = []
@@ -318,6 +321,7 @@ package struct PaxosProposer: Sendable {
         if case .waiting(let time) = phase {
             if time <= moment.now { prepare(moment) }
         } else if roundDeadline <= moment.now {
+            roundDoublings = min(roundDoublings + 1, settings.roundDoublingsMax)
             retry(moment)
         }
         return takeActions()

@@ -107,7 +107,7 @@ extension Coordinator {
         owner: Shard,
         _ completion: @escaping @Sendable (ReplicaOutcome) -> Void
     ) {
-        if let refusal = refusal(owner) ?? route.replicas.unavailable ?? refusal(ofSize: mutation.count, over: route) {
+        if let refusal = refusal(owner) ?? route.replicas.unavailable ?? refusal(ofSize: mutation, over: route, owner: owner) {
             return completion(refusal)
         }
         WriteDriver(request, over: route, coordinator: self, owner: owner, completion: completion).start(mutation)
@@ -116,8 +116,10 @@ extension Coordinator {
     /// Why a mutation isn't sent that is too large for its replicas; nil if it isn't.
     ///
     /// From a hint they couldn't take it either, and one that is too large for a message would keep back all hints after it.
-    private func refusal(ofSize size: Int, over route: WriteRoute) -> ReplicaOutcome? {
-        let limit = node.options.writeSizeMax
+    private func refusal(ofSize mutation: ByteView, over route: WriteRoute, owner: Shard) -> ReplicaOutcome? {
+        let size = mutation.count
+        var limit = node.options.writeSizeMax
+        if size > limit, owner.store.isOfDocuments(mutation) { limit = StoreOptions.documentMutationSizeMax }
         guard size > limit else { return nil }
         let failure = RequestFailure(WriteError.tooLarge(size: size, limit: limit))
         return .failure(

@@ -147,7 +147,10 @@ final class PaxosDriver: @unchecked Sendable {  // Owner: the shard's executor.
                 now: environment.clock.secondsSinceEpoch()
             )
         )
-        proposer = PaxosProposer(request, seed: environment.random.next())
+        var settings = PaxosProposer.Settings()
+        // A round with a large document may take seconds.
+        if operation.table.collection != nil { settings.roundDoublingsMax = 3 }
+        proposer = PaxosProposer(request, seed: environment.random.next(), settings: settings)
     }
 
     /// The commits that a level asks for.
@@ -360,7 +363,7 @@ final class PaxosDriver: @unchecked Sendable {  // Owner: the shard's executor.
     ///
     /// It would be decided all the same, and whoever comes to the partition later would try to finish it, in vain.
     private func refusal(ofSize size: Int) -> PaxosOutcome? {
-        let limit = PaxosStore.mutationSizeMax(in: operation.partition, coordinator.node.options)
+        let limit = PaxosStore.mutationSizeMax(in: operation.partition, of: operation.table, coordinator.node.options)
         guard size > limit else { return nil }
         let failure = RequestFailure(WriteError.tooLarge(size: size, limit: limit))
         return .failure(received: 0, required: proposer.majority, failures: [ReplicaFailure(view.local, failure)])

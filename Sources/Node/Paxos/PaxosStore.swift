@@ -64,7 +64,8 @@ package enum PaxosStore {
     /// Who catches up with a state is given its write anew: a deletion that hides it must not be purged before.
     static func lifetime(of table: TableSchema) -> Int64 {
         // Deletions that wait for repairs are kept as long (`ClusterSettings.purgeAgeMin`).
-        table.purging.isByRepair ? lifetimeMin : max(table.purging.grace, lifetimeMin)
+        // Every write to a collection leaves a state with a copy of the document, which is too much to keep for days.
+        table.purging.isByRepair || table.collection != nil ? lifetimeMin : max(table.purging.grace, lifetimeMin)
     }
 
     /// Before which ballots are refused, in microseconds since 1970.
@@ -74,8 +75,9 @@ package enum PaxosStore {
 
     /// The most bytes of a mutation that can be decided for a partition: who commits it writes it together with the state, which
     /// has it once more.
-    static func mutationSizeMax(in partition: [UInt8], _ options: NodeOptions) -> Int {
-        (options.writeSizeMax - partition.count - stateOverhead) / 2
+    static func mutationSizeMax(in partition: [UInt8], of table: TableSchema, _ options: NodeOptions) -> Int {
+        let recordSizeMax = table.collection == nil ? options.writeSizeMax : StoreOptions.documentMutationSizeMax
+        return (recordSizeMax - partition.count - stateOverhead) / 2
     }
 
     private static func key(_ partition: [UInt8], _ table: UUID) -> [UInt8] {

@@ -80,7 +80,8 @@ final class PaxosUpdate<Update: PartitionUpdate>: @unchecked Sendable {  // Owne
         } catch {
             return finish(.failure(error))
         }
-        let timeout = coordinator.options.casTimeout
+        // Three rounds with a 16 MiB document need longer than those of any CQL statement.
+        let timeout = coordinator.options.casTimeout * (update.table.collection == nil ? 1 : 5)
         let now = update.expiryTime ?? clock.secondsSinceEpoch()
         let reads = rows.map { ReadRequest(row: $0.key, of: $0.table, now: now, timeout: timeout) }
         var operation = PaxosOperation(

@@ -165,17 +165,19 @@ package final class CommitLog: @unchecked Sendable {  // Owner: the shard's exec
     ///
     /// - Parameter home: a shard that has others than this one. Its waiters are told there if the record is durable, without a turn
     ///   of this shard, and here of anything else.
+    /// - Parameter isOversize: whether the payload may exceed `payloadMax`. Its segment then grows as much as it needs.
     /// - Throws: the reason why it is refused; then nothing is written and `waiter` isn't taken.
     func append(
         _ payload: ByteView,
         for waiter: inout CommitLogWaiter?,
-        on home: Int? = nil
+        on home: Int? = nil,
+        isOversize: Bool = false
     ) throws(CommitLogError) -> CommitLogPosition {
         invariant(!payload.isEmpty, "an empty commit-log record")
         if let failure { throw failure }
         if isClosed { throw .closed }
         if let refusal { throw refusal }
-        guard payload.count <= payloadMax else {
+        guard payload.count <= payloadMax || isOversize else {
             throw .tooLarge(size: payload.count, limit: payloadMax)
         }
         let isOwing = !owed.isEmpty

@@ -212,10 +212,9 @@ package final class ShardStore: @unchecked Sendable {  // Owner: the shard's exe
         for home: Int? = nil,
         completion: @escaping @Sendable (WriteError?) -> Void
     ) {
-        guard mutation.count <= options.mutationSizeMax else {
-            return completion(
-                .tooLarge(size: mutation.count, limit: options.mutationSizeMax)
-            )
+        if mutation.count > options.mutationSizeMax {
+            let limit = isOfDocuments(mutation) ? StoreOptions.documentMutationSizeMax : options.mutationSizeMax
+            guard mutation.count <= limit else { return completion(.tooLarge(size: mutation.count, limit: limit)) }
         }
         if !hasRoom, let cause = lastBackgroundError,
             tables.values.contains(where: { $0.flushFailures > 0 })
@@ -269,7 +268,8 @@ package final class ShardStore: @unchecked Sendable {  // Owner: the shard's exe
         var waiter: CommitLogWaiter? = isUnawaited ? nil : .write(ended)
         let position: CommitLogPosition
         do throws(CommitLogError) {
-            position = try log.append(mutation, for: &waiter, on: home)
+            let isOversize = mutation.count > log.payloadMax && isOfDocuments(mutation)
+            position = try log.append(mutation, for: &waiter, on: home, isOversize: isOversize)
         } catch {
             return completion(.commitLog(error))
         }

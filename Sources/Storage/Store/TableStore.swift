@@ -297,7 +297,9 @@ package final class TableStore: @unchecked Sendable {  // Owner: the shard's exe
         }
         // A table that is hardly written to would keep the reserve for long, and use nothing of it.
         let isLarge = rotatedBytes >= ArenaReserve.byteCountMin
-        let fresh = Memtable(capacity: memtableCapacity, table: schema, extractors: extractors, reserve: reserve, isLarge: isLarge)
+        // A large document has to fit however little space memtables are given.
+        let capacity = valueCount > 16 << 20 ? min(max(memtableCapacity, 4 * valueCount), 1 << 32) : memtableCapacity
+        let fresh = Memtable(capacity: capacity, table: schema, extractors: extractors, reserve: reserve, isLarge: isLarge)
         active = fresh
         return fresh
     }

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import Bytes
+package import Bytes
 internal import Environment
 package import Model
 
@@ -121,6 +121,18 @@ extension ShardStore {
             isReleaseTimed = false
             releaseWrites()
         }
+    }
+
+    /// Whether a mutation writes only to tables of documents and to Paxos states, so that `documentMutationSizeMax` applies.
+    package func isOfDocuments(_ mutation: ByteView) -> Bool {
+        var reader = MutationReader(mutation)
+        while let group = try? reader.nextGroup() {
+            guard let schema = table(storageID: group.storageID)?.schema,
+                schema.collection != nil || (schema.keyspace == "system" && schema.name == "paxos")
+            else { return false }
+            for _ in 0..<group.count where (try? reader.nextEntry()) == nil { return false }
+        }
+        return true
     }
 
     /// Why a mutation can't be written to its tables; nil if it can.

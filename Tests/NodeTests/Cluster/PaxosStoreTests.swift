@@ -54,7 +54,7 @@ import Testing
         var options = NodeOptions(dataDirectory: "/data", shardCount: 1)
         options.store.mutationSizeMax = 100_000
         let partition = TestCoordinator.partition
-        let size = PaxosStore.mutationSizeMax(in: partition, options)
+        let size = PaxosStore.mutationSizeMax(in: partition, of: TestCoordinator.table, options)
         let ballot = Ballot(micros: Ballot.microsMax, tag: .max)
         let value = PaxosValue(origin: ballot, bytes: [UInt8](repeating: 1, count: size))
         let transition = PaxosAcceptor.commit(PaxosVote(ballot: ballot, value: value), state: PaxosState())
