@@ -1,0 +1,54 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import BSON
+
+/// `$in`: a binary search among the values, then the regular expressions.
+final class InCondition: FieldCondition {
+    private let values: [Field]
+    private let patterns: [RegexCondition]
+    private let collator: (any Collator)?
+    let matchesMissing: Bool
+
+    private init(values: [Field], patterns: [RegexCondition], collator: (any Collator)?) {
+        self.values = values.sorted { $0.order(against: $1, collator: collator) < 0 }
+        self.patterns = patterns
+        self.collator = collator
+        matchesMissing = values.contains { $0.type == .null }
+    }
+
+    static func parse(_ clause: FilterParser.Clause) throws(DocumentError) -> FilterNode {
+        guard let elements = clause.operand.elements else { throw clause.operand.unexpected("an array") }
+        var values: [Field] = []
+        var patterns: [RegexCondition] = []
+        for element in elements {
+            guard element.type != .undefined, !FilterParser.holdsOperators(element) else {
+                throw clause.operand.unexpected("values, without operators or undefined")
+            }
+            if element.type == .regex, case .regex(let pattern, let options) = element.value {
+                patterns.append(try RegexCondition(pattern: pattern, options: options))
+            } else {
+                values.append(element)
+            }
+        }
+        // As an equality, a single value also goes into an upserted document.
+        if values.count == 1, patterns.isEmpty { return try clause.parser.literal(values[0], at: clause.path) }
+        return clause.node(InCondition(values: values, patterns: patterns, collator: clause.collator), as: "$in")
+    }
+
+    func matches(_ field: Field) throws(DocumentError) -> Bool {
+        var (low, high) = (0, values.count)
+        while low < high {
+            let middle = (low + high) / 2
+            let order = field.order(against: values[middle], collator: collator)
+            if order == 0 { return true }
+            if order < 0 { high = middle } else { low = middle + 1 }
+        }
+        for pattern in patterns where try pattern.matches(field) { return true }
+        return false
+    }
+
+    var bounds: ValueBounds? {
+        let points = values.map { ValueInterval(point: $0.value, collator: collator) }
+        return ValueBounds(points + patterns.flatMap { $0.intervals(usingPrefix: collator == nil) }, isExact: patterns.isEmpty)
+    }
+}

@@ -1,0 +1,97 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import BSON
+
+/// A query filter, parsed once and then matched against encoded documents from any thread.
+package struct Filter: Sendable {
+    /// The operators that some places of use do not allow.
+    package struct Features: OptionSet, Sendable {
+        package let rawValue: UInt8
+
+        package init(rawValue: UInt8) { self.rawValue = rawValue }
+
+        /// `$expr` and `$sampleRate`.
+        package static let expressions = Features(rawValue: 1)
+        package static let jsonSchema = Features(rawValue: 2)
+        package static let all: Features = [.expressions, .jsonSchema]
+    }
+
+    package let source: Document
+    let root: FilterNode
+    let collator: (any Collator)?
+
+    /// The filter keeps `document`, which must own its bytes.
+    package init(_ document: Document, context: QueryContext, allows features: Features = .all) throws(DocumentError) {
+        source = document
+        root = try FilterParser(context: context, features: features).filter(document)
+        collator = context.collator
+    }
+
+    /// Whether there is no condition, so that every document matches.
+    package var isEmpty: Bool { if case .and(let children) = root { children.isEmpty } else { false } }
+
+    package func matches(_ document: Document) throws(DocumentError) -> Bool { try root.match(document) != nil }
+
+    /// The index of the array element that the positional operator `$` stands for; nil if no element took part in a match.
+    package func matchedPosition(in document: Document) throws(DocumentError) -> Int? { try root.match(document)?.position }
+
+    /// The dotted paths that are tested, in the order of the filter.
+    package var paths: [String] { root.fieldTests.map(\.path.text) }
+
+    /// The fields that an upsert starts from, ordered by path.
+    ///
+    /// - Parameter onlyID: leaves out all but `_id` and its subfields, as a replacement needs.
+    package func equalities(onlyID: Bool = false) throws(DocumentError) -> [(path: String, value: Value)] {
+        var found: [(path: QueryPath, operand: Field)] = []
+        for case .field(let test) in root.conjuncts where !onlyID || test.path.components[0].elementsEqual("_id".utf8) {
+            if let operand = test.equality { found.append((test.path, operand)) }
+        }
+        // In this order a path comes right before the paths below it.
+        found.sort { $0.path.components.lexicographicallyPrecedes($1.path.components) { $0.lexicographicallyPrecedes($1) } }
+        var result: [(path: String, value: Value)] = []
+        for (index, next) in found.enumerated() {
+            if index > 0, case let previous = found[index - 1], next.path.components.starts(with: previous.path.components) {
+                if next.path == previous.path, next.operand.order(against: previous.operand, collator: collator) == 0 { continue }
+                let path = ExtendedJSON.quoted(previous.path.text)
+                throw DocumentError(.notSingleValueField, "cannot upsert: the filter gives the path \(path) more than one value")
+            }
+            result.append((next.path.text, next.operand.value))
+        }
+        return result
+    }
+}
+
+/// A condition on one array element, as `$pull` and the projection `$elemMatch` have.
+package struct ValueFilter: Sendable {
+    private let test: @Sendable (Field) throws(DocumentError) -> Bool
+
+    package init(elemMatch condition: Document, context: QueryContext) throws(DocumentError) {
+        let parsed = try ElementMatchCondition(condition, parser: FilterParser(context: context, features: []))
+        test = parsed.accepts
+    }
+
+    /// The operand of `$pull`: operators or a regular expression, a filter on embedded documents, or a value to equal.
+    package init(pull condition: Value, context: QueryContext) throws(DocumentError) {
+        let parser = FilterParser(context: context, features: [])
+        let operand = Field.wrapping(condition)
+        if condition.type == .regex || FilterParser.beginsWithFieldOperator(operand) {
+            let node = try parser.filter(["": condition])
+            test = { element throws(DocumentError) in
+                var builder = DocumentBuilder()
+                builder.append("", valueOf: element)
+                return try node.match(builder.finish()) != nil
+            }
+        } else if let document = operand.subdocument {
+            let node = try parser.filter(document)
+            test = { element throws(DocumentError) in
+                guard let subdocument = element.subdocument else { return false }
+                return try node.match(subdocument) != nil
+            }
+        } else {
+            test = { [collator = context.collator] in $0.order(against: operand, collator: collator) == 0 }
+        }
+    }
+
+    package func matches(_ element: Field) throws(DocumentError) -> Bool { try test(element) }
+    package func matches(_ element: Value) throws(DocumentError) -> Bool { try test(.wrapping(element)) }
+}

@@ -1,0 +1,171 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import BSON
+
+/// A successful match.
+struct FilterMatch {
+    /// The index of the element that matched, in the outermost array on the path.
+    var position: Int?
+}
+
+/// What an operator such as `$gt` asks of the value at a path.
+///
+/// To add an operator, write a type that conforms and list it in `FilterParser.fieldOperators`.
+protocol FieldCondition: Sendable {
+    func matches(_ field: Field) throws(DocumentError) -> Bool
+    /// `matches`, for conditions that can also tell which element of an array matched.
+    func match(_ field: Field) throws(DocumentError) -> FilterMatch?
+    /// Whether a missing field matches.
+    var matchesMissing: Bool { get }
+    /// Whether the elements of an array at the end of the path are tested, besides the array itself.
+    var testsElements: Bool { get }
+    /// The values that can match, for index scans; a missing field counts as null. Nil if any may.
+    var bounds: ValueBounds? { get }
+}
+
+extension FieldCondition {
+    func match(_ field: Field) throws(DocumentError) -> FilterMatch? { try matches(field) ? FilterMatch() : nil }
+    var matchesMissing: Bool { false }
+    var testsElements: Bool { true }
+    var bounds: ValueBounds? { nil }
+}
+
+/// A condition on the values at a path.
+///
+/// It holds if any of them meets it.
+final class FieldTest: Sendable {
+    let path: QueryPath
+    let condition: any FieldCondition
+    /// The operator and its operand as the filter has them.
+    let operand: Field
+    let operatorName: String
+
+    init(_ path: QueryPath, _ condition: any FieldCondition, _ operatorName: String, _ operand: Field) {
+        self.path = path
+        self.condition = condition
+        self.operatorName = operatorName
+        self.operand = operand
+    }
+
+    /// The value that the field must equal, if this is an equality.
+    var equality: Field? { (condition as? ComparisonCondition).flatMap { $0.relation == .equal ? $0.operand : nil } }
+
+    func match(_ document: Document, step: Int = 0) throws(DocumentError) -> FilterMatch? {
+        let field = path.field(step, of: document)
+        if let field, step == path.components.count - 1 {
+            if condition.testsElements, let elements = field.elements {
+                for (index, element) in elements.enumerated() where try condition.matches(element) {
+                    return FilterMatch(position: index)
+                }
+            }
+            return try condition.match(field)
+        }
+        if let subdocument = field?.subdocument { return try match(subdocument, step: step + 1) }
+        if let elements = field?.elements { return try match(elements: elements, step: step + 1) }
+        return condition.matchesMissing ? FilterMatch() : nil
+    }
+
+    /// The component at `step` may name a field of each element, and also an element by its position.
+    private func match(elements: Document, step: Int) throws(DocumentError) -> FilterMatch? {
+        for (index, element) in elements.enumerated() {
+            if let subdocument = element.subdocument, try match(subdocument, step: step) != nil {
+                return FilterMatch(position: index)
+            }
+            guard path.names(element, at: step) else { continue }
+            var found: FilterMatch?
+            if step == path.components.count - 1 {
+                found = try condition.match(element)
+            } else if let subdocument = element.subdocument {
+                found = try match(subdocument, step: step + 1)
+            } else if let inner = element.elements {
+                found = try match(elements: inner, step: step + 1)
+            }
+            if let found { return found }
+        }
+        return nil
+    }
+}
+
+/// A test of a whole document, such as `$expr`.
+struct DocumentTest: Sendable {
+    /// The operator and its operand as the filter has them.
+    let source: Field
+    /// Conditions that every matching document meets, and that an index may serve.
+    var implied: [FilterNode] = []
+    let matches: @Sendable (Document) throws(DocumentError) -> Bool
+}
+
+/// A parsed filter.
+enum FilterNode: Sendable {
+    /// Without children it matches everything.
+    case and([FilterNode])
+    /// Without children it matches nothing.
+    case or([FilterNode])
+    indirect case not(FilterNode)
+    case field(FieldTest)
+    indirect case document(DocumentTest)
+
+    static func all(_ nodes: [FilterNode]) -> FilterNode { nodes.count == 1 ? nodes[0] : .and(nodes) }
+    static func any(_ nodes: [FilterNode]) -> FilterNode { nodes.count == 1 ? nodes[0] : .or(nodes) }
+
+    func match(_ document: Document) throws(DocumentError) -> FilterMatch? {
+        switch self {
+        case .field(let test): return try test.match(document)
+        case .and(let children):
+            var result = FilterMatch()
+            for child in children {
+                guard let found = try child.match(document) else { return nil }
+                result.position = found.position ?? result.position
+            }
+            return result
+        case .or(let children):
+            for child in children {
+                if let found = try child.match(document) { return found }
+            }
+            return nil
+        case .not(let child): return try child.match(document) == nil ? FilterMatch() : nil
+        case .document(let test): return try test.matches(document) ? FilterMatch() : nil
+        }
+    }
+
+    /// Applies the conditions to one value, whatever their paths, and without entering it if it is an array.
+    func matches(element: Field) throws(DocumentError) -> Bool {
+        switch self {
+        case .field(let test): return try test.condition.matches(element)
+        case .and(let children):
+            for child in children where try !child.matches(element: element) { return false }
+            return true
+        case .or(let children):
+            for child in children where try child.matches(element: element) { return true }
+            return false
+        case .not(let child): return try !child.matches(element: element)
+        case .document(let test): return try element.container.map(test.matches) ?? false
+        }
+    }
+
+    /// The nodes that must all match.
+    var conjuncts: [FilterNode] { if case .and(let children) = self { children.flatMap(\.conjuncts) } else { [self] } }
+
+    /// Every test of a field, except those within `$elemMatch`.
+    var fieldTests: [FieldTest] {
+        switch self {
+        case .field(let test): [test]
+        case .and(let children), .or(let children): children.flatMap(\.fieldTests)
+        case .not(let child): child.fieldTests
+        case .document: []
+        }
+    }
+
+    /// The filter with every operator spelled out, for `explain`.
+    var normalized: Value {
+        switch self {
+        case .field(let test): [test.path.text: [test.operatorName: test.operand.value]]
+        case .not(.field(let test)): [test.path.text: ["$not": [test.operatorName: test.operand.value]]]
+        case .and(let children): children.isEmpty ? [:] : ["$and": .array(children.map(\.normalized))]
+        case .or(let children): children.isEmpty ? ["$alwaysFalse": 1] : ["$or": .array(children.map(\.normalized))]
+        case .not(.or(let children)) where !children.isEmpty: ["$nor": .array(children.map(\.normalized))]
+        case .not(let child): ["$nor": [child.normalized]]
+        case .document(let test): [test.source.name: test.source.value]
+        }
+    }
+}

@@ -1,0 +1,136 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import BSON
+internal import Bytes
+
+/// Validates the document that describes a new index, and brings it into the form that `listIndexes` shows.
+struct IndexSpecification {
+    private static let partialFilterDepthMax = 4
+    /// Options that older servers wrote into dumps, or that only concern other kinds of index.
+    private static let ignoredOptions: Set = [
+        "ns", "dropDups", "bits", "min", "max", "bucketSize", "textIndexVersion", "2dsphereIndexVersion", "default_language",
+        "language_override",
+    ]
+    /// In the order of `listIndexes`.
+    private static let keptOptions = ["background", "unique", "hidden", "partialFilterExpression", "sparse", "expireAfterSeconds"]
+
+    let normalized: Document
+    let parts: [KeyPattern.Part]
+    let partialFilter: Filter?
+    let isID: Bool
+
+    init(_ specification: Document) throws(DocumentError) {
+        var options: [String: Value] = [:]
+        for field in specification { options[field.name] = try Self.option(field) }
+        guard let key = options["key"]?.asDocument, let name = options["name"]?.asString else {
+            throw DocumentError(.failedToParse, "an index specification needs the fields key and name")
+        }
+        parts = try Self.parts(of: key)
+        let isOnID = parts.count == 1 && parts[0].path.isID
+        if isOnID, parts[0].isDescending {
+            throw DocumentError(.badValue, "the index on _id must be {_id: 1}; it serves both directions")
+        }
+        isID = isOnID && key.first?.value.asExactInt64 == 1
+        if isID, let option = Self.keptOptions.first(where: { specification[$0] != nil }) {
+            throw DocumentError(.invalidIndexSpecificationOption, "the index on _id does not take the option \(option)")
+        }
+        guard !name.isEmpty, !name.utf8.contains(0) else { throw Self.refusal("its name must not be empty or contain NUL") }
+        guard isID || (name != "*" && name != "_id_") else { throw DocumentError(.badValue, "the index name \(name) is reserved") }
+        if options["expireAfterSeconds"] != nil, parts.count > 1 {
+            throw Self.refusal("expireAfterSeconds needs a key of one field")
+        }
+        if let filter = options["partialFilterExpression"]?.asDocument {
+            guard options["sparse"]?.asBool != true else { throw Self.refusal("give either sparse or partialFilterExpression") }
+            let parsed = try Filter(filter.detached, context: QueryContext(), allows: [])
+            try Self.checkPartialFilter(parsed.root, depth: 0)
+            partialFilter = parsed
+        } else {
+            partialFilter = nil
+        }
+        let kept = Self.keptOptions.compactMap { option in options[option].map { (option, $0) } }
+        normalized = Document([("v", options["v"] ?? 2), ("key", .document(key)), ("name", .string(name))] + kept)
+    }
+
+    private static func refusal(_ reason: String) -> DocumentError {
+        DocumentError(.cannotCreateIndex, "cannot create the index: \(reason)")
+    }
+
+    /// The value to keep for an option; nil to leave it out.
+    private static func option(_ field: Field) throws(DocumentError) -> Value? {
+        let value = field.value
+        func require(_ isValid: Bool, _ expectation: String, code: ErrorCode = .typeMismatch) throws(DocumentError) {
+            guard isValid else { throw field.unexpected(expectation, code: code) }
+        }
+        switch field.name {
+        case "key", "partialFilterExpression": try require(value.type == .document, "a document")
+        case "name": try require(value.type == .string, "a string")
+        case "v":
+            try require(value.isNumber, "a number")
+            try require(value.asExactInt64 != nil, "a whole number", code: .badValue)
+            try require(value.asExactInt64 == 1 || value.asExactInt64 == 2, "1 or 2", code: .cannotCreateIndex)
+            return value.asExactInt64 == 1 ? 1 : 2
+        case "unique", "sparse", "background":
+            try require(value.type == .bool || value.isNumber, "a boolean")
+            return value.isTruthy || field.name != "unique" ? .bool(value.isTruthy) : nil
+        case "hidden":
+            try require(value.type == .bool, "a boolean")
+            return value.isTruthy ? value : nil
+        case "expireAfterSeconds":
+            let seconds = value.isNaN ? -1 : value.asClampedInt64 ?? -1
+            try require(seconds >= 0 && seconds <= Int32.max, "seconds from 0 to \(Int32.max)", code: .cannotCreateIndex)
+            return .integer(Int(seconds))
+        case "collation":
+            try require(value.type == .document, "a document")
+            try require(value.asDocument?["locale"]?.asString == "simple", "the locale \"simple\"", code: .badValue)
+            return nil
+        case "storageEngine":
+            try require(value.asDocument?.isEmpty == false, "a document that is not empty", code: .cannotCreateIndex)
+            return nil
+        case "wildcardProjection":
+            throw DocumentError(.badValue, "wildcardProjection needs a wildcard index, and those are not supported")
+        case "weights", "clustered", "prepareUnique": throw refusal("the option \(field.name) is not supported")
+        case let name where ignoredOptions.contains(name): return nil
+        default: throw DocumentError(.invalidIndexSpecificationOption, "unknown index option \(ExtendedJSON.quoted(field.name))")
+        }
+        return value
+    }
+
+    private static func parts(of key: Document) throws(DocumentError) -> [KeyPattern.Part] {
+        guard !key.isEmpty else { throw refusal("its key has no fields") }
+        var parts: [KeyPattern.Part] = []
+        for field in key {
+            guard parts.count < KeyPattern.fieldsMax else {
+                throw DocumentError(13103, "an index has at most \(KeyPattern.fieldsMax) fields")
+            }
+            let (path, value, name) = (QueryPath(field.nameBytes), field.value, ExtendedJSON.quoted(field.name))
+            if let kind = value.asString, ["text", "hashed", "2d", "2dsphere"].contains(kind) {
+                throw refusal("\(kind) indexes are not supported; use 1 or -1 for \(name)")
+            }
+            if path.components.last == Array("$**".utf8) { throw refusal("wildcard indexes are not supported; name the fields") }
+            guard value.isNumber, value.isTruthy, !value.isNaN else { throw field.unexpected("1 or -1", code: .cannotCreateIndex) }
+            guard path.components[0].first != UInt8(ascii: "$"),
+                !path.components.contains(where: { $0.isEmpty || QueryPath.isOperator($0) })
+            else { throw refusal("the path \(name) has a field name that is empty or begins with $") }
+            guard path.components.count <= QueryPath.depthMax else {
+                throw refusal("the path \(name) has over \(QueryPath.depthMax) components")
+            }
+            guard !parts.contains(where: { $0.path == path }) else { throw refusal("its key has \(name) twice") }
+            parts.append(KeyPattern.Part(path: path, isDescending: value.compare(0) < 0))
+        }
+        return parts
+    }
+
+    private static func checkPartialFilter(_ node: FilterNode, depth: Int) throws(DocumentError) {
+        guard depth < partialFilterDepthMax else {
+            throw refusal("partialFilterExpression has over \(partialFilterDepthMax) levels")
+        }
+        switch node {
+        case .and(let children), .or(let children):
+            for child in children { try checkPartialFilter(child, depth: depth + 1) }
+        case .field(let test) where ["$eq", "$gt", "$gte", "$lt", "$lte", "$in", "$exists", "$type"].contains(test.operatorName):
+            break
+        default:
+            throw refusal("partialFilterExpression takes only $eq, $gt, $gte, $lt, $lte, $in, $type, $exists: true, $and and $or")
+        }
+    }
+}

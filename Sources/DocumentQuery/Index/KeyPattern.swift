@@ -1,0 +1,157 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import BSON
+internal import Bytes
+
+/// The fields of an index or a sort order, and the keys that a document has under them.
+///
+/// A document has one key for each element of an array on a path. Fields below the same array take their values from the same
+/// element. A missing field counts as null and an empty array as undefined.
+struct KeyPattern: Sendable {
+    static let fieldsMax = 32
+    /// The most bytes of all keys of one document.
+    static let bytesMax = 64 << 20
+
+    struct Part: Sendable {
+        let path: QueryPath
+        let isDescending: Bool
+    }
+
+    /// How far a path has led.
+    enum Place {
+        case missing
+        case emptyArray
+        case value(Field)
+        /// An array whose elements the path enters with component `step`, or ends at if there is none.
+        case array(Document, step: Int)
+
+        var value: Value {
+            switch self {
+            case .value(let field): field.value
+            case .emptyArray: .undefined
+            case .missing, .array: .null
+            }
+        }
+    }
+
+    /// Why the keys of a document are incomplete.
+    enum Fault {
+        case parallelArrays(QueryPath, QueryPath)
+        /// A component names both an element of an array and a field of an element.
+        case ambiguousPosition(QueryPath)
+        case tooLarge
+    }
+
+    /// What generating the keys of one document has found out.
+    struct Summary {
+        /// Bit `n` is set if the path of part `n` meets an array.
+        var multikeyFields: UInt32 = 0
+        var fault: Fault?
+        fileprivate var bytes = 0
+    }
+
+    let parts: [Part]
+    let collator: (any Collator)?
+
+    /// Calls `body` for each key, perhaps repeatedly, with the values that it was made of.
+    ///
+    /// - Parameter key: scratch memory, which holds the key during each call.
+    func forEachKey(of document: Document, key: inout [UInt8], _ body: ([UInt8], [Place]) -> Void) -> Summary {
+        var summary = Summary()
+        let places = parts.indices.map { advance($0, in: document, step: 0, &summary) }
+        expand(places, &key, &summary, body)
+        return summary
+    }
+
+    /// Appends the only key of a document without arrays on the paths.
+    ///
+    /// Gives nil for other documents, else whether any field is there.
+    func appendSingleKey(of document: Document, to key: inout [UInt8]) -> Bool? {
+        var summary = Summary()
+        var isPresent = false
+        for index in parts.indices {
+            let place = advance(index, in: document, step: 0, &summary)
+            guard summary.multikeyFields == 0 else { return nil }
+            if case .value = place { isPresent = true }
+            OrderedKey.append(place.value, descending: parts[index].isDescending, collator: collator, to: &key)
+        }
+        return isPresent
+    }
+
+    private func expand(_ places: [Place], _ key: inout [UInt8], _ summary: inout Summary, _ body: ([UInt8], [Place]) -> Void) {
+        var places = places
+        var shared: (array: Document, part: Int)?
+        for (index, place) in places.enumerated() {
+            guard case .array(let array, _) = place else { continue }
+            guard let first = shared else {
+                shared = (array, index)
+                continue
+            }
+            if first.array.bytes.base != array.bytes.base {
+                summary.fault = .parallelArrays(parts[first.part].path, parts[index].path)
+                places[index] = .missing
+            }
+        }
+        guard let array = shared?.array else {
+            key.removeAll(keepingCapacity: true)
+            for (part, place) in zip(parts, places) {
+                OrderedKey.append(place.value, descending: part.isDescending, collator: collator, to: &key)
+            }
+            summary.bytes += key.count
+            return body(key, places)
+        }
+        var elements = array.makeIterator()
+        var element = elements.next()
+        var next = places
+        repeat {
+            guard summary.bytes <= Self.bytesMax else { return summary.fault = .tooLarge }
+            for (index, place) in places.enumerated() {
+                guard case .array(_, let step) = place else { continue }
+                if step == parts[index].path.components.count {
+                    next[index] = element.map(Place.value) ?? .emptyArray
+                } else {
+                    next[index] = element?.subdocument.map { advance(index, in: $0, step: step, &summary) } ?? .missing
+                }
+            }
+            expand(next, &key, &summary, body)
+            element = elements.next()
+        } while element != nil
+    }
+
+    /// Follows the path of a part from component `step` until it ends or branches at an array.
+    private func advance(_ part: Int, in document: Document, step: Int, _ summary: inout Summary) -> Place {
+        let path = parts[part].path
+        guard var field = path.field(step, of: document) else { return .missing }
+        var step = step + 1
+        while let elements = field.elements {
+            summary.multikeyFields |= 1 << part
+            guard step < path.components.count, QueryPath.isPosition(path.components[step]),
+                let element = path.field(step, of: elements)
+            else { return .array(elements, step: step) }
+            if elements.contains(where: { $0.subdocument.flatMap { path.field(step, of: $0) } != nil }) {
+                summary.fault = .ambiguousPosition(path)
+            }
+            (field, step) = (element, step + 1)
+            if step == path.components.count { return field.elements?.isEmpty == true ? .emptyArray : .value(field) }
+        }
+        if step == path.components.count { return .value(field) }
+        return field.subdocument.map { advance(part, in: $0, step: step, &summary) } ?? .missing
+    }
+}
+
+extension KeyPattern.Fault {
+    /// The error for an attempt to `action`, which is "index" or "sort by".
+    func error(action: String, parallelArraysCode: ErrorCode) -> DocumentError {
+        switch self {
+        case .parallelArrays(let first, let second):
+            let paths = "\(ExtendedJSON.quoted(first.text)) and \(ExtendedJSON.quoted(second.text))"
+            return DocumentError(parallelArraysCode, "cannot \(action) parallel arrays: only one of \(paths) may be an array")
+        case .ambiguousPosition(let path):
+            let problem = "a number in it names both an array element and a field of an element"
+            return DocumentError(16746, "cannot \(action) \(ExtendedJSON.quoted(path.text)): \(problem)")
+        case .tooLarge:
+            let problem = "its keys take over \(KeyPattern.bytesMax >> 20) MiB; use shorter arrays or values"
+            return DocumentError(.keyTooLong, "cannot \(action) the fields of a document: \(problem)")
+        }
+    }
+}

@@ -1,0 +1,98 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import BSON
+
+/// The part of one index that holds a key of every document that meets some constraints.
+struct IndexBounds {
+    /// The most ranges that combining the values of several fields may give.
+    private static let combinationsMax = 4096
+
+    /// The bounds of the leading fields of the index.
+    ///
+    /// All but the last are points.
+    private(set) var fields: [ValueBounds] = []
+    /// The fields that must not be multikey for these bounds to be right.
+    private(set) var singleValuedFields: UInt32 = 0
+    /// Whether the bounds of the first field exclude few values.
+    private(set) var isWeak = false
+    /// Whether a sparse index has the keys that these bounds are meant to find.
+    private(set) var suitsSparseIndex = false
+
+    init(_ index: PlannerIndex, constraints: [FieldConstraint], hasSameCollation: Bool) {
+        let parts = index.definition.pattern.parts
+        var chosen: [FieldConstraint] = []
+        var combinations = 1
+        for (number, part) in parts.enumerated() {
+            let isMultikey = index.isMultikey(number)
+            let usable = constraints.filter {
+                $0.path == part.path && !(isMultikey && $0.needsSingleValue)
+                    && (hasSameCollation || $0.bounds.ignoresCollation || $0.bounds.isAll)
+            }
+            guard let best = usable.min(by: { Self.cost($0) < Self.cost($1) }) else { break }
+            var bounds = best.bounds
+            var needsSingleValue = best.needsSingleValue
+            // Different elements of an array may meet different constraints, so those can't be combined.
+            if !isMultikey, usable.count > 1, !bounds.isPoint, best.scope == nil {
+                bounds = usable.reduce(bounds) { $0.intersection($1.bounds) }
+                needsSingleValue = true
+            }
+            if !chosen.allSatisfy({ Self.areMetByOneKey($0, best) }) {
+                guard !isMultikey, best.scope == nil else { break }
+                needsSingleValue = true
+            }
+            combinations *= bounds.intervals.count
+            guard number == 0 || combinations <= max(Self.combinationsMax, fields[0].intervals.count) else { break }
+            if needsSingleValue { singleValuedFields |= 1 << number }
+            if number == 0 {
+                isWeak = best.isWeak && (!bounds.isAll || index.definition.isSparse || index.definition.partialFilter != nil)
+            }
+            if best.needsField || (needsSingleValue && usable.contains { $0.needsField || $0.needsSingleValue }) {
+                suitsSparseIndex = true
+            }
+            if !bounds.isAll { fields.append(bounds) }
+            chosen.append(best)
+            guard bounds.hasOnlyPoints else { break }
+        }
+        // A field that must exist puts every key of its document into the index, unless it shares an array with other fields.
+        for part in parts where parts.count(where: { $0.path.components[0] == part.path.components[0] }) == 1 {
+            if part.path.components.count == 1, constraints.contains(where: { $0.path == part.path && $0.needsField }) {
+                suitsSparseIndex = true
+            }
+        }
+    }
+
+    private static func cost(_ constraint: FieldConstraint) -> (Int, Int) {
+        let kind =
+            constraint.bounds.hasOnlyPoints
+            ? 0 : constraint.bounds.isAll ? 4 : constraint.isWeak ? 3 : constraint.scope != nil ? 1 : 2
+        return (kind, constraint.bounds.intervals.count)
+    }
+
+    /// Whether constraints on two fields are met by the same key, whatever arrays the document has.
+    private static func areMetByOneKey(_ a: FieldConstraint, _ b: FieldConstraint) -> Bool {
+        let shared = zip(a.path.components, b.path.components).prefix { $0 == $1 }.count
+        return shared == 0
+            || (a.scope == b.scope && a.scope?.depth == shared && a.path.components.count > shared
+                && b.path.components.count > shared)
+    }
+
+    /// How much the bounds narrow the scan, as a guess without statistics: an equality counts twice as much as a range.
+    var selectivity: Int {
+        if fields.contains(where: \.intervals.isEmpty) { return 1000 }
+        return isWeak ? 1 : fields.reduce(0) { $0 + ($1.hasOnlyPoints ? 8 : 4) }
+    }
+
+    func ranges(in pattern: KeyPattern) -> [TermRange] {
+        var prefixes: [[UInt8]] = [[]]
+        let bounded = fields.isEmpty ? [.all] : fields
+        for (bounds, part) in zip(bounded.dropLast(), pattern.parts) {
+            let keys = bounds.intervals.map { part.isDescending ? $0.lower.prefix.map(~) : $0.lower.prefix }
+            prefixes = prefixes.flatMap { prefix in keys.map { prefix + $0 } }
+        }
+        let isDescending = pattern.parts[bounded.count - 1].isDescending
+        let last = bounded[bounded.count - 1].intervals.map {
+            isDescending ? ($0.upper.invertedPosition, $0.lower.invertedPosition) : ($0.lower.position, $0.upper.position)
+        }
+        return prefixes.flatMap { prefix in last.map { TermRange(lower: prefix + $0, upper: prefix + $1) } }
+    }
+}

@@ -1,0 +1,158 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import BSON
+internal import Bytes
+
+/// The constraints of a filter, worked out once for all indexes.
+struct AnalyzedFilter {
+    let filter: Filter
+    let constraints: [FieldConstraint]
+    /// For each `$or` that must match, the further constraints of each of its branches.
+    let choices: [[[FieldConstraint]]]
+
+    init(_ filter: Filter) {
+        func branches(_ node: FilterNode) -> [FilterNode] {
+            if case .or(let children) = node { children.flatMap(branches) } else { [node] }
+        }
+        let conjuncts = filter.root.conjuncts
+        self.filter = filter
+        constraints = FieldConstraint.constraints(of: conjuncts, collator: filter.collator)
+        choices = conjuncts.compactMap { conjunct in
+            guard case .or = conjunct else { return nil }
+            return branches(conjunct).map { FieldConstraint.constraints(of: [$0], collator: filter.collator) }
+        }
+    }
+}
+
+/// One way to run a query: on one index, with the best bounds that the filter gives it.
+struct IndexCandidate {
+    /// The most ranges, summed over the branches of an `$or`, and the most branches times shared constraints.
+    private static let choiceSizeMax = 100_000
+
+    let index: PlannerIndex
+    /// The scan covers their union.
+    ///
+    /// There are several for an `$or`.
+    private(set) var alternatives: [IndexBounds]
+    /// Whether the index holds every matching document, though it may be sparse or partial.
+    private(set) var isComplete = true
+    /// How the scan gives the sort order; nil if it does not.
+    private(set) var order: (isReversed: Bool, singleValuedFields: UInt32)?
+    /// The range of `min` and `max`, which replaces the bounds.
+    private var keyRange: TermRange?
+
+    private var pattern: KeyPattern { index.definition.pattern }
+
+    /// Without a filter, the whole index is scanned.
+    init(_ index: PlannerIndex, filter analyzed: AnalyzedFilter?, sort: SortOrder?) {
+        self.index = index
+        let hasSameCollation = analyzed?.filter.collator === index.definition.pattern.collator
+        let shared = analyzed?.constraints ?? []
+        alternatives = [IndexBounds(index, constraints: shared, hasSameCollation: hasSameCollation)]
+        choices: for branches in analyzed?.choices ?? [] where branches.count * shared.count <= Self.choiceSizeMax {
+            var bounds: [IndexBounds] = []
+            var size = 0
+            for branch in branches {
+                let next = IndexBounds(index, constraints: branch + shared, hasSameCollation: hasSameCollation)
+                size += next.fields.reduce(1) { $0 * $1.intervals.count }
+                guard next.selectivity > selectivity, size <= Self.choiceSizeMax else { continue choices }
+                bounds.append(next)
+            }
+            alternatives = bounds
+        }
+        if index.definition.isSparse { isComplete = alternatives.allSatisfy(\.suitsSparseIndex) }
+        if let required = index.definition.partialFilter, let query = analyzed?.filter {
+            isComplete = FilterImplication(hasSameCollation: hasSameCollation).holds(from: query.root, to: required.root)
+        }
+        if let sort { order = self.order(for: sort) }
+    }
+
+    private var selectivity: Int { alternatives.map(\.selectivity).min() ?? 1000 }
+
+    /// Whether the bounds name whole keys.
+    private var isLookup: Bool {
+        keyRange == nil
+            && alternatives.allSatisfy { $0.fields.count == pattern.parts.count && $0.fields.allSatisfy(\.hasOnlyPoints) }
+    }
+
+    /// Higher is better; 0 is no better than a collection scan.
+    func score(hasLimit: Bool) -> Int {
+        let definition = index.definition
+        let unique = !isLookup ? 0 : definition.isID ? 600 : definition.isUnique ? 300 : 0
+        let merit = unique + selectivity + (order == nil ? 0 : hasLimit ? 6 : 2)
+        // Of equals, the index with fewer fields has the shorter terms.
+        return merit == 0 ? 0 : merit * 64 - pattern.parts.count
+    }
+
+    var access: QueryPlan.Access {
+        let isReversed = order?.isReversed ?? false
+        if index.definition.isID, isLookup {
+            let keys = ValueBounds(alternatives.flatMap { $0.fields[0].intervals }).intervals.map(\.lower.prefix)
+            return .ids(isReversed ? keys.reversed() : keys)
+        }
+        let ranges = keyRange.map { [$0] } ?? TermRange.merged(alternatives.flatMap { $0.ranges(in: pattern) })
+        var singleValued = alternatives.reduce(order?.singleValuedFields ?? 0) { $0 | $1.singleValuedFields }
+        if index.definition.isID { singleValued = 0 }
+        guard ranges.isEmpty else {
+            return .index(
+                IndexScan(index: index.definition, ranges: ranges, isReversed: isReversed, singleValuedFields: singleValued)
+            )
+        }
+        guard singleValued != 0 else { return .ids([]) }
+        // An array could still match, and only a scan finds out whether there is one. No term lies in this range.
+        let nothing = TermRange(lower: [0], upper: [1])
+        return .index(IndexScan(index: index.definition, ranges: [nothing], isReversed: false, singleValuedFields: singleValued))
+    }
+
+    /// Scans from the key `min` up to but not including the key `max`.
+    mutating func limit(min: Document?, max: Document?) throws(DocumentError) {
+        if let min, let max, !min.map(\.nameBytes.array).elementsEqual(max.map(\.nameBytes.array)) {
+            throw DocumentError(51176, "min and max must have the same field names")
+        }
+        let range = TermRange(lower: try min.map(key) ?? [1], upper: try max.map(key) ?? [0xFF])
+        guard range.lower.lexicographicallyPrecedes(range.upper) else {
+            throw DocumentError(51175, "min must come before max in the index")
+        }
+        keyRange = range
+        if index.multikeyFields != 0 { order = nil }
+        order?.singleValuedFields = .max
+    }
+
+    private func key(_ values: Document) throws(DocumentError) -> [UInt8] {
+        guard values.map({ QueryPath($0.nameBytes) }) == pattern.parts.map(\.path) else {
+            let expected = ExtendedJSON.excerpt(.document(index.definition.keyPattern))
+            throw DocumentError(51174, "min and max must have the fields of the hinted index, \(expected)")
+        }
+        var key: [UInt8] = []
+        for (field, part) in zip(values, pattern.parts) {
+            OrderedKey.append(field.value, descending: part.isDescending, collator: pattern.collator, to: &key)
+        }
+        return key
+    }
+
+    private func order(for sort: SortOrder) -> (isReversed: Bool, singleValuedFields: UInt32)? {
+        guard sort.random == nil, sort.pattern.collator === pattern.collator else { return nil }
+        // Every term ends with the `_id`, which no collation applies to.
+        let parts = pattern.parts + (pattern.collator == nil ? IndexDefinition.id.pattern.parts : [])
+        let constantFields = alternatives.count == 1 ? alternatives[0].fields.prefix(while: \.isPoint).count : 0
+        let boundedFields = alternatives.map(\.fields.count).max() ?? 0
+        var isReversed: Bool?
+        var singleValued: UInt32 = 0
+        var number = 0
+        for wanted in sort.pattern.parts {
+            while number < constantFields, parts[number].path != wanted.path { number += 1 }
+            guard number < parts.count, parts[number].path == wanted.path else { return nil }
+            if number >= constantFields {
+                let isOpposite = parts[number].isDescending != wanted.isDescending
+                guard isReversed ?? isOpposite == isOpposite else { return nil }
+                isReversed = isOpposite
+            }
+            if wanted.path.isID { break }
+            // A document sorts by its first key of all. Bounds or sparseness may hide that one from the scan.
+            let sharesArray = pattern.parts.count { $0.path.components[0] == wanted.path.components[0] } > 1
+            if number < boundedFields || sharesArray || index.definition.isSparse { singleValued |= 1 << number }
+            number += 1
+        }
+        return singleValued & index.multikeyFields == 0 ? (isReversed ?? false, singleValued) : nil
+    }
+}

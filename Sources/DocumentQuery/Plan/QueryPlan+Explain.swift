@@ -1,0 +1,75 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import BSON
+
+extension QueryPlan {
+    /// The `parsedQuery` of `explain`.
+    package var parsedQuery: Document { filter.root.normalized.asDocument ?? Document() }
+
+    /// The stages of the plan as `explain` shows them, without limit, skip and projection.
+    package var winningPlan: Document {
+        let filterField: [(String, Value)] = filter.isEmpty ? [] : [("filter", .document(parsedQuery))]
+        var stage: Document
+        if case .ids(let ids) = access, ids.isEmpty {
+            stage = ["stage": "EOF"]
+        } else if let origin {
+            let scan = Self.indexStage(origin.index, origin.bounds, isReversed: origin.isReversed)
+            stage = Document([("stage", "FETCH")] + filterField + [("inputStage", .document(scan))])
+        } else if case .ids = access {
+            stage = ["stage": "EXPRESS_IXSCAN", "keyPattern": "{ _id: 1 }", "indexName": "_id_"]
+        } else {
+            var direction: Value = "forward"
+            if case .index(let scan) = access, scan.isReversed { direction = "backward" }
+            stage = Document([("stage", "COLLSCAN")] + filterField + [("direction", direction)])
+        }
+        guard let sort, !isSorted else { return stage }
+        return ["stage": "SORT", "sortPattern": .document(sort.source), "type": "simple", "inputStage": .document(stage)]
+    }
+
+    private static func indexStage(_ index: PlannerIndex, _ alternatives: [IndexBounds], isReversed: Bool) -> Document {
+        let definition = index.definition
+        let bounds = definition.pattern.parts.enumerated().map { number, part in
+            let union = ValueBounds(alternatives.flatMap { number < $0.fields.count ? $0.fields[number].intervals : [.all] })
+            let isBackward = part.isDescending != isReversed
+            let texts = union.intervals.map { Value.string($0.text(backward: isBackward)) }
+            return (part.path.text, Value.array(isBackward ? texts.reversed() : texts))
+        }
+        return [
+            "stage": "IXSCAN", "keyPattern": .document(definition.keyPattern), "indexName": .string(definition.name),
+            "isMultiKey": .bool(index.multikeyFields != 0), "isUnique": .bool(definition.isUnique || definition.isID),
+            "isSparse": .bool(definition.isSparse), "isPartial": .bool(definition.partialFilter != nil), "indexVersion": 2,
+            "direction": isReversed ? "backward" : "forward", "indexBounds": .document(Document(bounds)),
+        ]
+    }
+}
+
+extension ValueInterval {
+    /// Such as `(5, inf]`.
+    fileprivate func text(backward: Bool) -> String {
+        var ends = [lower.label(isLower: true), upper.label(isLower: false)]
+        if backward { ends.reverse() }
+        return "\(ends[0].isIncluded ? "[" : "(")\(ends[0].text), \(ends[1].text)\(ends[1].isIncluded ? "]" : ")")"
+    }
+}
+
+extension ValueBoundary {
+    fileprivate func label(isLower: Bool) -> (text: String, isIncluded: Bool) {
+        let isIncluded = isAfter != isLower
+        switch value {
+        case .minKey: return ("MinKey", isIncluded)
+        case .maxKey: return ("MaxKey", isIncluded)
+        case .double(-.infinity): return ("-inf", isIncluded)
+        case let value?: return (ExtendedJSON.excerpt(value), isIncluded)
+        case nil: break
+        }
+        let type = BSONType.allCases.first { $0.rank == prefix[0] }
+        if type == .double { return (isAfter ? "inf" : "nan", isIncluded) }
+        if type == .string {
+            return (
+                position[0] == prefix[0] ? ExtendedJSON.quoted(String(decoding: position.dropFirst(), as: UTF8.self)) : "{}",
+                isLower
+            )
+        }
+        return ("\(isAfter ? "last" : "first") \(type?.name ?? "value")", isIncluded)
+    }
+}

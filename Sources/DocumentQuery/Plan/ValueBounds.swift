@@ -1,0 +1,123 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import BSON
+
+/// A position in the order of values: just before or just after all values whose `OrderedKey` begins with `prefix`.
+struct ValueBoundary: Sendable {
+    let prefix: [UInt8]
+    let isAfter: Bool
+    /// The value of which `prefix` is the whole key; nil for the edge of a type bracket or of a string prefix.
+    let value: Value?
+    /// Bytes that compare with keys as this position does.
+    let position: [UInt8]
+
+    init(_ prefix: [UInt8], isAfter: Bool, value: Value? = nil) {
+        self.prefix = prefix
+        self.isAfter = isAfter
+        self.value = value
+        position = isAfter ? Self.successor(of: prefix) : prefix
+    }
+
+    /// `position` among the inverted keys of a descending field.
+    var invertedPosition: [UInt8] { isAfter ? prefix.map(~) : Self.successor(of: prefix.map(~)) }
+
+    /// The least bytes above all that begin with `prefix`.
+    ///
+    /// They exist, since no key begins with 0xFF.
+    static func successor(of prefix: [UInt8]) -> [UInt8] {
+        var bytes = prefix
+        while bytes.last == 0xFF { bytes.removeLast() }
+        if let last = bytes.popLast() { bytes.append(last + 1) }
+        return bytes
+    }
+}
+
+extension ValueBoundary: Comparable {
+    static func == (a: ValueBoundary, b: ValueBoundary) -> Bool { a.position == b.position }
+    static func < (a: ValueBoundary, b: ValueBoundary) -> Bool { a.position.lexicographicallyPrecedes(b.position) }
+}
+
+/// The values between two positions.
+struct ValueInterval: Sendable, Equatable {
+    var lower: ValueBoundary
+    var upper: ValueBoundary
+
+    static let all = ValueInterval(lower: ValueInterval(point: .minKey).lower, upper: ValueInterval(point: .maxKey).upper)
+
+    /// Whether it holds one value.
+    var isPoint: Bool { lower.value != nil && lower.prefix == upper.prefix }
+}
+
+extension ValueInterval {
+    private init(prefix: [UInt8], value: Value? = nil) {
+        self.init(
+            lower: ValueBoundary(prefix, isAfter: false, value: value),
+            upper: ValueBoundary(prefix, isAfter: true, value: value)
+        )
+    }
+
+    init(point value: Value, collator: (any Collator)? = nil) {
+        self.init(prefix: OrderedKey.encode(value, collator: collator), value: value)
+    }
+
+    /// All values that compare with those of `type`.
+    init(bracket type: BSONType) {
+        let single: [Value] = [.minKey, .undefined, .null, .maxKey]
+        self.init(prefix: [type.rank], value: single.first { $0.type == type })
+    }
+
+    /// The strings that begin with bytes other than NUL.
+    init(stringPrefix: [UInt8]) { self.init(prefix: [BSONType.string.rank] + stringPrefix) }
+}
+
+/// A set of values, as ascending intervals that do not overlap.
+struct ValueBounds: Sendable {
+    let intervals: [ValueInterval]
+    /// Whether every value in the set meets the condition that it comes from.
+    let isExact: Bool
+
+    static let all = ValueBounds([.all])
+
+    init(_ unordered: [ValueInterval], isExact: Bool = false) {
+        var merged: [ValueInterval] = []
+        for next in unordered.filter({ $0.lower < $0.upper }).sorted(by: { $0.lower < $1.lower }) {
+            if let last = merged.last, next.lower < last.upper {
+                merged[merged.count - 1].upper = max(last.upper, next.upper)
+            } else {
+                merged.append(next)
+            }
+        }
+        intervals = merged
+        self.isExact = isExact
+    }
+
+    var isAll: Bool { intervals == [.all] }
+    var hasOnlyPoints: Bool { intervals.allSatisfy(\.isPoint) }
+    var isPoint: Bool { intervals.count == 1 && intervals[0].isPoint }
+
+    var complement: ValueBounds {
+        let lowers = [ValueInterval.all.lower] + intervals.map(\.upper)
+        let uppers = intervals.map(\.lower) + [ValueInterval.all.upper]
+        return ValueBounds(zip(lowers, uppers).map { ValueInterval(lower: $0, upper: $1) })
+    }
+
+    func intersection(_ other: ValueBounds) -> ValueBounds {
+        var result: [ValueInterval] = []
+        var (mine, others) = (intervals[...], other.intervals[...])
+        while let a = mine.first, let b = others.first {
+            result.append(ValueInterval(lower: max(a.lower, b.lower), upper: min(a.upper, b.upper)))
+            if a.upper < b.upper { mine.removeFirst() } else { others.removeFirst() }
+        }
+        return ValueBounds(result)
+    }
+
+    func isSubset(of other: ValueBounds) -> Bool { intersection(other.complement).intervals.isEmpty }
+
+    func overlaps(_ type: BSONType) -> Bool {
+        let bracket = ValueInterval(bracket: type)
+        return intervals.contains { $0.lower < bracket.upper && bracket.lower < $0.upper }
+    }
+
+    /// Whether collation plays no part in the set.
+    var ignoresCollation: Bool { !overlaps(.string) && !overlaps(.document) && !overlaps(.array) }
+}
