@@ -73,7 +73,7 @@ let package = Package(
             name: "CQLTests",
             dependencies: [
                 "Bytes", "CAllocationCount", "CQL", "CQLProtocol", "Cluster", "Environment", "Model", "Node", "Storage",
-                "TestEffort",
+                "FuzzTargets", "TestEffort",
             ],
             exclude: ["testdata"],
             swiftSettings: settings
@@ -108,11 +108,14 @@ let package = Package(
             swiftSettings: settings
         ),
 
+        // MongoProtocol: the messages of MongoDB's wire protocol, both directions, no I/O.
+        .target(name: "MongoProtocol", dependencies: ["BSON", "Bytes", "CZlib"], swiftSettings: settings),
+
         // Transport: connections on event loops. NIO is imported here and above.
         .target(
             name: "Transport",
             dependencies: [
-                "Bytes", "CQLProtocol", "Cluster", "Environment", "Model",
+                "BSON", "Bytes", "CQLProtocol", "Cluster", "Environment", "Model", "MongoProtocol",
                 .product(name: "NIOCore", package: "swift-nio"),
                 .product(name: "NIOHTTP1", package: "swift-nio"),
                 .product(name: "NIOPosix", package: "swift-nio"),
@@ -173,10 +176,18 @@ let package = Package(
         // AdminProtocol: the commands of the admin port and their answers, as values.
         .target(name: "AdminProtocol", swiftSettings: settings),
 
+        // Assembly: a node put together with its query languages.
+        .target(
+            name: "Assembly",
+            dependencies: ["CQL", "CQLProtocol", "Environment", "Model", "Node", "Storage"],
+            swiftSettings: settings
+        ),
+
         // Server: configuration; listeners and service lifecycle.
         .target(
             name: "Server",
             dependencies: [
+                "Assembly",
                 "AdminProtocol", "Bytes", "CQL", "CQLProtocol", "Environment", "Model", "Node", "Storage",
                 "Transport",
                 .product(name: "ArgumentParser", package: "swift-argument-parser"),
@@ -238,6 +249,7 @@ let package = Package(
         .target(
             name: "Simulator",
             dependencies: [
+                "Assembly",
                 "Bytes", "CQL", "CQLProtocol", "Cluster", "Environment", "Model", "Node", "Storage",
                 .product(name: "ArgumentParser", package: "swift-argument-parser"),
             ],
@@ -256,6 +268,7 @@ let package = Package(
         .target(
             name: "Shell",
             dependencies: [
+                "Assembly",
                 "Bytes", "CEdit", "CQL", "CQLProtocol", "Client", "Environment", "Model", "Node",
                 "Storage",
                 .product(name: "ArgumentParser", package: "swift-argument-parser"),
@@ -274,6 +287,7 @@ let package = Package(
         .target(
             name: "Import",
             dependencies: [
+                "Assembly",
                 "Bytes", "CQLProtocol", "CQL", "Client", "Environment", "Model", "Node", "Storage", "CCSV",
                 "CZlib",
                 .product(name: "ArgumentParser", package: "swift-argument-parser"),
@@ -330,7 +344,7 @@ let package = Package(
         // FuzzTargets: every decoder of untrusted bytes behind one entry, with inputs to begin from.
         .target(
             name: "FuzzTargets",
-            dependencies: ["Bytes", "CQL", "CQLProtocol", "Cluster", "Environment", "Import", "Model", "Storage"],
+            dependencies: ["BSON", "MongoProtocol", "Bytes", "CQL", "CQLProtocol", "Cluster", "Environment", "Import", "Model", "Storage"],
             swiftSettings: settings
         ),
         // Mutated inputs for each of them, and those that once stopped one; tools/fuzz finds more.

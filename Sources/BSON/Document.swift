@@ -52,6 +52,20 @@ package struct Document: @unchecked Sendable {  // The bytes never change, and `
         self.init(trusted: bytes)
     }
 
+    /// Checks documents that follow each other, and copies them into one buffer that they share.
+    package static func sequence(validating bytes: ByteView) throws(DocumentError) -> [Document] {
+        let buffer = Buffer(copying: bytes)
+        var rest = ByteView(UnsafeRawBufferPointer(buffer.memory))
+        var documents: [Document] = []
+        while !rest.isEmpty {
+            let part = try Validator.lengthPrefixed(rest)
+            try Validator.validate(part)
+            documents.append(Document(owner: buffer, bytes: part))
+            rest = rest.dropFirst(part.count)
+        }
+        return documents
+    }
+
     /// Field names must not contain NUL.
     package init(_ fields: some Sequence<(String, Value)>) {
         var builder = DocumentBuilder()

@@ -11,6 +11,11 @@ package enum Validator {
         guard try document(bytes, levelsLeft: depthMax) == bytes.count else { throw invalid("bytes follow the document") }
     }
 
+    /// The start of `bytes`, as long as the int32 there says: a document that is still to be validated, or a section of a message.
+    package static func lengthPrefixed(_ bytes: ByteView) throws(DocumentError) -> ByteView {
+        bytes.prefix(try length(bytes, atLeast: 5, extra: 0))
+    }
+
     /// Returns the size of the document at the start of `bytes`.
     private static func document(_ bytes: ByteView, levelsLeft: Int) throws(DocumentError) -> Int {
         guard levelsLeft > 0 else { throw DocumentError(.overflow, "BSON is nested too deeply; use fewer levels") }

@@ -9,7 +9,7 @@ internal import NIOCore
 ///
 /// Responses of one turn of the loop leave in one write. Reading stops while too much is in work
 /// or unread by the client.
-final class CQLConnectionHandler: ChannelDuplexHandler, @unchecked Sendable {
+final class CQLConnectionHandler: ChannelDuplexHandler, ServedConnection, @unchecked Sendable {
     // Owner: the connection's event loop. Only `server` and `connection` are for all, and `inbox` under its lock.
     typealias InboundIn = ByteBuffer
     typealias OutboundIn = ByteBuffer
@@ -45,8 +45,6 @@ final class CQLConnectionHandler: ChannelDuplexHandler, @unchecked Sendable {
     private static let keptCapacity = 16 << 10
     /// A client with so many requests in work gains more by fewer writes than by having each answer at once.
     private static let manyRequests = 4
-    private static let waitNotice =
-        "Clients wait, since requests have all the memory that they may (see native_transport_max_request_data_in_flight)"
     /// How long a client has to close after the last bytes were sent.
     private static let lingerTime = TimeAmount.seconds(2)
 
@@ -105,6 +103,8 @@ final class CQLConnectionHandler: ChannelDuplexHandler, @unchecked Sendable {
         self.eventLoop = eventLoop
         self.decoder = FrameDecoder(role: .server, bodyLimit: Self.greetingMax)
     }
+
+    var id: UInt64 { connection.id }
 
     /// The connection as tools see it.
     var facts: CQLConnectionFacts {
@@ -179,7 +179,7 @@ final class CQLConnectionHandler: ChannelDuplexHandler, @unchecked Sendable {
         }
     }
 
-    private var unreadByteCount: Int { (try? context?.channel.syncOptions?.getOption(.bufferedWritableBytes)) ?? 0 }
+    private var unreadByteCount: Int { context?.channel.unsentByteCount ?? 0 }
 
     func userInboundEventTriggered(context: ChannelHandlerContext, event: Any) {
         guard case .inputClosed? = event as? ChannelEvent else {
@@ -229,7 +229,7 @@ final class CQLConnectionHandler: ChannelDuplexHandler, @unchecked Sendable {
         if !isInLine {
             isInLine = true
             requestSpace.wait(self)
-            server.notices.tell(Self.waitNotice)
+            server.listener.notices.tell(RequestSpace.waitNotice)
         }
         return true
     }

@@ -4,6 +4,9 @@ internal import Glibc
 internal import NIOCore
 
 extension Channel {
+    /// How many written bytes the system has not taken yet. On the channel's loop.
+    var unsentByteCount: Int { (try? syncOptions?.getOption(.bufferedWritableBytes)) ?? 0 }
+
     /// Closes the channel, but not the connection: another channel can go on with its socket. A channel is bound to its loop, a
     /// socket isn't. On the channel's loop.
     ///

@@ -10,6 +10,8 @@ internal import NIOCore
 final class RequestSpace: @unchecked Sendable {  // Owner: the shard's event loop.
     /// What a request takes beside its bytes, more or less.
     private static let overhead = 1 << 10
+    static let waitNotice =
+        "Clients wait, since requests have all the memory that they may (see native_transport_max_request_data_in_flight)"
 
     private let sizeMax: Int
     private var used = 0
@@ -17,7 +19,7 @@ final class RequestSpace: @unchecked Sendable {  // Owner: the shard's event loo
     /// at once, which costs less than one each time that one ends.
     private(set) var isFull = false
     /// In the order in which they came.
-    private var waiting = CircularBuffer<CQLConnectionHandler>()
+    private var waiting = CircularBuffer<any ServedConnection>()
 
     init(sizeMax: Int) { self.sizeMax = sizeMax }
 
@@ -38,10 +40,10 @@ final class RequestSpace: @unchecked Sendable {  // Owner: the shard's event loo
     }
 
     /// Has a connection go on when there is room and those before it have gone on. Called while there is none.
-    func wait(_ connection: CQLConnectionHandler) { waiting.append(connection) }
+    func wait(_ connection: any ServedConnection) { waiting.append(connection) }
 
     /// Forgets a connection that ends before its turn, with all that it has received: its client may come again and again.
-    func leave(_ connection: CQLConnectionHandler) {
+    func leave(_ connection: any ServedConnection) {
         if let place = waiting.firstIndex(where: { $0 === connection }) { waiting.remove(at: place) }
     }
 

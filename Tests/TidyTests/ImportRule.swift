@@ -12,9 +12,11 @@ enum ImportRule {
         ("BSON", ["Bytes", "CDecimal", "Glibc", "Model"]),
         ("DocumentQuery", ["BSON", "Bytes", "CPCRE2", "Glibc", "Model", "Synchronization"]),
         ("CQLProtocol", ["Bytes", "Model"]),
+        ("MongoProtocol", ["BSON", "Bytes", "CZlib"]),
         (
             "Transport",
             [
+                "BSON", "MongoProtocol",
                 "Bytes", "CQLProtocol", "Cluster", "Environment", "Glibc", "Model", "NIOCore",
                 "NIOHTTP1", "NIOPosix", "NIOSSL", "Synchronization",
             ]
@@ -35,9 +37,11 @@ enum ImportRule {
                 "Synchronization",
             ]
         ),
+        ("Assembly", ["CQL", "CQLProtocol", "Documents", "Environment", "Model", "Node", "Storage"]),
         (
             "Server",
             [
+                "Assembly",
                 "AdminProtocol", "ArgumentParser", "Bytes", "CQL", "CQLProtocol", "Cluster",
                 "Environment", "Foundation", "Model", "Node", "Storage", "Synchronization", "Transport", "Yams",
             ]
@@ -53,6 +57,7 @@ enum ImportRule {
         (
             "Shell",
             [
+                "Assembly",
                 "ArgumentParser", "Bytes", "CEdit", "CQL", "CQLProtocol", "Client", "Environment",
                 "Glibc", "Model", "Node", "Storage", "Synchronization",
             ]
@@ -60,13 +65,14 @@ enum ImportRule {
         (
             "Import",
             [
+                "Assembly",
                 "ArgumentParser", "Bytes", "CCSV", "CQL", "CQLProtocol", "CZlib", "Client", "Environment",
                 "Glibc", "Model", "Node", "Storage", "Synchronization",
             ]
         ),
         (
             "FuzzTargets",
-            ["Bytes", "CQL", "CQLProtocol", "Cluster", "Environment", "Import", "Model", "Storage"]
+            ["BSON", "MongoProtocol", "Bytes", "CQL", "CQLProtocol", "Cluster", "Environment", "Import", "Model", "Storage"]
         ),
         ("Fuzz", ["Bytes", "FuzzTargets", "Glibc"]),
         ("SSTableTool", ["ArgumentParser", "Bytes", "Environment", "Glibc", "Model", "Storage"]),
@@ -80,6 +86,7 @@ enum ImportRule {
         (
             "Simulator",
             [
+                "Assembly",
                 "ArgumentParser", "Bytes", "CQL", "CQLProtocol", "Cluster", "Environment", "Glibc",
                 "Model", "Node", "Storage",
             ]

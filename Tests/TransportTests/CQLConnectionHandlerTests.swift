@@ -62,7 +62,7 @@ struct CQLConnectionHandlerTests {
     private func withClient(
         of handler: ToyHandler = ToyHandler(),
         space: AnswerSpace = AnswerSpace(sizeMax: .max),
-        _ body: (EmbeddedChannel, ConnectionRegistry) throws -> Void
+        _ body: (EmbeddedChannel, ConnectionRegistry<CQLConnectionHandler>) throws -> Void
     ) async throws {
         try await withCore(of: handler, { $0.answerSpace = space }) { try connect(to: $0, body) }
     }
@@ -86,7 +86,7 @@ struct CQLConnectionHandlerTests {
     private func connect(
         to core: CQLServer.Core,
         options: [String: String] = [:],
-        _ body: (EmbeddedChannel, ConnectionRegistry) throws -> Void
+        _ body: (EmbeddedChannel, ConnectionRegistry<CQLConnectionHandler>) throws -> Void
     ) throws {
         let channel = EmbeddedChannel()
         defer { _ = try? channel.finish(acceptAlreadyClosed: true) }

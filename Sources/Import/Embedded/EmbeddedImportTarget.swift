@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import Assembly
 internal import Bytes
-internal import CQL
 package import Environment
 import Glibc
 internal import Model
@@ -12,7 +12,8 @@ internal import Synchronization
 /// The engine inside this process: rows become mutations of its shards, without CQL between.
 package final class EmbeddedImportTarget: ImportTarget {
     private let folder: String
-    private let node: Node
+    private let database: Database
+    private var node: Node { database.node }
     private let executors: [ThreadExecutor]
     private let plan = Mutex<RowMutationPlan?>(nil)
 
@@ -26,13 +27,8 @@ package final class EmbeddedImportTarget: ImportTarget {
         self.executors = executors
         var options = NodeOptions(dataDirectory: folder, shardCount: count)
         options.isEmbedded = true
-        do throws(NodeError) {
-            node = try Node.open(
-                environment: environment,
-                options: options,
-                executors: executors,
-                systemSchema: QueryProcessor.systemSchema
-            )
+        do {
+            database = try Database(environment: environment, options: options, executors: executors)
         } catch {
             for executor in executors { executor.stop() }
             throw .failure("\(error)")
@@ -185,10 +181,7 @@ package final class EmbeddedImportTarget: ImportTarget {
     package func sync() async throws {}
 
     package func close() async throws(ImportError) {
-        let failure = await withCheckedContinuation {
-            (continuation: CheckedContinuation<StorageError?, Never>) in
-            node.close { continuation.resume(returning: $0) }
-        }
+        let failure = await database.close()
         // Their last job has run, but may still be returning: stopping waits for it.
         for executor in executors { executor.stop() }
         guard let failure else { return }

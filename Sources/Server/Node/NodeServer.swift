@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import Assembly
 import CQL
 import CQLProtocol
 internal import Environment
@@ -10,11 +11,11 @@ import Transport
 
 /// A running node with its listeners.
 package final class NodeServer: Sendable {
-    package let node: Node
+    private let database: Database
+    package var node: Node { database.node }
     private let loops: ShardLoops
     private let pools: [ThreadPoolExecutor]
     private let clients: ServedClients
-    private let batches: BatchReplayer
     private let cluster: ClusterPart?
     private let admin: HTTPServer?
     /// The port of the CQL listener.
@@ -23,18 +24,16 @@ package final class NodeServer: Sendable {
     package let shardAwarePort: Int?
 
     private init(
-        node: Node,
+        database: Database,
         loops: ShardLoops,
         pools: [ThreadPoolExecutor],
         clients: ServedClients,
         cql: CQLServer,
-        batches: BatchReplayer,
         cluster: ClusterPart?,
         admin: HTTPServer?
     ) {
-        self.batches = batches
         self.cluster = cluster
-        self.node = node
+        self.database = database
         self.loops = loops
         self.pools = pools
         self.clients = clients
@@ -64,7 +63,13 @@ package final class NodeServer: Sendable {
         let shardCount = configuration.shardCount ?? processorCount
         let loops = ShardLoops(count: shardCount)
         let (environment, pools) = environment(configuration, shardCount: shardCount, processorCount: processorCount)
-        let node = try Node.open(
+        let clients = ServedClients()
+        var languages = Database.Settings()
+        languages.queryLimits = QueryLimits(configuration)
+        languages.system = { try SystemContext(configuration, $0) }
+        languages.onSchemaChange = { clients.tell($0) }
+        languages.notice = notice
+        let database = try Database(
             environment: environment,
             options: NodeOptions(
                 configuration,
@@ -72,19 +77,15 @@ package final class NodeServer: Sendable {
                 compactors: compactors(configuration, processorCount)
             ),
             executors: loops.executors,
-            systemSchema: QueryProcessor.systemSchema
+            settings: languages
         )
+        let node = database.node
         // A node that joins is at work for hours before it is ready.
         tell(of: node, notice)
-        let system = try SystemContext(configuration, node)
-        let clients = ServedClients()
-        let processor = QueryProcessor(node: node, system: system, limits: QueryLimits(configuration)) {
-            clients.tell($0)
-        }
         let cluster = try await ClusterPart.start(configuration, node, loops, notice: notice)
         let context = AdminContext(
             node: node,
-            system: system,
+            system: database.system,
             concurrentCompactors: compactors(configuration, processorCount),
             cluster: cluster,
             clients: clients,
@@ -94,16 +95,15 @@ package final class NodeServer: Sendable {
         // It tells how far a node is that joins.
         let admin = try await startAdmin(configuration, context)
         await cluster?.ready(telling: clients)
-        let batches = BatchReplayer(node, notice: notice)
         await withCheckedContinuation { continuation in
-            batches.start { continuation.resume() }
+            database.start { continuation.resume() }
         }
-        cluster?.member.beforeLeaving { done in batches.replayAll { _ in done() } }
+        cluster?.member.beforeLeaving { [batches = database.batches] done in batches.replayAll { _ in done() } }
         let settings = CQLServerSettings(configuration, node, notice: notice)
         ports.releaseClients()
         let cql: CQLServer
         do {
-            let handler = RequestHandler(processor, context.latencies)
+            let handler = RequestHandler(database.cql, context.latencies)
             cql = try await clients.begin(settings, on: loops, handler: handler)
         } catch {
             await admin?.shutdown()
@@ -113,12 +113,11 @@ package final class NodeServer: Sendable {
         // Its tokens are others' now, and it doesn't hear of changes any more.
         cluster?.member.whenLeft { clients.end() }
         return NodeServer(
-            node: node,
+            database: database,
             loops: loops,
             pools: pools,
             clients: clients,
             cql: cql,
-            batches: batches,
             cluster: cluster,
             admin: admin
         )
@@ -195,11 +194,9 @@ package final class NodeServer: Sendable {
         // Commands that wait for a compaction are answered when the node breaks it off.
         await admin?.refuse()
         _ = await clients.end().value
-        batches.stop()
+        database.stop()
         await cluster?.stop()
-        let failure = await withCheckedContinuation { continuation in
-            node.close { continuation.resume(returning: $0) }
-        }
+        let failure = await database.close()
         await admin?.shutdown()
         await loops.shutdown()
         for pool in pools { pool.stop() }

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import Assembly
 internal import CQL
 internal import CQLProtocol
 internal import Environment
@@ -10,8 +11,8 @@ internal import Storage
 package final class EmbeddedBackend: ShellBackend {
     package let place: String
     package let protocolVersion: Int? = nil
-    private let node: Node
-    private let processor: QueryProcessor
+    private let database: Database
+    private var processor: QueryProcessor { database.cql }
     private let shards: [ThreadExecutor]
     private let background: ThreadPoolExecutor
 
@@ -30,29 +31,23 @@ package final class EmbeddedBackend: ShellBackend {
         )
         var options = NodeOptions(dataDirectory: folder, shardCount: shards.count)
         options.isEmbedded = true
-        do throws(NodeError) {
-            node = try Node.open(
-                environment: environment,
-                options: options,
-                executors: shards,
-                systemSchema: QueryProcessor.systemSchema
-            )
+        do {
+            database = try Database(environment: environment, options: options, executors: shards)
         } catch {
             for shard in shards { shard.stop() }
             background.stop()
             throw ShellError(connection: "cannot open \(folder): \(error)")
         }
-        processor = QueryProcessor(node: node, system: SystemContext(hostID: node.hostID))
         self.shards = shards
         self.background = background
         // Logged batches that a crash cut short are finished first, as a server does.
         let replayed = await withCheckedContinuation { continuation in
-            BatchReplayer(node, notice: { _ in }).replayAll { continuation.resume(returning: $0) }
+            database.batches.replayAll { continuation.resume(returning: $0) }
         }
         if case .failure(let error) = replayed {
             throw ShellError(connection: "cannot finish the batches in \(folder): \(error.message)")
         }
-        node.buildViews()
+        database.node.buildViews()
     }
 
     package func execute(
@@ -80,9 +75,7 @@ package final class EmbeddedBackend: ShellBackend {
 
     /// Flushes what is in memory, so that the next start has nothing to replay.
     package func close() async throws(ShellError) {
-        let failure: StorageError? = await withCheckedContinuation { continuation in
-            node.close { error in continuation.resume(returning: error) }
-        }
+        let failure = await database.close()
         for shard in shards { shard.stop() }
         background.stop()
         if let failure {

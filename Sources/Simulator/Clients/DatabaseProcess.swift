@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+package import Assembly
 internal import CQL
 internal import CQLProtocol
 internal import Environment
@@ -9,10 +10,10 @@ internal import Storage
 
 /// A node as `tholos serve` has it, without the server: the engine, and CQL over it.
 package final class DatabaseProcess: ClientService, @unchecked Sendable {  // Owner: the world's thread.
-    package let node: Node
-    private let processor: QueryProcessor
+    package let database: Database
+    package var node: Node { database.node }
+    private var processor: QueryProcessor { database.cql }
     private let shardProcessors: [ShardProcessor]
-    private let batches: BatchReplayer
     private var random: SplitMix64
     /// What was prepared here, by its text.
     private var prepared: [String: PreparedResult] = [:]
@@ -39,21 +40,15 @@ package final class DatabaseProcess: ClientService, @unchecked Sendable {  // Ow
         pageWorkMax: Int? = nil,
         note: @escaping @Sendable (String) -> Void
     ) throws {
-        node = try Node.open(
-            environment: outside.environment,
-            options: options,
-            executors: outside.shards,
-            systemSchema: QueryProcessor.systemSchema
-        )
-        var limits = QueryLimits()
-        if let pageWorkMax { limits.pageWorkMax = pageWorkMax }
-        let processor = QueryProcessor(node: node, system: SystemContext(hostID: node.hostID), limits: limits)
-        self.processor = processor
-        shardProcessors = node.shards.map { processor.onShard($0.index) }
+        var languages = Database.Settings()
+        if let pageWorkMax { languages.queryLimits.pageWorkMax = pageWorkMax }
+        languages.notice = note
+        let database = try Database(environment: outside.environment, options: options, executors: outside.shards, settings: languages)
+        self.database = database
+        shardProcessors = database.node.shards.map { database.cql.onShard($0.index) }
         random = SplitMix64(seed: outside.environment.random.next())
-        batches = BatchReplayer(node, notice: note)
         guard !seeds.isEmpty else {
-            batches.start { [self] in isReady = true }
+            database.start { [self] in isReady = true }
             return
         }
         var settings = ClusterSettings(
@@ -79,8 +74,8 @@ package final class DatabaseProcess: ClientService, @unchecked Sendable {  // Ow
             hintOptions: hints,
             notice: note
         )
-        member.beforeLeaving { [batches] done in batches.replayAll { _ in done() } }
-        member.whenReady { [self] in batches.start { [self] in isReady = true } }
+        member.beforeLeaving { [batches = database.batches] done in batches.replayAll { _ in done() } }
+        member.whenReady { [self] in database.start { [self] in isReady = true } }
     }
 
     package func answer(
@@ -172,7 +167,7 @@ package final class DatabaseProcess: ClientService, @unchecked Sendable {  // Ow
 
     /// Flushes and closes everything.
     package func close(_ done: @escaping @Sendable () -> Void) {
-        batches.stop()
+        database.stop()
         guard let member = node.member else { return node.close { _ in done() } }
         member.stop { [node] in node.close { _ in done() } }
     }

@@ -1,0 +1,71 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import CQL
+package import CQLProtocol
+package import Environment
+internal import Model
+package import Node
+package import Storage
+
+/// A node with its query languages, as the server, the simulator, the shell and the import all put it together.
+///
+/// The caller owns the threads, the network and the membership in a cluster.
+package final class Database: Sendable {
+    /// What the query languages are set up with.
+    ///
+    /// The defaults are those of an embedded database.
+    package struct Settings {
+        package var queryLimits = QueryLimits()
+        /// What CQL's system tables say about the node.
+        package var system: (Node) throws -> SystemContext = { SystemContext(hostID: $0.hostID) }
+        /// Called for each schema change that CQL makes through this node.
+        package var onSchemaChange: @Sendable (SchemaNotice) -> Void = { _ in }
+        /// Writes a line to the node's log.
+        package var notice: @Sendable (String) -> Void = { _ in }
+
+        package init() {}
+    }
+
+    package let node: Node
+    package let system: SystemContext
+    package let cql: QueryProcessor
+    package let batches: BatchReplayer
+
+    /// Opens the data folder, as `Node.open` does.
+    ///
+    /// - Parameter executors: one for each shard.
+    package init(environment: Environment, options: NodeOptions, executors: [any Executor], settings: Settings = Settings()) throws
+    {
+        node = try Node.open(
+            environment: environment,
+            options: options,
+            executors: executors,
+            systemSchema: QueryProcessor.systemSchema
+        )
+        system = try settings.system(node)
+        cql = QueryProcessor(node: node, system: system, limits: settings.queryLimits, onSchemaChange: settings.onSchemaChange)
+        batches = BatchReplayer(node, notice: settings.notice)
+    }
+
+    /// Finishes what a crash interrupted and starts the periodic jobs.
+    ///
+    /// In a cluster, call it once the member is ready.
+    package func start(done: @escaping @Sendable () -> Void) {
+        batches.start(done: done)
+    }
+
+    /// Stops the periodic jobs.
+    ///
+    /// In a cluster, call it before the member stops.
+    package func stop() {
+        batches.stop()
+    }
+
+    /// Stops the periodic jobs, flushes and closes the files.
+    ///
+    /// The executors may be stopped afterwards.
+    package func close() async -> StorageError? {
+        stop()
+        return await withCheckedContinuation { continuation in node.close { continuation.resume(returning: $0) } }
+    }
+}

@@ -1,0 +1,108 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import BSON
+package import Bytes
+
+/// Everything of a message but its documents.
+package struct Envelope: Sendable, Equatable {
+    static let checksumFlag: UInt32 = 1
+    static let moreToComeFlag: UInt32 = 2
+
+    package var operation: WireOperation
+    package var requestID: Int32
+    /// The `requestID` of the message that this one answers; 0 in a request.
+    package var responseTo: Int32
+    /// Nil unless it is sent as OP_COMPRESSED.
+    package var compressor: Compressor?
+    /// Of OP_MSG: whether it ends with a CRC-32C.
+    package var hasChecksum = false
+    /// Of OP_MSG: whether the sender wants no reply.
+    package var isMoreToCome = false
+
+    package init(_ operation: WireOperation = .message, requestID: Int32, responseTo: Int32 = 0) {
+        self.operation = operation
+        self.requestID = requestID
+        self.responseTo = responseTo
+    }
+
+    /// The envelope of the reply, which is compressed and checksummed if the request was.
+    package func reply(id: Int32) -> Envelope {
+        var reply = Envelope(operation == .query ? .reply : .message, requestID: id, responseTo: requestID)
+        reply.compressor = compressor
+        reply.hasChecksum = hasChecksum
+        return reply
+    }
+
+    /// Hands the encoded message to `output` in pieces, each valid during the call.
+    ///
+    /// Documents are not copied on the way.
+    ///
+    /// Only OP_MSG carries sequences, and OP_QUERY goes to the database `admin`. The caller keeps to `MessageSize.limit`.
+    package func encode(_ content: CommandRequest, to output: (ByteView) -> Void) {
+        guard let compressor else { return encodePlain(content, to: output) }
+        var plain = ByteWriter()
+        encodePlain(content) { plain.append($0) }
+        var message = header(length: 0, operation: MessageSize.compressedOperation)
+        message.appendLittleEndian(operation.rawValue)
+        message.appendLittleEndian(Int32(clamping: plain.count - MessageSize.header))
+        message.append(compressor.rawValue)
+        compressor.compress(plain.view.dropFirst(MessageSize.header), into: &message)
+        message.putLittleEndian(Int32(clamping: message.count), at: 0)
+        output(message.view)
+    }
+
+    func header(length: Int, operation: Int32) -> ByteWriter {
+        var writer = ByteWriter()
+        writer.appendLittleEndian(Int32(clamping: length))
+        writer.appendLittleEndian(requestID)
+        writer.appendLittleEndian(responseTo)
+        writer.appendLittleEndian(operation)
+        return writer
+    }
+
+    private func encodePlain(_ content: CommandRequest, to output: (ByteView) -> Void) {
+        defer { extendLifetime(content) }
+        var checksum = CRC32C()
+        func emit(_ bytes: ByteView) {
+            if hasChecksum { checksum.add(bytes) }
+            output(bytes)
+        }
+        let sizes = content.sequences.map { $0.documents.reduce(5 + $0.name.utf8.count) { $0 + $1.size } }
+        var writer = header(length: 0, operation: operation.rawValue)
+        appendFixedFields(to: &writer)
+        let length = writer.count + content.body.size + sizes.reduce(sizes.count, +) + (hasChecksum ? 4 : 0)
+        writer.putLittleEndian(Int32(clamping: length), at: 0)
+        emit(writer.view)
+        emit(content.body.bytes)
+        for (sequence, size) in zip(content.sequences, sizes) {
+            writer.removeAll()
+            writer.append(1)
+            writer.appendLittleEndian(Int32(clamping: size))
+            writer.append(utf8: sequence.name)
+            writer.append(0)
+            emit(writer.view)
+            for document in sequence.documents { emit(document.bytes) }
+        }
+        guard hasChecksum else { return }
+        writer.removeAll()
+        writer.appendLittleEndian(checksum.value)
+        output(writer.view)
+    }
+
+    /// Appends what stands between the header and the first document.
+    private func appendFixedFields(to writer: inout ByteWriter) {
+        switch operation {
+        case .message:
+            writer.appendLittleEndian((hasChecksum ? Self.checksumFlag : 0) | (isMoreToCome ? Self.moreToComeFlag : 0))
+            writer.append(0)
+        case .query:
+            // No flags; the namespace; skip no documents and return one.
+            writer.appendLittleEndian(Int32(0))
+            writer.append(utf8: "admin.$cmd\0")
+            for number: Int32 in [0, -1] { writer.appendLittleEndian(number) }
+        case .reply:
+            // The flag AwaitCapable, as MongoDB sets it; no cursor (8 bytes); from position 0; one document.
+            for number: Int32 in [8, 0, 0, 0, 1] { writer.appendLittleEndian(number) }
+        }
+    }
+}

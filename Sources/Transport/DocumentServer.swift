@@ -1,0 +1,69 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import BSON
+package import Environment
+internal import NIOCore
+
+/// Answers the commands of one connection.
+package protocol DocumentRequestHandler: AnyObject, Sendable {
+    /// Runs a command and returns its reply.
+    ///
+    /// Called for one command at a time, in a task that prefers the connection's shard. The task is cancelled when the client
+    /// closes the connection instead of waiting for the reply.
+    func run(_ request: CommandRequest) async -> Document
+
+    /// The reply to a message whose content could not be decoded.
+    func reply(to error: DocumentError) -> Document
+
+    /// The connection is closed. Called once, on its shard.
+    func close()
+}
+
+/// Where a `DocumentServer` listens, and its limits.
+///
+/// `CQLServerSettings` explains those of the same names.
+package struct DocumentServerSettings: ListenerLimits, Sendable {
+    package var host = "127.0.0.1"
+    /// 0 lets the system choose.
+    package var port = 27017
+    package var connectionLimit = 10_000
+    package var requestSpaceMax = Int.max
+    package var responseByteLimit = 1 << 20
+    package var answerSpace = AnswerSpace(sizeMax: .max)
+    package var stallTimeout: UInt64 = 60_000_000_000
+    package var notice: @Sendable (String) -> Void = { _ in }
+
+    package init() {}
+}
+
+/// Listens for clients of MongoDB's wire protocol and puts each connection on a shard's event loop.
+package final class DocumentServer: Sendable {
+    private let listener: ClientListener<DocumentConnectionHandler>
+    private let channel: any Channel
+    package let port: Int
+
+    /// Starts to listen.
+    ///
+    /// - Parameter handler: makes the handler of a new connection, on that connection's shard.
+    /// - Throws: `TransportError` when the port can't be bound.
+    package init(
+        _ settings: DocumentServerSettings,
+        on loops: ShardLoops,
+        handler: @escaping @Sendable (AcceptedClient) -> any DocumentRequestHandler
+    ) async throws {
+        let listener = ClientListener<DocumentConnectionHandler>(settings, loops: loops)
+        self.listener = listener
+        channel = try await listener.bind(host: settings.host, port: settings.port, for: "documents") { channel in
+            let client = try listener.admit(channel)
+            try channel.pipeline.syncOperations.addHandler(
+                DocumentConnectionHandler(client, handler: handler(client), listener: listener, settings: settings)
+            )
+        }
+        port = channel.localAddress?.port ?? settings.port
+    }
+
+    /// Stops listening, lets running commands finish, and closes all connections: after `gracePeriod` nanoseconds at the latest.
+    package func shutdown(gracePeriod: UInt64 = 5_000_000_000) async {
+        await listener.shutdown(ports: [channel], gracePeriod: gracePeriod)
+    }
+}
