@@ -18,6 +18,7 @@ package struct FuzzTarget: Sendable {
     package static let all: [FuzzTarget] = [
         FuzzTarget(name: "frames", run: CQLProtocolFuzz.run, seeds: CQLSeeds.connections),
         FuzzTarget(name: "messages", run: CQLProtocolFuzz.runBody, seeds: CQLSeeds.messages),
+        FuzzTarget(name: "wire", run: WireFuzz.run, seeds: WireFuzz.seeds),
         FuzzTarget(name: "cql", run: CQLSyntaxFuzz.run, seeds: CQLSeeds.statements),
         FuzzTarget(name: "values", run: ValueFuzz.run, seeds: ValueFuzz.seeds),
         FuzzTarget(name: "commitlog", run: CommitLogFuzz.run, seeds: CommitLogFuzz.seeds),

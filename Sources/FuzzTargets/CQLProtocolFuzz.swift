@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 package import Bytes
+internal import CQLProtocol
 
 /// The entry of fuzzers: any bytes go in, and nothing may trap.
 package enum CQLProtocolFuzz {

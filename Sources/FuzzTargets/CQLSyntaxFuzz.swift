@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 package import Bytes
+internal import CQL
 
 /// What a fuzzer drives: any bytes are a statement or a syntax error, and never a trap.
 package enum CQLSyntaxFuzz {
