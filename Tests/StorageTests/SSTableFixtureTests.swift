@@ -90,6 +90,9 @@ struct SSTableFixtureTests {
         var lines = indexes.entries.map {
             "index \($0.index): terms \($0.termCount), postings \($0.postingCount)"
         }
+        if reader.sections.contains(where: { $0.id == SectionID.multikey.rawValue }) {
+            lines += indexes.entries.map { "index \($0.index): multikey fields \(indexes.multikeyFields(of: $0.index))" }
+        }
         let cursor = PostingCursor(.sstable(reader, UncachedBlocks()))
         let other = PostingCursor(.sstable(reader, UncachedBlocks()))
         try cursor.seek(atOrAfter: .empty)

@@ -69,7 +69,7 @@ struct SSTableFixture {
         ])
     }()
 
-    private static func encoded(_ table: TableSchema) -> [UInt8] {
+    static func encoded(_ table: TableSchema) -> [UInt8] {
         var writer = ByteWriter()
         table.encode(to: &writer)
         return writer.array
@@ -397,5 +397,13 @@ struct SSTableFixture {
         SSTableFixture("view", strict()) { $0.schema = encoded(view) },
         SSTableFixture("types", fields()) { $0.schema = encoded(composed) },
         SSTableFixture("compact", plain()) { $0.schema = encoded(schema(isCompact: true)) },
+        SSTableFixture(
+            "collection",
+            [("a", [1]), ("b", [2, 1]), ("c", [])].map { (ByteTerms.key($0), TestEntries.value($1, timestamp: moment)) }
+        ) {
+            $0.table = ByteTerms.table
+            $0.schema = encoded(ByteTerms.table)
+            $0.termExtractors = ByteTerms.factory
+        },
     ]
 }

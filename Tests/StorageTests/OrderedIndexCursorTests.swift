@@ -1,0 +1,156 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import Bytes
+import Environment
+import Model
+import Testing
+
+@testable import Storage
+
+/// Takes each byte of a cell as a value.
+///
+/// Values from 200 on give terms too long for a posting, which differ only at their end.
+struct ByteTerms: TermExtractor {
+    static let factory: TermExtractorFactory = { $0 == [1] ? ByteTerms() : nil }
+
+    /// A collection that was renamed, with an index that `factory` knows between two others.
+    static let table = TableSchema(
+        id: UUID(high: 1, low: 2),
+        keyspace: "my-db",
+        name: "../a b",
+        columns: [
+            ColumnSchema(id: 1, name: "id", type: .blob, kind: .partitionKey),
+            ColumnSchema(id: 3, name: "doc", type: .blob, kind: .regular),
+        ],
+        nextColumnID: 4,
+        indexes: [(1, 1), (2, 1), (3, 9)].map { IndexSchema(id: $0, name: "i\($0)", column: 3, part: .whole, definition: [$1]) },
+        nextIndexID: 4,
+        collection: [7, 8]
+    ).changing(name: "fs.chunks")
+
+    static func prefix(_ value: UInt8) -> [UInt8] { value < 200 ? [value] : Array(repeating: 200, count: 66_000) + [value] }
+
+    static func key(_ id: String) -> [UInt8] { TestEntries.partition(id) + [Key.clustered, Key.endRow] }
+
+    func extract(cell: ByteView, partitionKey: ByteView, into terms: inout TermList) {
+        for value in cell.buffer {
+            terms.bytes.append(Self.prefix(value))
+            terms.append(partitionKey)
+        }
+    }
+}
+
+@Suite("Index scans in term order")
+struct OrderedIndexCursorTests {
+    private func makeStore(_ extractors: TermExtractorFactory? = ByteTerms.factory) -> TableStore {
+        TableStore(
+            schema: ByteTerms.table,
+            sstables: [],
+            blocks: ShardBlocks(cache: BlockCache(capacity: 4 << 20)),
+            memtableCapacity: 32 << 20,
+            indexLimits: IndexLimits(),
+            extractors: extractors,
+            tokens: [.all]
+        )
+    }
+
+    private func flush(_ store: TableStore, extractors: TermExtractorFactory? = ByteTerms.factory) throws {
+        let memtable = try #require(store.active)
+        let (files, number) = (MemoryFileSystem(), UInt64(store.sstables.count + 1))
+        var options = SSTableWriterOptions()
+        options.schema = SSTableFixture.encoded(store.schema)
+        options.table = store.schema
+        options.termExtractors = extractors
+        try writeSSTable(files, "1", memtable, options: options)
+        #expect(SSTableVerifier.verify(fileSystem: files, path: "1").problems == [])
+        store.rotate()
+        store.finishFlush(
+            LiveSSTable(number: number, reader: try SSTableReader.open(fileSystem: files, path: "1", fileNumber: number))
+        )
+    }
+
+    private func read(_ scan: OrderedScan, _ store: TableStore, tokens: TokenRange = .all) throws -> OrderedScanResult {
+        try OrderedIndexCursor(scan, tokens: [tokens], now: 9).read(store)
+    }
+
+    /// The keys of all pages.
+    private func keys(_ first: OrderedScan, _ store: TableStore, tokens: TokenRange) throws -> [[UInt8]] {
+        var (scan, keys) = (first, [[UInt8]]())
+        while case .page(let page) = try read(scan, store, tokens: tokens) {
+            keys += page.rows.map(\.key.array)
+            guard let next = page.next else { break }
+            scan.after = next
+        }
+        return keys
+    }
+
+    /// With 3,000 rows the postings of a file take several blocks; with 30, some terms are overlong.
+    @Test("a scan gives what sorting all rows gives", arguments: [(1, 30), (2, 30), (3, 3000)] as [(UInt64, Int)])
+    func agreesWithSorting(seed: UInt64, rowCount: Int) throws {
+        var numbers = SeededNumbers(seed: seed)
+        let values: [UInt8] = [0, 1, 0x38, 0x39, 99] + (rowCount < 100 ? [200, 201, 255] : [])
+        func value() -> UInt8 { values[Int.random(in: values.indices, using: &numbers)] }
+        func id() -> String { "\(10_000 + Int.random(in: 0..<rowCount, using: &numbers))" }
+        let store = makeStore()
+        var model: [String: [UInt8]] = [:]
+        for write in 1...3 * rowCount {
+            let (id, cell) = (id(), (0..<Int.random(in: 0...2, using: &numbers)).map { _ in value() })
+            model[id] = cell
+            let fragment = TestEntries.value(cell, timestamp: Int64(write), isTombstone: cell.isEmpty)
+            try store.apply(TestEntry(key: ByteTerms.key(id), value: fragment))
+            if write == rowCount || write == 2 * rowCount { try flush(store) }
+        }
+        for round in 0..<(rowCount < 100 ? 24 : 4) {
+            // Bounds are prefixes of terms, whole terms, and terms with a byte more.
+            func bound() -> [UInt8] { ByteTerms.prefix(value()) + (Array(id().utf8) + [0]).prefix([0, 5, 6][round % 3]) }
+            let ranges = (0..<3).map { KeyBounds(lower: bound(), upper: $0 == 0 && round % 4 < 2 ? [] : bound()) }
+            var scan = OrderedScan(index: 2, ranges: ranges, isReversed: round % 2 == 1)
+            scan.rowsMax = [1000, 7, 1, 100][round / 2 % 4]
+            let tokens = round % 5 == 4 ? TokenRange(Token(0), .max) : .all
+            func precedes(_ a: [UInt8], _ b: [UInt8]) -> Bool { a.withView { a in b.withView { scan.precedes(a, $0) } } }
+            func isInRange(_ term: ByteView) -> Bool {
+                ranges.contains { range in range.endsAbove(term) && range.lower.withView { $0.compare(term) <= 0 } }
+            }
+            let expected = model.compactMap { id, cell -> (term: [UInt8], key: [UInt8])? in
+                let terms = cell.map { ByteTerms.prefix($0) + Array(id.utf8) }.filter { $0.withView(isInRange) }
+                let key = ByteTerms.key(id)
+                return tokens.contains(key.withView(Key.token)) ? terms.min(by: precedes).map { ($0, key) } : nil
+            }
+            let isEqual = try keys(scan, store, tokens: tokens) == expected.sorted { precedes($0.term, $1.term) }.map(\.key)
+            #expect(isEqual, "round \(round)")
+        }
+    }
+
+    @Test("a scan is refused if it relies on single keys that a source lacks, or on postings that weren't made")
+    func refusals() throws {
+        var scan = OrderedScan(index: 1)
+        scan.singleKeyFields = 1
+        func outcome(_ store: TableStore) throws -> String {
+            guard case .page(let page) = try read(scan, store) else { return "\(try read(scan, store))" }
+            return "\(page.rows.count) rows"
+        }
+        let store = makeStore()
+        var outcomes: [String] = []
+        for (id, cell, extractors) in [("a", [5, 5], ByteTerms.factory), ("b", [5, 6], ByteTerms.factory), ("c", [7], nil)]
+            as [(String, [UInt8], TermExtractorFactory?)]
+        {
+            try store.apply(TestEntry(key: ByteTerms.key(id), value: TestEntries.value(cell)))
+            outcomes.append(try outcome(store))
+            try flush(store, extractors: extractors)
+            outcomes.append(try outcome(store))
+        }
+        let multikey = "multikey(fields: \(UInt32.max))"
+        #expect(outcomes == ["1 rows", "1 rows", multikey, multikey, multikey, "notBuilt"])
+        #expect(store.buildableIndexes == [1, 2] && makeStore(nil).buildableIndexes == [])
+    }
+
+    @Test("a collection's schema keeps its definitions, and its first folder name")
+    func schemaIsStored() throws {
+        let table = try SSTableFixture.encoded(ByteTerms.table).withView { view in
+            var reader = ByteReader(view)
+            return try TableSchema.decode(from: &reader)
+        }
+        #expect([table.name, table.folderName] == ["fs.chunks", "___a_b"])
+        #expect(table.collection == [7, 8] && table.indexes == ByteTerms.table.indexes)
+    }
+}
