@@ -85,6 +85,7 @@ extension InternodeFuzz {
             message(.write, WriteRequest(timeout: 5_000_000, mutation: mutation)), message(.read, read), message(.read, row),
             message(.counter, IncrementRequest(timeout: 5_000_000, level: .quorum, mutation: mutation)),
             message(.repair, repair), message(.transfer, TransferMessage.fetch(movement: 7)),
+            message(.orderedRead, OrderedReadRequest(storageID: table.storageID, index: 1, ranges: read.parts, tokens: [range])),
         ]
         return single + paxos.map { message(.paxos, $0) } + streams.map { message(.stream, $0) }
     }
@@ -111,6 +112,7 @@ extension InternodeFuzz {
             message(.writeAnswer, bytes: []), message(.failure, failure), message(.counterAnswer, outcome),
             message(.readAnswer, ReadAnswer(digest: ReadAnswer.Digest(high: 1, low: 2), data: data)),
             message(.repairAnswer, repair), message(.streamAnswer, offer), message(.transfer, fetched),
+            message(.orderedReadAnswer, OrderedReadAnswer(.page)),
             message(.proofs, bytes: ClusterSeeds.bytes { ClusterSeeds.repairs.encode(to: &$0) }),
             message(.adopted, bytes: ClusterSeeds.peer.uuid.bytes + ClusterSeeds.identity.bytes),
         ]

@@ -35,6 +35,8 @@ enum InternodeFuzz {
             let isRow = body.withView { RowRequest(decoding: $0) != nil }
             invariant(!isRow || (try? ReadRequest(decoding: body)) != nil, "a request for a row that is none for a read")
         case .readAnswer: read(body, as: ReadAnswer.self)
+        case .orderedRead: read(body, as: OrderedReadRequest.self)
+        case .orderedReadAnswer: read(body, as: OrderedReadAnswer.self)
         case .failure: read(body, as: RequestFailure.self)
         case .paxos: read(body, as: PaxosMessage.self)
         case .paxosAnswer: read(body, as: PaxosAnswer.self)

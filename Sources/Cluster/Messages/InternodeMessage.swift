@@ -30,6 +30,9 @@ package enum MessageKind: UInt8, Sendable, CaseIterable {
     case streamAnswer = 23
     /// Of those who gain ranges by a movement (`TransferMessage`).
     case transfer = 24
+    /// `OrderedReadRequest`, and what answers it.
+    case orderedRead = 25
+    case orderedReadAnswer = 26
 
     /// Written out, since other modules reach what the compiler would derive through a table of functions alone, and each message
     /// is asked some times.

@@ -101,6 +101,11 @@ final class ReplicaService: Sendable {
             case .read:
                 let request = try ReadRequest(decoding: message.body)
                 read(request, terms(request.timeout), wasLookedUp: true) { $0.tell(as: .readAnswer, answer) }
+            case .orderedRead:
+                let request = try OrderedReadRequest(decoding: message.body)
+                read(request.localScan, terms(request.timeout)) {
+                    $0.map(OrderedReadAnswer.init).tell(as: .orderedReadAnswer, answer)
+                }
             case .paxos:
                 let step = try PaxosMessage(decoding: message.body)
                 try ReplicaService.check(step)

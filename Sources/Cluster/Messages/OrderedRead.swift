@@ -1,0 +1,107 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import Bytes
+package import Model
+
+/// Asks a node for one page of an index in term order, over all its shards.
+///
+/// The fields are those of `OrderedScan`.
+///
+///     body = timeout (varint) storage-id (16) index (4) reversed (1) single-key-fields (4) rows-max bytes-max (varints)
+///            now (signed varint) after (length-prefixed) ranges tokens
+package struct OrderedReadRequest: MessageBody {
+    /// In microseconds.
+    package var timeout: UInt64 = 0
+    package var storageID: UUID
+    package var index: UInt32
+    package var isReversed = false
+    package var singleKeyFields: UInt32 = 0
+    package var rowsMax = 1
+    package var bytesMax = 1
+    /// In seconds since 1970.
+    package var now: Int64 = 0
+    /// Empty at the beginning of the scan.
+    package var after: [UInt8] = []
+    package var ranges: [KeyBounds]
+    /// The tokens for which this node is asked.
+    package var tokens: [TokenRange]
+
+    package init(storageID: UUID, index: UInt32, ranges: [KeyBounds], tokens: [TokenRange]) {
+        self.storageID = storageID
+        self.index = index
+        self.ranges = ranges
+        self.tokens = tokens
+    }
+
+    package func append(to writer: inout ByteWriter) {
+        writer.appendVarint(timeout)
+        writer.appendUUID(storageID)
+        writer.appendBigEndian(index)
+        writer.append(isReversed ? 1 : 0)
+        writer.appendBigEndian(singleKeyFields)
+        writer.appendVarint(rowsMax)
+        writer.appendVarint(bytesMax)
+        writer.appendSignedVarint(now)
+        after.withView { writer.appendLengthPrefixed($0) }
+        ranges.append(to: &writer)
+        writer.append(ranges: tokens)
+    }
+
+    package init(from reader: inout ByteReader) throws(MalformedBytes) {
+        timeout = try reader.readVarint()
+        storageID = try reader.readUUID()
+        index = try reader.readBigEndian()
+        isReversed = try reader.readByte() != 0
+        singleKeyFields = try reader.readBigEndian()
+        rowsMax = try reader.readCount(max: Int(Int32.max))
+        bytesMax = try reader.readCount(max: Int(Int32.max))
+        now = try reader.readSignedVarint()
+        after = try reader.readLengthPrefixed().array
+        ranges = try [KeyBounds](from: &reader)
+        tokens = try reader.readRanges()
+    }
+}
+
+/// A node's answer to an `OrderedReadRequest`.
+///
+///     body = status (1) multikey-fields (4) keys-examined rows-examined (varints) next (length-prefixed) row*
+///     row  = position key fragment (each length-prefixed)
+package struct OrderedReadAnswer: MessageBody {
+    package enum Status: UInt8, Sendable {
+        case page = 0
+        case multikey = 1
+        case notBuilt = 2
+    }
+
+    package var status: Status
+    package var multikeyFields: UInt32 = 0
+    package var keysExamined = 0
+    package var rowsExamined = 0
+    /// Empty at the end of the scan.
+    package var next: [UInt8] = []
+    /// The rows as they are sent; whoever uses them checks them.
+    package var rows: [UInt8] = []
+
+    package init(_ status: Status) { self.status = status }
+
+    package func append(to writer: inout ByteWriter) {
+        writer.append(status.rawValue)
+        writer.appendBigEndian(multikeyFields)
+        writer.appendVarint(keysExamined)
+        writer.appendVarint(rowsExamined)
+        next.withView { writer.appendLengthPrefixed($0) }
+        writer.append(rows)
+    }
+
+    package init(from reader: inout ByteReader) throws(MalformedBytes) {
+        guard let status = Status(rawValue: try reader.readByte()) else {
+            throw MalformedBytes(offset: reader.offset - 1, expected: "the status of an ordered read")
+        }
+        self.status = status
+        multikeyFields = try reader.readBigEndian()
+        keysExamined = try reader.readCount(max: Int(Int32.max))
+        rowsExamined = try reader.readCount(max: Int(Int32.max))
+        next = try reader.readLengthPrefixed().array
+        rows = try reader.readView(reader.remaining).array
+    }
+}

@@ -1,0 +1,77 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Environment
+internal import Model
+internal import Storage
+
+/// Reads one page of an index from all shards of this node, and merges them.
+struct LocalIndexScan: Sendable {
+    typealias Outcome = Result<OrderedScanResult, ProxyError>
+
+    let scan: OrderedScan
+    let storageID: UUID
+    /// The rows to read, ascending; nil for all.
+    var tokens: [TokenRange]?
+    /// In seconds since 1970.
+    let now: Int64
+    var isDurable = false
+
+    /// Starts the read.
+    ///
+    /// `completion` is called on any shard, in a later turn.
+    func start(on node: Node, completion: @escaping @Sendable (Outcome) -> Void) {
+        let batch = ShardedBatch<Outcome>(count: node.shards.count) { completion(merge($0)) }
+        let part = scan.share(1 / Double(node.shards.count))
+        for shard in node.shards {
+            shard.executor.execute { read(part, on: shard) { outcome in batch.finish([shard.index]) { _ in outcome } } }
+        }
+    }
+
+    private func read(_ part: OrderedScan, on shard: Shard, done: @escaping @Sendable (Outcome) -> Void) {
+        let store = shard.store
+        let cursor = OrderedIndexCursor(part, tokens: tokens?.common(with: store.tokenRanges) ?? store.tokenRanges, now: now)
+        let measured = store.beginRead(of: store.table(storageID: storageID))
+        store.read { () throws(ProxyError) -> OrderedScanResult in
+            guard let table = store.table(storageID: storageID) else { throw .tableDropped }
+            do throws(StorageError) {
+                return try cursor.read(table)
+            } catch {
+                throw .storage(error)
+            }
+        } done: { outcome in
+            store.endRead(measured)
+            guard isDurable, case .success = outcome else { return done(outcome) }
+            store.whenDurable { error in done(error.map { .failure(.storage($0)) } ?? outcome) }
+        }
+    }
+
+    private func merge(_ outcomes: [Outcome]) -> Outcome {
+        var pages: [IndexPage] = []
+        var multikey: UInt32 = 0
+        for outcome in outcomes {
+            switch outcome {
+            case .failure, .success(.notBuilt): return outcome
+            case .success(.multikey(let fields)): multikey |= fields
+            case .success(.page(let page)): pages.append(page)
+            }
+        }
+        var page = IndexPage(merging: pages, of: scan)
+        guard multikey == 0 else { return .success(.multikey(fields: multikey | page.multikeyFields)) }
+        page.truncate(to: scan)
+        return .success(.page(page))
+    }
+}
+
+extension OrderedScan {
+    /// The scan for a source that has a fraction of the rows.
+    ///
+    /// Rows are spread by hash, so three standard deviations above the mean nearly always fill the page.
+    func share(_ fraction: Double) -> OrderedScan {
+        var part = self
+        let rows = min(max(rowsMax, 1), 1 << 20)
+        let mean = Double(rows) * fraction
+        part.rowsMax = min(rows, Int(mean + 3 * mean.squareRoot()) + 1)
+        part.bytesMax = Int(Double(min(max(bytesMax, 1), 32 << 20)) * min(1.25 * fraction, 1)) + 1
+        return part
+    }
+}

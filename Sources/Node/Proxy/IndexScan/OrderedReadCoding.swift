@@ -1,0 +1,95 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Bytes
+internal import Cluster
+internal import Model
+internal import Storage
+
+extension OrderedReadRequest {
+    init(_ scan: OrderedScan, of storageID: UUID, tokens: [TokenRange]) {
+        self.init(storageID: storageID, index: scan.index, ranges: scan.ranges, tokens: tokens)
+        isReversed = scan.isReversed
+        singleKeyFields = scan.singleKeyFields
+        rowsMax = scan.rowsMax
+        bytesMax = scan.bytesMax
+        after = scan.after ?? []
+    }
+
+    var localScan: LocalIndexScan {
+        var scan = OrderedScan(index: index, ranges: ranges, isReversed: isReversed)
+        scan.singleKeyFields = singleKeyFields
+        scan.rowsMax = rowsMax
+        scan.bytesMax = bytesMax
+        scan.after = after.isEmpty ? nil : after
+        return LocalIndexScan(scan: scan, storageID: storageID, tokens: tokens, now: now)
+    }
+}
+
+extension OrderedReadAnswer {
+    init(_ result: OrderedScanResult) {
+        switch result {
+        case .notBuilt: self.init(Status.notBuilt)
+        case .multikey(let fields):
+            self.init(.multikey)
+            multikeyFields = fields
+        case .page(let page):
+            self.init(.page)
+            multikeyFields = page.multikeyFields
+            keysExamined = page.keysExamined
+            rowsExamined = page.rowsExamined
+            next = page.next ?? []
+            var writer = ByteWriter(capacity: page.rows.reduce(16) { $0 + $1.byteCount + 8 })
+            for row in page.rows {
+                writer.appendLengthPrefixed(row.position)
+                writer.appendLengthPrefixed(row.key)
+                writer.appendLengthPrefixed(row.fragment)
+            }
+            rows = writer.array
+        }
+    }
+
+    func result() throws(MalformedBytes) -> OrderedScanResult {
+        if status == .notBuilt { return .notBuilt }
+        if status == .multikey { return .multikey(fields: multikeyFields) }
+        var page = IndexPage()
+        page.multikeyFields = multikeyFields
+        page.keysExamined = keysExamined
+        page.rowsExamined = rowsExamined
+        page.next = next.isEmpty ? nil : next
+        let buffer = IndexRowBuffer()
+        try rows.withView { (view) throws(MalformedBytes) in
+            var reader = ByteReader(view)
+            while !reader.isAtEnd {
+                let position = try reader.readLengthPrefixed()
+                let key = try reader.readLengthPrefixed()
+                guard Key.partitionLength(of: key) < key.count else {
+                    throw MalformedBytes(offset: reader.offset, expected: "the key of a row")
+                }
+                page.rows.append(buffer.add(position: position, key: key, fragment: try reader.readLengthPrefixed()))
+            }
+        }
+        return .page(page)
+    }
+}
+
+extension ReplicaService {
+    /// Reads a page of an index for a coordinator.
+    ///
+    /// On any thread.
+    func read(
+        _ scan: LocalIndexScan,
+        _ terms: RequestTerms,
+        done: @escaping @Sendable (Result<OrderedScanResult, RequestFailure>) -> Void
+    ) {
+        scan.start(on: node) { [self] outcome in
+            // Afterwards, since rows may have moved while the shards were reading.
+            if let failure = staleness(of: terms) { return done(.failure(failure)) }
+            done(
+                outcome.mapError { error in
+                    guard case .storage(let failure) = error else { return .unknownTable(scan.storageID) }
+                    return RequestFailure(failure)
+                }
+            )
+        }
+    }
+}

@@ -1,0 +1,48 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Environment
+package import Model
+package import Storage
+
+extension StorageProxy {
+    /// Reads the next page of an index with extracted terms, in term order, merged from all shards and replicas.
+    ///
+    /// At `quorum` it finds every row whose write a quorum acknowledged before the call. A scan without ranges reads nothing,
+    /// and tells whether enough replicas have built the index and which fields are multikey.
+    ///
+    /// - Parameter durable: on a lone node, waits until what was read is durable.
+    package func scanIndex(
+        _ scan: OrderedScan,
+        of table: TableSchema,
+        at level: Consistency,
+        durable: Bool = false,
+        completion: @escaping @Sendable (Result<OrderedScanResult, ProxyError>) -> Void
+    ) {
+        let owner = node.shards.first { $0.executor.isCurrent } ?? node.shards[0]
+        owner.run { shard in
+            guard let coordinator = coordinator(of: table.keyspace, on: shard) else {
+                let now = node.environment.clock.secondsSinceEpoch()
+                let local = LocalIndexScan(scan: scan, storageID: table.storageID, now: now, isDurable: durable)
+                return local.start(on: node, completion: completion)
+            }
+            ReplicaIndexScan(scan, of: table, at: level, coordinator, owner: shard, completion: completion).start()
+        }
+    }
+
+    package func scanIndex(
+        _ scan: OrderedScan,
+        of table: TableSchema,
+        at level: Consistency,
+        durable: Bool = false
+    ) async throws(ProxyError) -> OrderedScanResult {
+        let result: Result<OrderedScanResult, ProxyError> = await withUnsafeContinuation { continuation in
+            scanIndex(scan, of: table, at: level, durable: durable) { continuation.resume(returning: $0) }
+        }
+        return try result.get()
+    }
+
+    /// Whether this node has built an index.
+    ///
+    /// Only a hint for planning: `scanIndex` may still answer `notBuilt`.
+    package func isBuilt(_ index: IndexSchema, of table: TableSchema) -> Bool { node.progress(of: index, table).isBuilt }
+}
