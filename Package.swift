@@ -134,11 +134,11 @@ let package = Package(
             swiftSettings: settings
         ),
 
-        // Client: the Swift CQL driver.
+        // Client: the Swift CQL driver, and a small client for documents.
         .target(
             name: "Client",
             dependencies: [
-                "Bytes", "CQLProtocol", "Cluster", "Environment", "Model",
+                "BSON", "Bytes", "CQLProtocol", "Cluster", "Environment", "Model", "MongoProtocol",
                 .product(name: "NIOCore", package: "swift-nio"),
                 .product(name: "NIOPosix", package: "swift-nio"),
             ],
@@ -268,7 +268,7 @@ let package = Package(
         .target(
             name: "Shell",
             dependencies: [
-                "Assembly",
+                "Assembly", "BSON",
                 "Bytes", "CEdit", "CQL", "CQLProtocol", "Client", "Environment", "Model", "Node",
                 "Storage",
                 .product(name: "ArgumentParser", package: "swift-argument-parser"),
@@ -277,7 +277,7 @@ let package = Package(
         ),
         .testTarget(
             name: "ShellTests",
-            dependencies: ["Bytes", "CQL", "CQLProtocol", "Environment", "Model", "Shell"],
+            dependencies: ["BSON", "Bytes", "CQL", "CQLProtocol", "Client", "Environment", "Model", "Shell"],
             resources: [.copy("Golden")],
             swiftSettings: settings
         ),
@@ -287,7 +287,7 @@ let package = Package(
         .target(
             name: "Import",
             dependencies: [
-                "Assembly",
+                "Assembly", "BSON",
                 "Bytes", "CQLProtocol", "CQL", "Client", "Environment", "Model", "Node", "Storage", "CCSV",
                 "CZlib",
                 .product(name: "ArgumentParser", package: "swift-argument-parser"),
@@ -296,7 +296,7 @@ let package = Package(
         ),
         .testTarget(
             name: "ImportTests",
-            dependencies: ["Bytes", "Environment", "Import", "Model", "Node", "Storage"],
+            dependencies: ["BSON", "Bytes", "Environment", "Import", "Model", "Node", "Storage"],
             exclude: ["testdata"],
             swiftSettings: settings
         ),
@@ -344,7 +344,7 @@ let package = Package(
         // FuzzTargets: every decoder of untrusted bytes behind one entry, with inputs to begin from.
         .target(
             name: "FuzzTargets",
-            dependencies: ["BSON", "MongoProtocol", "Bytes", "CQL", "CQLProtocol", "Cluster", "Environment", "Import", "Model", "Storage"],
+            dependencies: ["BSON", "MongoProtocol", "Bytes", "CQL", "CQLProtocol", "Cluster", "Environment", "Import", "Model", "Shell", "Storage"],
             swiftSettings: settings
         ),
         // Mutated inputs for each of them, and those that once stopped one; tools/fuzz finds more.

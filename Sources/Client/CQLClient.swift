@@ -315,10 +315,10 @@ package final class CQLClient: Sendable {
     }
 
     /// The keyspace of unqualified names; nil for none.
-    var keyspace: String? { state.withLock { $0.keyspace } }
+    package var keyspace: String? { state.withLock { $0.keyspace } }
 
     /// Puts all connections into a keyspace.
-    func use(_ keyspace: String) async throws(ClientError) {
+    package func use(_ keyspace: String) async throws(ClientError) {
         _ = try await query(Self.useStatement(keyspace))
     }
 

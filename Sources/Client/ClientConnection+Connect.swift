@@ -101,7 +101,7 @@ extension ClientConnection {
     private static func seconds(_ time: TimeAmount) -> Double { Double(time.nanoseconds) / 1e9 }
 
     /// Why there is no connection, in a few words.
-    private static func reason(_ error: any Error) -> String {
+    static func reason(_ error: any Error) -> String {
         if let failure = error as? NIOConnectionError {
             return failure.connectionErrors.first.map { reason($0.error) } ?? "no such host"
         }

@@ -24,6 +24,7 @@ enum ImportRule {
         (
             "Client",
             [
+                "BSON", "MongoProtocol",
                 "Bytes", "CQLProtocol", "Cluster", "Environment", "Glibc", "Model", "NIOCore",
                 "NIOPosix", "Synchronization",
             ]
@@ -57,7 +58,7 @@ enum ImportRule {
         (
             "Shell",
             [
-                "Assembly",
+                "Assembly", "BSON",
                 "ArgumentParser", "Bytes", "CEdit", "CQL", "CQLProtocol", "Client", "Environment",
                 "Glibc", "Model", "Node", "Storage", "Synchronization",
             ]
@@ -65,14 +66,14 @@ enum ImportRule {
         (
             "Import",
             [
-                "Assembly",
+                "Assembly", "BSON",
                 "ArgumentParser", "Bytes", "CCSV", "CQL", "CQLProtocol", "CZlib", "Client", "Environment",
                 "Glibc", "Model", "Node", "Storage", "Synchronization",
             ]
         ),
         (
             "FuzzTargets",
-            ["BSON", "MongoProtocol", "Bytes", "CQL", "CQLProtocol", "Cluster", "Environment", "Import", "Model", "Storage"]
+            ["BSON", "MongoProtocol", "Bytes", "CQL", "CQLProtocol", "Cluster", "Environment", "Import", "Model", "Shell", "Storage"]
         ),
         ("Fuzz", ["Bytes", "FuzzTargets", "Glibc"]),
         ("SSTableTool", ["ArgumentParser", "Bytes", "Environment", "Glibc", "Model", "Storage"]),

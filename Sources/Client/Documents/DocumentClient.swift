@@ -1,0 +1,125 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import BSON
+internal import Bytes
+internal import MongoProtocol
+internal import NIOCore
+internal import NIOPosix
+internal import Synchronization
+
+/// A connection to a node's document port, for one command at a time.
+///
+/// It connects when a command needs it, and again after a failure. It never repeats a command.
+package final class DocumentClient: DocumentEndpoint {
+    package static let defaultPort = 27017
+
+    package let place: String
+    private let host: String
+    private let port: Int
+    private let timeoutSeconds: Int
+    private let group = MultiThreadedEventLoopGroup(numberOfThreads: 1)
+    private let connection = Mutex<(any Channel)?>(nil)
+    private let requestCount = Atomic<Int32>(0)
+
+    package init(host: String, port: Int, timeoutSeconds: Int) {
+        self.host = host
+        self.port = port
+        self.timeoutSeconds = timeoutSeconds
+        place = host.contains(":") ? "[\(host)]:\(port)" : "\(host):\(port)"
+    }
+
+    /// Cancelling the task ends the wait and closes the connection.
+    package func run(_ request: CommandRequest) async throws(ClientError) -> Document {
+        let channel = try await connect()
+        let id = requestCount.wrappingAdd(1, ordering: .relaxed).newValue
+        var message = ByteBuffer()
+        Envelope(requestID: id).encode(request) { message.writeBytes($0.buffer) }
+        let reply = channel.eventLoop.makePromise(of: Document.self)
+        let timeout = ClientError(.timeout, "timed out after \(timeoutSeconds) s; the command may still be applied")
+        let timer = channel.eventLoop.scheduleTask(in: .seconds(Int64(timeoutSeconds))) { reply.fail(timeout) }
+        defer { timer.cancel() }
+        channel.writeAndFlush(ReplyReader.Request(id: id, message: message, reply: reply)).cascadeFailure(to: reply)
+        do {
+            return try await withTaskCancellationHandler {
+                try await reply.futureResult.get()
+            } onCancel: {
+                reply.fail(ClientError(.cancelled, "cancelled; the command may still be applied"))
+            }
+        } catch {
+            // A late reply must not be taken for that of the next command.
+            try? await channel.close()
+            throw error as? ClientError ?? ClientError(.connection, "the connection broke: \(ClientConnection.reason(error))")
+        }
+    }
+
+    package func close() async { try? await group.shutdownGracefully() }
+
+    private func connect() async throws(ClientError) -> any Channel {
+        if let channel = connection.withLock({ $0 }), channel.isActive { return channel }
+        let bootstrap = ClientBootstrap(group: group).channelOption(.tcpOption(.tcp_nodelay), value: 1)
+            .channelInitializer { channel in
+                channel.eventLoop.makeCompletedFuture { try channel.pipeline.syncOperations.addHandler(ReplyReader()) }
+            }
+        do {
+            let channel = try await bootstrap.connect(host: host, port: port).get()
+            connection.withLock { $0 = channel }
+            return channel
+        } catch {
+            throw ClientError(
+                .connection,
+                "cannot connect: \(ClientConnection.reason(error)); check --document-port, and the node's document_port and "
+                    + "document_address"
+            )
+        }
+    }
+}
+
+/// Sends a request and completes its promise with the message that comes back.
+private final class ReplyReader: ChannelDuplexHandler {
+    struct Request: Sendable {
+        let id: Int32
+        let message: ByteBuffer
+        let reply: EventLoopPromise<Document>
+    }
+
+    typealias InboundIn = ByteBuffer
+    typealias OutboundIn = Request
+    typealias OutboundOut = ByteBuffer
+
+    private var waiting: Request?
+    private var received = ByteBuffer()
+
+    func write(context: ChannelHandlerContext, data: NIOAny, promise: EventLoopPromise<Void>?) {
+        let request = unwrapOutboundIn(data)
+        waiting = request
+        context.write(wrapOutboundOut(request.message), promise: promise)
+    }
+
+    func channelRead(context: ChannelHandlerContext, data: NIOAny) {
+        received.writeImmutableBuffer(unwrapInboundIn(data))
+        do {
+            let message = try received.withUnsafeReadableBytes { buffer -> WireMessage? in
+                guard let size = try MessageSize(startOfMessage: ByteView(buffer)), size.length <= buffer.count else { return nil }
+                return try WireMessage(ByteView(buffer))
+            }
+            guard let message else { return }
+            guard let request = waiting, message.envelope.responseTo == request.id else {
+                throw WireError("a reply answers no request")
+            }
+            request.reply.succeed(try message.content.get().body)
+            waiting = nil
+            received.clear()
+        } catch {
+            errorCaught(context: context, error: ClientError(.protocolViolation, "no valid reply in MongoDB's protocol: \(error)"))
+        }
+    }
+
+    func errorCaught(context: ChannelHandlerContext, error: any Error) {
+        waiting?.reply.fail(error)
+        context.close(promise: nil)
+    }
+
+    func channelInactive(context: ChannelHandlerContext) {
+        waiting?.reply.fail(ClientError(.connection, "the server closed the connection; the command may have been applied"))
+    }
+}
