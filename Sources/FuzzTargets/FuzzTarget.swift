@@ -28,6 +28,7 @@ package struct FuzzTarget: Sendable {
         FuzzTarget(name: "internode", run: InternodeFuzz.run, seeds: InternodeFuzz.seeds),
         FuzzTarget(name: "records", run: RecordFuzz.run, seeds: RecordFuzz.seeds),
         FuzzTarget(name: "import", run: ImportFuzz.run, seeds: ImportFuzz.seeds),
+        FuzzTarget(name: "shell", run: ShellFuzz.run, seeds: ShellFuzz.seeds),
     ]
 
     package static func named(_ name: String) -> FuzzTarget? { all.first { $0.name == name } }

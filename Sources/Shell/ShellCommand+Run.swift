@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import Client
 internal import Environment
 import Glibc
 internal import Model
@@ -71,14 +72,21 @@ extension ShellCommand {
     private func connect() async throws(ShellError) -> any ShellBackend {
         if let embedded { return try await EmbeddedBackend(folder: embedded) }
         let host = host ?? ShellCommand.variable("THOLOS_HOST") ?? "127.0.0.1"
-        var port = port.map(Int.init) ?? 9042
-        if self.port == nil, let text = ShellCommand.variable("THOLOS_PORT") {
-            guard let number = UInt16(text), number > 0 else {
-                throw ShellError(connection: "THOLOS_PORT is '\(text)', which is no port number")
-            }
-            port = Int(number)
+        return try await RemoteBackend(
+            host: host,
+            port: try ShellCommand.port(port, or: "THOLOS_PORT") ?? 9042,
+            documentPort: try ShellCommand.port(documentPort, or: "THOLOS_DOCUMENT_PORT") ?? DocumentClient.defaultPort,
+            timeout: requestTimeout
+        )
+    }
+
+    /// The port in the arguments, or else in an environment variable.
+    private static func port(_ given: UInt16?, or name: String) throws(ShellError) -> Int? {
+        guard given == nil, let text = variable(name) else { return given.map(Int.init) }
+        guard let number = UInt16(text), number > 0 else {
+            throw ShellError(connection: "\(name) is '\(text)', which is no port number")
         }
-        return try await RemoteBackend(host: host, port: port, timeout: requestTimeout)
+        return Int(number)
     }
 
     /// An environment variable; nil when it is not set or empty.

@@ -6,7 +6,7 @@ package import ArgumentParser
 package struct ShellCommand: AsyncParsableCommand {
     package static let configuration = CommandConfiguration(
         commandName: "shell",
-        abstract: "Talk CQL with a node, or with an embedded database that needs no server.",
+        abstract: "Run CQL and MongoDB statements on a node, or on an embedded database that needs no server.",
         discussion: """
             Without -e, -f or a script on standard input it is interactive. A script ends at its first \
             failed statement.
@@ -15,6 +15,7 @@ package struct ShellCommand: AsyncParsableCommand {
               tholos shell --embedded ./data
               tholos shell 192.0.2.7 -k shop -e "SELECT * FROM orders LIMIT 5"
               tholos shell -f schema.cql
+              tholos shell -e "use shop; db.orders.find({total: {\\$gt: 10}}).limit(5)"
               tholos shell --format json -e "SELECT * FROM shop.orders" > orders.ndjson
               tholos shell --request-timeout 600 -e "SELECT count(*) FROM shop.orders"
 
@@ -29,6 +30,9 @@ package struct ShellCommand: AsyncParsableCommand {
 
     @Argument(help: "The node's CQL port. (default: THOLOS_PORT, or else 9042)")
     var port: UInt16?
+
+    @Option(help: ArgumentHelp("The node's document port. (default: THOLOS_DOCUMENT_PORT, or else 27017)", valueName: "port"))
+    var documentPort: UInt16?
 
     @Option(help: ArgumentHelp("Open the database in this folder instead.", valueName: "folder"))
     var embedded: String?
@@ -72,7 +76,7 @@ package struct ShellCommand: AsyncParsableCommand {
         guard (1...86_400).contains(requestTimeout) else {
             throw ValidationError("--request-timeout \(requestTimeout) is not between 1 and 86400 seconds.")
         }
-        if embedded != nil, host != nil || port != nil {
+        if embedded != nil, host != nil || port != nil || documentPort != nil {
             throw ValidationError("Give either a host or --embedded, not both.")
         }
         if !execute.isEmpty, !file.isEmpty {

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import CQLProtocol
+import Client
 import Environment
 import Model
 import Shell
@@ -15,6 +16,7 @@ final class ScriptedBackend: ShellBackend {
 
     let place = "127.0.0.1:9042"
     let protocolVersion: Int? = 5
+    let documents: (any DocumentEndpoint)? = nil
     private let answers: [String: [Answer]]
     private let log = Mutex<[(statement: String, options: StatementOptions)]>([])
 

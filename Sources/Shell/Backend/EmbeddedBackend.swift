@@ -3,6 +3,7 @@
 internal import Assembly
 internal import CQL
 internal import CQLProtocol
+package import Client
 internal import Environment
 internal import Node
 internal import Storage
@@ -11,6 +12,7 @@ internal import Storage
 package final class EmbeddedBackend: ShellBackend {
     package let place: String
     package let protocolVersion: Int? = nil
+    package let documents: (any DocumentEndpoint)? = nil
     private let database: Database
     private var processor: QueryProcessor { database.cql }
     private let shards: [ThreadExecutor]

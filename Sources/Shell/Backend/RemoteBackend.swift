@@ -2,17 +2,20 @@
 
 internal import CQLProtocol
 internal import Client
+import Synchronization
 
 /// A node that is reached over the native protocol.
 final class RemoteBackend: ShellBackend {
-    private let client: CQLClient
+    private let connection: Mutex<CQLClient>
+    private let settings: ClientSettings
+    let documents: (any DocumentEndpoint)?
     let place: String
 
     /// Connects to a node.
     ///
     /// - Parameter timeout: how many seconds it may take for a statement.
     /// - Throws: `ShellError` that says where it tried and why it failed.
-    init(host: String, port: Int, timeout: Int) async throws(ShellError) {
+    init(host: String, port: Int, documentPort: Int, timeout: Int) async throws(ShellError) {
         let isAddressV6 = host.contains(":")
         place = isAddressV6 ? "[\(host)]:\(port)" : "\(host):\(port)"
         var settings = ClientSettings(hosts: [host], port: port)
@@ -20,6 +23,8 @@ final class RemoteBackend: ShellBackend {
         settings.connections = .count(1)
         settings.requestTimeout = UInt64(timeout) * 1_000_000_000
         settings.driverName = "tholos shell"
+        self.settings = settings
+        let client: CQLClient
         do throws(ClientError) {
             client = try await CQLClient.connect(settings)
         } catch {
@@ -31,7 +36,11 @@ final class RemoteBackend: ShellBackend {
                     : error.message
             )
         }
+        connection = Mutex(client)
+        documents = DocumentClient(host: host, port: documentPort, timeoutSeconds: timeout)
     }
+
+    private var client: CQLClient { connection.withLock { $0 } }
 
     var protocolVersion: Int? { Int(client.version.rawValue) }
 
@@ -41,6 +50,7 @@ final class RemoteBackend: ShellBackend {
     ) async throws(ShellError) -> ShellResult {
         let message: ResponseMessage
         do throws(ClientError) {
+            try await follow(options.keyspace)
             // The client follows USE with all of its connections.
             message = try await client.query(
                 statement,
@@ -53,11 +63,29 @@ final class RemoteBackend: ShellBackend {
         return try ShellResult(message)
     }
 
-    func close() async { await client.close() }
+    /// Follows a `use` of a database that had no keyspace at that time.
+    private func follow(_ keyspace: String?) async throws(ClientError) {
+        guard let keyspace, keyspace != client.keyspace else { return }
+        do {
+            try await client.use(keyspace)
+        } catch {
+            guard case .server = error.kind else { throw error }
+            guard client.keyspace != nil else { return }
+            // Statements must not reach the former keyspace's tables, and only a new connection is in none.
+            let (former, fresh) = (client, try await CQLClient.connect(settings))
+            connection.withLock { $0 = fresh }
+            await former.close()
+        }
+    }
+
+    func close() async {
+        await client.close()
+        try? await documents?.close()
+    }
 }
 
 extension ShellError {
-    fileprivate init(_ error: ClientError, place: String) {
+    init(_ error: ClientError, place: String) {
         switch error.kind {
         case .server(let refusal): self.init(code: refusal.code, message: refusal.message)
         case .timeout: self.init(timeout: "\(error.message); --request-timeout gives it longer")

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 package import CQLProtocol
+package import Client
 package import Model
 
 /// A database as the shell sees it: statements in, results out.
@@ -13,6 +14,9 @@ package protocol ShellBackend: AnyObject, Sendable {
 
     /// The native protocol's version in use; nil where there is no protocol between.
     var protocolVersion: Int? { get }
+
+    /// Where MongoDB's commands go; nil if the database has no documents.
+    var documents: (any DocumentEndpoint)? { get }
 
     /// Runs one statement, without its final semicolon, and returns one page of what it yields. If the task is cancelled, it
     /// may stop to wait for that.

@@ -16,6 +16,13 @@ package struct ShellError: Error, Sendable, Equatable, CustomStringConvertible {
         self.isConnectionLost = false
     }
 
+    /// An error of a statement about documents.
+    package init(name: String, message: String) {
+        self.name = name
+        self.message = message
+        self.isConnectionLost = false
+    }
+
     /// The database cannot be reached, or the connection broke.
     package init(connection message: String) {
         self.name = "ConnectionError"

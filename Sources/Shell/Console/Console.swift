@@ -13,6 +13,8 @@ package protocol Console: AnyObject {
 
     /// Reads a line, without its newline; an entry that is recalled may have several.
     func readLine(prompt: String, completion: Completion) throws(InputError) -> ConsoleInput
+    /// Whether the next line has been pasted already and may continue the last one with `.method(…)`.
+    var isContinuationWaiting: Bool { get }
     /// Remembers what a person has entered.
     func remember(_ input: String)
     /// The last entries remembered, at most `count`, oldest first.
@@ -34,6 +36,10 @@ package protocol Console: AnyObject {
     /// Calls `action` when Ctrl-C is pressed, which is still there to be taken then, until the task is cancelled; nil where
     /// nobody can press it.
     func whenInterrupted(_ action: @escaping @Sendable () -> Void) -> Task<Void, Never>?
+}
+
+extension Console {
+    package var isContinuationWaiting: Bool { false }
 }
 
 /// What came of reading a line.

@@ -132,6 +132,7 @@ extension LineEditor {
 
     /// What the word may become, and the character that stands behind it if it can become only one thing; 0 is none.
     private static func offers(for word: String, after before: String, from completion: Completion) -> ([String], UInt8) {
+        if let found = completion.documentOffers(for: word, after: before) { return found }
         guard let path = completion.path(before: before) else {
             let found = completion.matches(of: word, after: before)
             return (found, UInt8(ascii: completion.isQualifier(found, after: before) ? "." : " "))

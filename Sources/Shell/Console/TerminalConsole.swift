@@ -32,6 +32,12 @@ package final class TerminalConsole: Console {
         return editor.readLine(prompt: prompt, completion: completion)
     }
 
+    package var isContinuationWaiting: Bool {
+        guard Interrupts.hasKeyWaiting, case .key(let key) = Interrupts.nextEvent() else { return false }
+        Interrupts.giveBack(key)
+        return " \t.".utf8.contains(key)
+    }
+
     package func remember(_ input: String) { editor.remember(input) }
     package func history(_ count: Int) -> [String] { editor.history(count) }
     package func write(_ text: String) { output.write(text) }

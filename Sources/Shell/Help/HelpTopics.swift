@@ -41,7 +41,7 @@ package enum HelpTopics {
             "ALTER MATERIALIZED VIEW": "CREATE MATERIALIZED VIEW",
             "DROP MATERIALIZED VIEW": "CREATE MATERIALIZED VIEW",
             "TYPE": "CREATE TYPE", "ALTER TYPE": "CREATE TYPE", "DROP TYPE": "CREATE TYPE",
-            "DATA TYPES": "TYPES",
+            "DATA TYPES": "TYPES", "DB": "DOCUMENTS",
         ]
         let wanted = aliases[upper] ?? upper
         let all = ShellTopics.all + StatementTopics.all

@@ -58,6 +58,7 @@ enum ShellTopics {
                 DESC is short for DESCRIBE.
                 """
         ),
+        DocumentHelp.topic,
         .init(
             name: "EXIT",
             summary: "leave the shell",
@@ -127,6 +128,7 @@ enum ShellTopics {
                 SHOW VERSION       the versions of the shell, the database and the protocol
                 SHOW HOST          the cluster's name and address
                 SHOW SESSION id    what the server has recorded of a statement; see TRACING
+                SHOW DBS           the databases; SHOW COLLECTIONS those of one; see DOCUMENTS
                 """
         ),
         .init(

@@ -37,7 +37,11 @@ package struct Completion: Sendable {
     /// The lines of the statement before the one that is being edited.
     private let earlier: String
 
-    package init(names: Names, keyspace: String?, earlier: String) {
+    /// Field names of documents.
+    private let fields: [String]
+
+    package init(names: Names, keyspace: String?, earlier: String, fields: [String] = []) {
+        self.fields = fields
         self.names = names
         self.keyspace = keyspace
         self.earlier = earlier
@@ -73,7 +77,7 @@ package struct Completion: Sendable {
             return keywords(Consistency.allCases.map(\.description), word)
         case "PAGING", "EXPAND", "TRACING", "TIMING", "CAPTURE":
             return keywords(["ON", "OFF"], word)
-        case "SHOW": return keywords(["VERSION", "HOST", "SESSION"], word)
+        case "SHOW": return keywords(["VERSION", "HOST", "SESSION", "DBS", "COLLECTIONS"], word)
         case "FORMAT": return keywords(OutputFormat.allCases.map { $0.rawValue.uppercased() }, word)
         case "HELP": return keywords(HelpTopics.names, word)
         case "DESCRIBE", "DESC":
@@ -84,6 +88,18 @@ package struct Completion: Sendable {
         case "MATERIALIZED": return keywords(["VIEW"], word)
         default: return (fitting(columns(words), word) + keywords(Completion.words, word))
         }
+    }
+
+    /// In a statement about documents: the matches, and the character that follows a single one. Nil elsewhere.
+    ///
+    /// CQL lists collections among the tables, so this needs no connection to the document port.
+    func documentOffers(for word: String, after before: String) -> (matches: [String], suffix: UInt8)? {
+        var splitter = InputSplitter()
+        _ = splitter.append(text: earlier + "\n" + before)
+        if splitter.pending == .nothing, word == "db" { return (["db"], UInt8(ascii: ".")) }
+        guard splitter.pending == .bracket else { return nil }
+        return DocumentCompletion(collections: names.tables[keyspace ?? DocumentSession.defaultDatabase] ?? [], fields: fields)
+            .offers(for: word, after: splitter.unfinished)
     }
 
     /// Whether the only match is a keyspace where a table is wanted, so that a dot comes next.

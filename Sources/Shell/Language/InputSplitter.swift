@@ -5,6 +5,9 @@
 /// A semicolon inside a string, a quoted name, a `$$` text, a comment or a `BEGIN … BATCH` that has not
 /// met its `APPLY BATCH` ends nothing. The shell's own commands (`HELP`, `DESCRIBE …`) end at the
 /// end of their line, too. Each byte is looked at once, however many lines a statement has.
+///
+/// A statement in MongoDB's syntax ends at a semicolon, or with the line that closes its brackets. In that case it is held
+/// until the next line shows that no `.method(…)` continues it, or until `release`.
 package struct InputSplitter {
     /// A complete statement and where it stood.
     package struct Statement: Equatable, Sendable {
@@ -28,6 +31,8 @@ package struct InputSplitter {
         case comment(line: Int)
         /// `APPLY BATCH` of a batch that began in this line.
         case batch(line: Int)
+        /// The rest of a statement in MongoDB's syntax.
+        case bracket
     }
 
     private enum Mode: Equatable {
@@ -47,12 +52,15 @@ package struct InputSplitter {
     private var modeLine = 0
     private var startLine = 0
     private var words = Words()
+    /// Nil unless the statement is in MongoDB's syntax.
+    private var scanner: StatementScanner?
 
     package init() {}
 
     /// What the text that was not yet returned waits for.
     package var pending: Pending {
-        switch mode {
+        guard scanner == nil else { return .bracket }
+        return switch mode {
         case .quoted(UInt8(ascii: "\"")): .name(line: modeLine)
         case .quoted, .dollars: .string(line: modeLine)
         case .blockComment: .comment(line: modeLine)
@@ -70,10 +78,16 @@ package struct InputSplitter {
         lineCount += 1
         var found: [Statement] = []
         let bytes = Array(line.utf8)
+        let start = bytes.drop { $0 <= UInt8(ascii: " ") }
+        if !start.isEmpty, !start.starts(with: ".".utf8), !start.starts(with: "//".utf8) { found = release() }
         if !statement.isEmpty { statement.append(UInt8(ascii: "\n")) }
         var index = 0
         while index < bytes.count {
-            index += take(bytes, index, &found)
+            if mode == .plain, !hasBegun, StatementScanner.begins(in: bytes[index...]) {
+                begin()
+                scanner = StatementScanner()
+            }
+            index += scanner == nil ? take(bytes, index, &found) : scan(bytes, index, &found)
         }
         if mode == .lineComment { mode = .plain }
         words.finishWord()
@@ -86,6 +100,13 @@ package struct InputSplitter {
         // By bytes: a carriage return with its newline is one Character.
         text.utf8.split(separator: UInt8(ascii: "\n"), omittingEmptySubsequences: false)
             .flatMap { append(line: String(decoding: $0, as: UTF8.self)) }
+    }
+
+    /// Returns the statement that is held in case the next line continues it, if there is one.
+    package mutating func release() -> [Statement] {
+        var found: [Statement] = []
+        if scanner?.isComplete == true { finish(&found) }
+        return found
     }
 
     /// Returns what has begun as a statement, although nothing ended it, and starts anew.
@@ -102,6 +123,16 @@ package struct InputSplitter {
         hasBegun = false
         mode = .plain
         words = Words()
+        scanner = nil
+    }
+
+    /// Takes the bytes of a statement in MongoDB's syntax from `index` on, and returns how many.
+    private mutating func scan(_ bytes: [UInt8], _ index: Int, _ found: inout [Statement]) -> Int {
+        let end = scanner?.scan(bytes, from: index)
+        statement += bytes[index..<(end ?? bytes.count)]
+        guard let end else { return bytes.count - index }
+        finish(&found)
+        return end + 1 - index
     }
 
     /// Handles the byte at `index` and returns how many bytes it took.

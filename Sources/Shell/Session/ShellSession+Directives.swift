@@ -150,7 +150,7 @@ extension ShellSession {
     /// Greets a person: where the shell is connected, and what with.
     func showBanner() async {
         console.write(await connection() + "\n" + versions() + "\n")
-        console.write("Type HELP for help, and end statements with a semicolon.\n")
+        console.write("Type HELP for help. CQL statements end with a semicolon; db.NAME.find() needs none.\n")
         console.flush()
     }
 

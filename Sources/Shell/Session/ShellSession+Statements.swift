@@ -11,6 +11,7 @@ extension ShellSession {
         let kind = StatementKind(statement)
         var options = options(for: kind)
         let isTraced = options.isTraced
+        let database = DocumentSession.usedName(in: statement)
         let traceID: UUID?
         do throws(ShellError) {
             let first = try await execute(statement, options: options)
@@ -20,28 +21,45 @@ extension ShellSession {
             show(warnings: first.warnings)
             switch first.body {
             case .void: break
-            case .keyspace(let name): settings.keyspace = name
+            case .keyspace(let name):
+                (settings.keyspace, documents.database) = (name, database ?? name)
+                if let database, console.isInteractive { console.write("switched to db \(database)\n") }
             case .schemaChange: catalog.isStale = true
             case .rows(let rows):
                 try await show(rows, of: statement, kind: kind, options: &options)
             }
             traceID = first.traceID
         } catch {
-            hasLostConnection = error.isConnectionLost
-            let line = ErrorReport.position(in: error.message)?.line ?? 1
-            let prefix = place?.prefix(lineWithin: line) ?? ""
-            let width = console.isInteractive ? console.width : .max
-            let text = ErrorReport.render(error, statement: statement, place: prefix, width: width)
-            return fail(String(text.dropLast()))
+            // As in mongosh, `use` takes a database that doesn't exist yet.
+            guard let database, error.name == "InvalidRequest" || error.name == "SyntaxException" else {
+                return report(error, of: statement, place: place)
+            }
+            (settings.keyspace, documents.database) = (database, database)
+            if console.isInteractive { console.write("switched to db \(database)\n") }
+            return true
         }
-        if settings.isTimed {
-            let microseconds = (clock.monotonicNanoseconds() - started) / 1000
-            // Not to a capture: that is for what the statement yields.
-            console.write("\(microseconds / 1000).\(microseconds / 100 % 10) ms\n")
-        }
+        showTime(since: started)
         if kind == .schema { catalog.isStale = true }
         if isTraced { await showTrace(of: traceID) }
         return true
+    }
+
+    /// Shows why a statement failed; always false.
+    func report(_ error: ShellError, of statement: String, place: ScriptPlace?) -> Bool {
+        hasLostConnection = error.isConnectionLost
+        let line = ErrorReport.position(in: error.message)?.line ?? 1
+        let prefix = place?.prefix(lineWithin: line) ?? ""
+        let width = console.isInteractive ? console.width : .max
+        let text = ErrorReport.render(error, statement: statement, place: prefix, width: width)
+        return fail(String(text.dropLast()))
+    }
+
+    /// Shows how long a statement took, if `TIMING` is on.
+    func showTime(since started: UInt64) {
+        guard settings.isTimed else { return }
+        let microseconds = (clock.monotonicNanoseconds() - started) / 1000
+        // Not to a capture: that is for what the statement yields.
+        console.write("\(microseconds / 1000).\(microseconds / 100 % 10) ms\n")
     }
 
     /// Runs a statement up to its first page. Ctrl-C ends the wait for it: a count of a large table may take minutes.
@@ -73,7 +91,7 @@ extension ShellSession {
     }
 
     /// Whether a person is asked before each further page.
-    private var pausesBetweenPages: Bool {
+    var pausesBetweenPages: Bool {
         settings.isPaging && console.isInteractive && capture == nil && sources.isEmpty
     }
 

@@ -31,6 +31,7 @@ package final class ShellSession {
     let clock: any Clock
     package var settings: ShellSettings
     var catalog = Catalog()
+    private(set) lazy var documents = DocumentSession(self)
     /// Where results go instead of the console, and its name.
     var capture: (path: String, stream: OutputStream)?
     /// How many rows the last query has shown.
@@ -67,7 +68,8 @@ package final class ShellSession {
             let completion = Completion(
                 names: catalog.names,
                 keyspace: settings.keyspace,
-                earlier: splitter.unfinished
+                earlier: splitter.unfinished,
+                fields: Array(documents.fieldNames)
             )
             let input: ConsoleInput
             do throws(InputError) {
@@ -93,7 +95,7 @@ package final class ShellSession {
         if splitter.pending == .nothing { entered = [] }
         entered.append(text)
         isInterrupted = false
-        let statements = splitter.append(text: text)
+        let statements = splitter.append(text: text) + (console.isContinuationWaiting ? [] : splitter.release())
         if splitter.pending == .nothing { console.remember(entered.joined(separator: "\n")) }
         for (index, statement) in statements.enumerated() where !isLeaving {
             if await run(statement, place: nil) { continue }
@@ -178,8 +180,11 @@ package final class ShellSession {
         var splitter = InputSplitter()
         var isRunThrough = true
         do throws(InputError) {
-            while let line = try next() {
-                for statement in splitter.append(line: line) {
+            var isAtEnd = false
+            while !isAtEnd {
+                let line = try next()
+                isAtEnd = line == nil
+                for statement in line.map({ splitter.append(line: $0) }) ?? splitter.release() {
                     let place = ScriptPlace(name: name, line: statement.line)
                     if takeInterrupt() || isInterrupted {
                         return fail(place.prefix() + "Ctrl-C: nothing was run from here on")
@@ -201,6 +206,7 @@ package final class ShellSession {
     private func complaint(about pending: InputSplitter.Pending) -> String? {
         switch pending {
         case .nothing: nil
+        case .bracket: "a bracket or quote is not closed"
         case .semicolon: "its final ';' is missing"
         case .string(let line): "the string that begins in line \(line) has no end"
         case .name(let line): "the quoted name that begins in line \(line) has no end"
@@ -211,6 +217,7 @@ package final class ShellSession {
 
     /// Runs one statement or command; whether it succeeded.
     private func run(_ statement: InputSplitter.Statement, place: ScriptPlace?) async -> Bool {
+        if let succeeded = await documents.run(statement.text, place: place) { return succeeded }
         if let directive = Directive.parse(statement.text) {
             return await carryOut(directive, place: place)
         }

@@ -1,0 +1,230 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import BSON
+internal import Client
+internal import Environment
+
+/// The document half of a shell session: runs `db.…`, `it`, `show dbs` and `show collections`, and shows their results.
+final class DocumentSession {
+    static let defaultDatabase = "test"
+    /// The database of `db`.
+    var database = DocumentSession.defaultDatabase
+    /// Top-level field names of the results shown so far, for completion.
+    private(set) var fieldNames: Set<String> = []
+
+    private unowned let shell: ShellSession
+    private let constructors: Constructors
+    /// The cursor that `it` continues.
+    private var open: DocumentCursor?
+
+    private static let pageSize = 20
+    private static let fieldNamesMax = 1000
+
+    init(_ shell: ShellSession) {
+        self.shell = shell
+        constructors = Constructors(clock: shell.clock, random: SystemRandom())
+    }
+
+    /// Runs a statement and returns whether it succeeded; nil if it is not a statement about documents.
+    func run(_ statement: String, place: ScriptPlace?) async -> Bool? {
+        let words = Self.words(of: statement)
+        let topic = words.count == 2 && words[0].lowercased() == "show" ? words[1].lowercased() : ""
+        let isListing = ["dbs", "databases", "collections", "tables"].contains(topic)
+        guard isListing || StatementScanner.begins(in: Array(statement.utf8.prefix(16))) else { return nil }
+        let started = shell.clock.monotonicNanoseconds()
+        do throws(ShellError) {
+            guard shell.settings.format != .csv else { throw .usage("documents have no CSV form; choose the format table or json") }
+            if isListing {
+                try await topic.hasPrefix("d") ? showDatabases() : showCollections()
+            } else if words == ["it"] {
+                if let open { try await show(open, pauses: true) } else { shell.console.writeError("no cursor\n") }
+            } else {
+                try await perform(try MethodChain.operation(statement, database: database, constructors: constructors))
+            }
+        } catch {
+            return shell.report(error, of: statement, place: place)
+        }
+        shell.showTime(since: started)
+        return true
+    }
+
+    /// The name in mongosh's `use NAME` or `use('NAME')`.
+    ///
+    /// With the keyword in capitals, or a quoted name, it is CQL's alone.
+    static func usedName(in statement: String) -> String? {
+        var words = words(of: statement)
+        if words.count == 1, ["use('", "use(\""].contains(words[0].prefix(5)),
+            words[0].hasSuffix(words[0].prefix(5).suffix(1) + ")")
+        {
+            words = ["use", words[0].dropFirst(5).dropLast(2)]
+        }
+        guard words.count == 2, words[0] == "use", !words[1].isEmpty, words[1].utf8.count < 64,
+            words[1].utf8.allSatisfy({ $0 > 0x20 && !"/\\.\"'$".utf8.contains($0) }),
+            ValueText.escaped(String(words[1])) == words[1]
+        else { return nil }
+        return String(words[1])
+    }
+
+    /// The first few words, up to a comment.
+    private static func words(of statement: String) -> [Substring] {
+        statement.prefix(200).split(whereSeparator: \.isWhitespace).prefix { !["--", "//", "/*"].contains($0.prefix(2)) }
+    }
+
+    // MARK: Commands
+
+    private func send(_ command: Document, to database: String) async throws(ShellError) -> Document {
+        guard let endpoint = shell.backend.documents else { throw .usage("this database has no documents") }
+        let work = Task { () async -> Result<Document, ClientError> in
+            do throws(ClientError) { return .success(try await endpoint.run(command, in: database)) } catch {
+                return .failure(error)
+            }
+        }
+        let watch = shell.console.whenInterrupted { work.cancel() }
+        defer { watch?.cancel() }
+        let reply = try await work.value.mapError { ShellError($0, place: endpoint.place) }.get()
+        shell.hasLostConnection = false
+        if let failure = ServerFailure(reply) { throw ShellError(failure) }
+        return reply
+    }
+
+    private func perform(_ operation: Operation) async throws(ShellError) {
+        let replies = try await replies(to: operation)
+        switch operation.result {
+        case .help(let text): shell.console.write(text)
+        case .replies(let value): show(value(replies))
+        case .cursor, .all:
+            let isPaged = if case .cursor = operation.result { true } else { false }
+            try await show(DocumentCursor(replies[0]), pauses: isPaged)
+        case .collected(let value): show(value(try await collect(replies[0])))
+        case .length:
+            var (cursor, count) = (DocumentCursor(replies[0]), Int64(0))
+            while try await refill(&cursor) { count += Int64(cursor.take(.max).count) }
+            show(.scriptNumber(count))
+        }
+    }
+
+    /// Runs the commands in order.
+    ///
+    /// Write errors are failures, although their replies say `ok: 1`.
+    private func replies(to operation: Operation) async throws(ShellError) -> [Document] {
+        var replies: [Document] = []
+        var failures: [ServerFailure] = []
+        var written: Int64 = 0
+        for command in operation.commands {
+            if !["find", "count", "distinct"].contains(command.first?.name) { shell.catalog.isStale = true }
+            let reply = try await send(command, to: operation.database)
+            replies.append(reply)
+            written &+= reply["n"]?.asExactInt64 ?? 0
+            failures += ServerFailure.ofWrites(in: reply)
+            if !failures.isEmpty, command["ordered"] != false { break }
+        }
+        guard let first = failures.first.map({ ShellError($0) }) else { return replies }
+        guard written > 0 || failures.count > 1 else { throw first }
+        throw ShellError(name: first.name, message: first.message + "\nDocuments written: \(written); errors: \(failures.count)")
+    }
+
+    /// Fetches until the cursor has a document to take; false at its end.
+    private func refill(_ cursor: inout DocumentCursor) async throws(ShellError) -> Bool {
+        while cursor.batch.isEmpty, let getMore = cursor.getMore {
+            cursor = DocumentCursor(try await send(getMore, to: cursor.database))
+        }
+        return !cursor.batch.isEmpty
+    }
+
+    private func collect(_ reply: Document) async throws(ShellError) -> [Document] {
+        var (cursor, documents) = (DocumentCursor(reply), [Document]())
+        while try await refill(&cursor) { documents += cursor.take(.max) }
+        return documents
+    }
+
+    private func discard(_ cursor: DocumentCursor?) async {
+        // If this fails, the server's timeout closes the cursor.
+        if let cursor, let kill = cursor.kill { _ = try? await send(kill, to: cursor.database) }
+    }
+
+    // MARK: Output
+
+    private var isJSON: Bool { shell.settings.format == .json }
+    private var text: DocumentText { DocumentText(colour: shell.paints, width: shell.console.width) }
+
+    private func show(_ value: Value) {
+        let values = value.asArray ?? [value]
+        note(values.compactMap(\.asDocument))
+        if isJSON { return shell.writeResult(values.map { ExtendedJSON.text($0) + "\n" }.joined()) }
+        shell.writeResult((value.asString.map { ValueText.escaped($0) } ?? text.render(value)) + "\n")
+    }
+
+    /// Shows a page to a person, and everything to a script or a file.
+    private func show(_ start: DocumentCursor, pauses: Bool) async throws(ShellError) {
+        var cursor = start
+        if open?.id != cursor.id { await discard(open) }
+        open = nil
+        let chosen = shell.settings.pageSize
+        let size = chosen == ShellSettings.pageSizeOnScreen ? Self.pageSize : chosen
+        var page: [Document] = []
+        while page.count < size, try await refill(&cursor) { page += cursor.take(size - page.count) }
+        let hasMore = try await refill(&cursor)
+        guard hasMore, !(pauses && shell.pausesBetweenPages) else {
+            show(.array(page.map(Value.document)))
+            guard hasMore else { return }
+            open = cursor
+            return shell.console.write("Type \"it\" for more\n")
+        }
+        note(page)
+        var separator = "[\n  "
+        while !page.isEmpty {
+            let text = text
+            for document in page.map(Value.document) {
+                shell.writeResult(isJSON ? ExtendedJSON.text(document) + "\n" : separator + text.render(document, indent: 2))
+                separator = ",\n  "
+            }
+            if shell.takeInterrupt() {
+                await discard(cursor)
+                throw ShellError(interrupted: "Ctrl-C stopped the output; the result has more documents")
+            }
+            page = try await refill(&cursor) ? Array(cursor.take(.max)) : []
+        }
+        if !isJSON { shell.writeResult("\n]\n") }
+    }
+
+    private func note(_ documents: [Document]) {
+        guard shell.console.isInteractive else { return }
+        for field in documents.joined() where fieldNames.count < Self.fieldNamesMax && DocumentText.isName(field.name) {
+            fieldNames.insert(field.name)
+        }
+    }
+
+    private func showDatabases() async throws(ShellError) {
+        let databases = try await send(["listDatabases": 1], to: "admin")["databases"]?.asArray ?? []
+        if isJSON { return show(.array(databases)) }
+        let rows = databases.compactMap(\.asDocument).map {
+            (name: Cell(ValueText.escaped($0["name"]?.asString ?? ""), .plain), size: Cell(Self.size($0["sizeOnDisk"]), .plain))
+        }
+        let widths = (rows.map(\.name.width).max() ?? 0, rows.map(\.size.width).max() ?? 0)
+        for row in rows {
+            shell.writeResult(row.name.left(widths.0 + 2, colour: false) + row.size.right(widths.1, colour: false) + "\n")
+        }
+    }
+
+    private static func size(_ value: Value?) -> String {
+        let bytes = UInt128(clamping: value?.asClampedInt64 ?? 0)
+        guard let power = (1...4).last(where: { bytes >> (10 * $0) > 0 }) else { return "\(bytes) B" }
+        let hundredths = (bytes * 100) >> (10 * power)
+        return "\(hundredths / 100).\(hundredths / 10 % 10)\(hundredths % 10) \(["KiB", "MiB", "GiB", "TiB"][power - 1])"
+    }
+
+    private func showCollections() async throws(ShellError) {
+        let found = try await collect(try await send(["listCollections": 1, "nameOnly": true], to: database))
+        for collection in found.sorted(by: { ($0["name"] ?? .null).compare($1["name"] ?? .null) < 0 }) {
+            let name = ValueText.escaped(collection["name"]?.asString ?? "")
+            shell.writeResult((isJSON ? ExtendedJSON.text(.document(collection)) : name) + "\n")
+        }
+    }
+}
+
+extension ShellError {
+    /// A statement that is well-formed but cannot be run as written.
+    static func usage(_ message: String) -> ShellError { ShellError(name: "InvalidInput", message: message) }
+
+    fileprivate init(_ failure: ServerFailure) { self.init(name: failure.name, message: failure.description) }
+}

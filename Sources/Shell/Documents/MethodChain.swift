@@ -1,0 +1,112 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import BSON
+package import Environment
+
+/// Turns the steps behind `db` into an operation: the database, the collection, a method, and the methods of its cursor.
+package enum MethodChain {
+    /// Cursor methods that set the field of the same name in a `find` command.
+    private static let findOptions = ["limit", "max", "min", "projection", "skip", "sort"]
+    /// The same, for `aggregate` too.
+    private static let sharedOptions = ["allowDiskUse", "collation", "comment", "hint", "maxTimeMS"]
+    static let cursorMethods =
+        (findOptions + sharedOptions + ["batchSize", "count", "explain", "forEach", "itcount", "next", "pretty", "size", "toArray"])
+        .sorted()
+
+    /// The commands that a statement would run in the default database.
+    package static func commands(of statement: String, clock: any Clock, random: any RandomSource) throws(ShellError) -> [Document]
+    {
+        try operation(
+            statement,
+            database: DocumentSession.defaultDatabase,
+            constructors: Constructors(clock: clock, random: random)
+        ).commands
+    }
+
+    static func operation(_ statement: String, database: String, constructors: Constructors) throws(ShellError) -> Operation {
+        var (database, path, rest) = (database, [String](), try DocumentParser.parse(statement, constructors: constructors)[...])
+        var explain: Arguments?
+        while let step = rest.popFirst() {
+            guard let values = step.arguments else {
+                path.append(step.name)
+                continue
+            }
+            let arguments = Arguments(method: step.name, values: values)
+            switch (step.name, path.isEmpty) {
+            case ("getSiblingDB", true): database = try arguments.string(0)
+            case ("getCollection", true): path = [try arguments.string(0)]
+            case ("explain", false): explain = arguments
+            case ("help", let isDatabase):
+                return Operation(result: .help(isDatabase ? DocumentHelp.database : DocumentHelp.collection))
+            case (let name, let isDatabase):
+                guard let method = (isDatabase ? DatabaseMethods.all : CollectionMethods.all).first(where: { $0.name == name })
+                else {
+                    throw .usage("unknown method \(name); \(isDatabase ? "db" : "db.NAME").help() lists the methods")
+                }
+                try arguments.limit(to: method.argumentsMax)
+                let collection = path.joined(separator: ".")
+                var operation = try method.build(
+                    Call(database: database, collection: collection, arguments: arguments, constructors: constructors)
+                )
+                for step in rest { operation = try apply(step, to: operation) }
+                guard let explain else { return operation }
+                return try operation.explained(explain[0])
+            }
+        }
+        let methods = path.count > 1 ? CollectionMethods.all : DatabaseMethods.all
+        if let name = path.last, name == "help" || methods.contains(where: { $0.name == name }) {
+            throw .usage("\(name) is a method; call it as \(name)(…)")
+        }
+        guard explain == nil else { throw .usage("explain needs a method behind it, as in db.NAME.explain().find()") }
+        return Operation(constant: .string(([database] + path).joined(separator: ".")))
+    }
+
+    private static func apply(_ step: DocumentParser.Step, to operation: Operation) throws(ShellError) -> Operation {
+        var operation = operation
+        let arguments = Arguments(method: step.name, values: step.arguments ?? [])
+        try arguments.limit(to: 1)
+        switch (operation.result, step.name, step.arguments != nil) {
+        case (_, "pretty", true): break
+        case (.all, "length", false), (.cursor, "itcount", true): operation.result = .length
+        case (.cursor, "toArray", true), (.cursor, "forEach", true), (.all, "forEach", true): operation.result = .all
+        case (.cursor, "explain", true): return try operation.explained(arguments[0])
+        case (.cursor, "help", true): return Operation(result: .help(DocumentHelp.cursor))
+        case (.cursor, _, true): try modify(&operation, by: arguments)
+        case (.cursor, _, false): throw .usage("\(step.name) needs parentheses; a cursor has only methods")
+        default: throw .usage("\(step.name) cannot follow here: the result before it is not a cursor")
+        }
+        return operation
+    }
+
+    private static func modify(_ operation: inout Operation, by arguments: Arguments) throws(ShellError) {
+        let command = operation.commands[0]
+        let isFind = command.first?.name == "find"
+        var change = Document()
+        switch (arguments.method, isFind) {
+        case ("count", true), ("size", true):
+            let count: Document = ["count": command["find"] ?? .null, "query": command["filter"] ?? [:]]
+            operation.commands = [count.merging(command.keeping(["collation", "hint", "limit", "maxTimeMS", "skip"]))]
+            operation.result = .count
+            return
+        case ("count", false), ("size", false): operation.result = .length
+        case ("next", true): (change, operation.result) = (["limit": 1], .first)
+        case ("batchSize", _):
+            let size: Document = ["batchSize": .int32(try arguments.integer(0))]
+            change = isFind ? size : ["cursor": .document(size)]
+        case ("limit", true):
+            // A negative limit is the old way to ask for one batch.
+            let limit = Int(try arguments.integer(0, as: Int32.self))
+            change = limit < 0 ? ["limit": .integer(-limit), "singleBatch": true] : ["limit": .integer(limit)]
+        case ("limit", false), ("skip", false), ("sort", false), ("next", false):
+            let stage: Value = arguments.method == "next" ? ["$limit": 1] : ["$" + arguments.method: arguments[0] ?? .null]
+            change = ["pipeline": .array((command["pipeline"]?.asArray ?? []) + [stage])]
+            if arguments.method == "next" { operation.result = .first }
+        case ("allowDiskUse", _): change = ["allowDiskUse": arguments[0] ?? true]
+        case (let name, _) where sharedOptions.contains(name) || (isFind && findOptions.contains(name)):
+            guard let value = arguments[0] else { throw arguments.mismatch(0, expected: "a value") }
+            change = [name: value]
+        default: throw .usage("this cursor has no method \(arguments.method); db.NAME.find().help() lists the methods")
+        }
+        operation.commands = [command.merging(change)]
+    }
+}
