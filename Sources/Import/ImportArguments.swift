@@ -18,6 +18,22 @@ package struct ImportArguments: ParsableArguments {
     @Option(help: "The node's CQL port.")
     package var port: Int = 9042
 
+    @Flag(help: "Load documents into DATABASE.COLLECTION, which is created when missing.")
+    package var documents = false
+
+    @Option(help: ArgumentHelp("With --documents: the node's document port. (default: 27017)", valueName: "port"))
+    package var documentPort: UInt16?
+
+    @Option(
+        name: .customLong("type"),
+        help: ArgumentHelp(
+            "With --documents: the type of a CSV field, instead of the inferred one; may be repeated. One of "
+                + FieldType.allCases.map(\.rawValue).joined(separator: ", ") + ".",
+            valueName: "field=type"
+        )
+    )
+    package var types: [String] = []
+
     @Flag(help: "Create the table, and its keyspace, when missing; needs --key.")
     package var create = false
 
@@ -29,7 +45,7 @@ package struct ImportArguments: ParsableArguments {
     )
     package var key: String?
 
-    @Option(help: "csv, tsv or ndjson. (default: by the file's name and content)")
+    @Option(help: "csv, tsv or ndjson; with --documents also json or bson. (default: by the file's name and content)")
     package var format: ImportOptions.Format?
 
     @Option(
@@ -109,7 +125,7 @@ package struct ImportArguments: ParsableArguments {
     @Option(help: "Batches being written at the same time.")
     package var inFlight: Int = 8
 
-    @Argument(help: ArgumentHelp("The table.", valueName: "keyspace.table"))
+    @Argument(help: ArgumentHelp("The table, or with --documents the collection.", valueName: "keyspace.table"))
     package var table: String
 
     @Argument(help: "The files; - is standard input. Files with gzip's magic are decompressed.")
@@ -121,7 +137,7 @@ package struct ImportArguments: ParsableArguments {
     ///
     /// - Throws: `ImportError.usage` with what is wrong.
     package func options() throws(ImportError) -> ImportOptions {
-        guard let name = TableName(table) else {
+        guard let name = documents ? try collection() : TableName(table) else {
             throw .usage("\(table) is no table name: write KEYSPACE.TABLE")
         }
         guard !files.isEmpty else { throw .usage("name the files to import; - is standard input") }
@@ -130,6 +146,7 @@ package struct ImportArguments: ParsableArguments {
         }
         guard (1...65_535).contains(port) else { throw .usage("--port \(port) is no port") }
         var options = ImportOptions(table: name, files: files)
+        try setDocumentOptions(&options)
         options.format = format
         options.columns = columns.map {
             $0.split(separator: ",", omittingEmptySubsequences: false).map(String.init)
@@ -157,6 +174,34 @@ package struct ImportArguments: ParsableArguments {
         }
         options.batchesInFlight = inFlight
         return options
+    }
+
+    /// The names are taken as they are, and the collection's may have further dots.
+    private func collection() throws(ImportError) -> TableName {
+        let parts = table.utf8.split(separator: UInt8(ascii: "."), maxSplits: 1, omittingEmptySubsequences: false)
+        guard parts.count == 2, !parts[0].isEmpty, !parts[1].isEmpty else {
+            throw .usage("\(table) is no collection name: write DATABASE.COLLECTION")
+        }
+        return TableName(keyspace: String(decoding: parts[0], as: UTF8.self), table: String(decoding: parts[1], as: UTF8.self))
+    }
+
+    private func setDocumentOptions(_ options: inout ImportOptions) throws(ImportError) {
+        guard documents else {
+            if format == .json || format == .bson { throw .usage("--format json and bson need --documents; a table takes ndjson") }
+            guard documentPort == nil, types.isEmpty else { throw .usage("--document-port and --type need --documents") }
+            return
+        }
+        guard key == nil, !ignoreUnknown else { throw .usage("--key and --ignore-unknown are for tables, not for --documents") }
+        // Otherwise the documents would go to whatever listens on the default port.
+        guard port == 9042 || documentPort != nil else { throw .usage("--port is the CQL port; --documents needs --document-port") }
+        options.isDocuments = true
+        for text in types {
+            guard let sign = text.lastIndex(of: "="), let type = FieldType(rawValue: String(text[sign...].dropFirst())) else {
+                let names = FieldType.allCases.map(\.rawValue).joined(separator: ", ")
+                throw .usage("--type: expected FIELD=TYPE with one of \(names), got \"\(text)\"")
+            }
+            options.fieldTypes.append(ImportOptions.ChosenType(name: String(text[..<sign]), type: type))
+        }
     }
 
     /// A separator given as text: one ASCII character.

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import ArgumentParser
+internal import Client
 internal import Environment
 import Glibc
 
@@ -19,10 +20,12 @@ extension ImportCommand {
                 background: ThreadPoolExecutor(threads: 2)
             )
             let target = try await connect(options, environment)
+            let documents = try await connectForDocuments(options, environment)
             let job = ImportJob(
                 options: options,
                 environment: environment,
                 target: target,
+                documents: documents,
                 output: ImportCommand.output(isQuiet: options.quiet),
                 interruption: .bySignal
             )
@@ -32,6 +35,7 @@ extension ImportCommand {
             } catch {
                 // The first failure is the one to tell.
                 try? await target?.close()
+                try? await documents?.close()
                 throw error
             }
             try await target?.close()
@@ -47,6 +51,7 @@ extension ImportCommand {
         _ options: ImportOptions,
         _ environment: Environment
     ) async throws(ImportError) -> (any ImportTarget)? {
+        if options.isDocuments { return nil }
         if options.dryRun, arguments.embedded == nil, arguments.host == nil { return nil }
         if let folder = arguments.embedded {
             return try EmbeddedImportTarget(folder: folder, environment: environment)
@@ -55,6 +60,17 @@ extension ImportCommand {
             host: arguments.host ?? "127.0.0.1",
             port: arguments.port
         )
+    }
+
+    /// Nil for rows, and in a dry run.
+    private func connectForDocuments(
+        _ options: ImportOptions,
+        _ environment: Environment
+    ) async throws(ImportError) -> (any DocumentEndpoint)? {
+        guard options.isDocuments, !options.dryRun else { return nil }
+        guard arguments.embedded == nil else { throw .usage("--documents needs a node") }
+        let port = arguments.documentPort.map(Int.init) ?? DocumentClient.defaultPort
+        return DocumentClient(host: arguments.host ?? "127.0.0.1", port: port, timeoutSeconds: 120)
     }
 
     /// The result on standard output, the progress on standard error.

@@ -6,7 +6,7 @@ package import ArgumentParser
 package struct ImportCommand: AsyncParsableCommand {
     package static let configuration = CommandConfiguration(
         commandName: "import",
-        abstract: "Load CSV, TSV or NDJSON files into a table.",
+        abstract: "Load CSV, TSV or NDJSON files into a table, or JSON, BSON or CSV files into a collection.",
         discussion: """
             The table is created with --create and --key; without --key, the proposed table and \
             keys that fit the data are shown. Fields go into the columns of the same names.
@@ -19,6 +19,9 @@ package struct ImportCommand: AsyncParsableCommand {
             A timestamp holds milliseconds: further digits are dropped, and rows whose keys differ in those \
             alone are one row. Moments without a time zone are UTC.
 
+            With --documents the records become documents of a collection. It also reads JSON arrays, indented and \
+            Extended JSON, and mongodump's .bson files. A document whose _id is taken is rejected.
+
             EXAMPLES
               tholos import --embedded db --create \\
                   --key '((origin, year, month), day, sched_dep_time, carrier, flight)' \\
@@ -26,6 +29,7 @@ package struct ImportCommand: AsyncParsableCommand {
               tholos import --dry-run demo.weather weather.csv.gz    # propose a table
               zcat events.ndjson.gz | tholos import --host db1 app.events -
               tholos import --columns carrier,name --null '' demo.airlines airlines.csv
+              tholos import --embedded db --documents shop.orders orders.json
 
             EXIT CODES
               0  every record was written        1  some records were rejected

@@ -15,7 +15,7 @@ package enum ImportFuzz {
     package static func run(_ input: ByteView) {
         guard input.count > 1 else { return }
         let choice = input[0]
-        let formats = ImportOptions.Format.allCases
+        let formats: [ImportOptions.Format] = [.csv, .tsv, .ndjson]
         let dialect = RecordReader.Dialect(
             format: formats[Int(choice & 0x3F) % formats.count],
             quote: choice & Choice.unquoted == 0 ? nil : 0
@@ -23,6 +23,18 @@ package enum ImportFuzz {
         let source = BytesSource(input.dropFirst(1).array)
         // UTF-16 and damaged gzip data are refused.
         try? read(source, isGzip: choice & Choice.gzip != 0, dialect)
+        try? readDocuments(input.dropFirst(1).array, isArray: choice & Choice.unquoted != 0)
+    }
+
+    private static func readDocuments(_ bytes: [UInt8], isArray: Bool) throws(ImportError) {
+        let json = try JSONDocumentReader(BytesSource(bytes), isArray: isArray, offset: 0, line: 1)
+        for reader: any DocumentReader in [json, try BSONDumpReader(BytesSource(bytes), offset: 0, line: 1)] {
+            var count = 0
+            while try reader.next() != nil {
+                count += 1
+                invariant(count <= bytes.count + 1, "a reader of documents does not advance")
+            }
+        }
     }
 
     private static func read(

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import Bytes
+package import Client
 package import Environment
 internal import Model
 
@@ -10,6 +11,8 @@ package struct ImportJob: Sendable {
     package let environment: Environment
     /// Where the rows go; nil in a dry run without a database.
     package let target: (any ImportTarget)?
+    /// Where documents go instead; nil for rows, and in a dry run.
+    package let documents: (any DocumentEndpoint)?
     package let output: ImportOutput
     package let interruption: Interruption
 
@@ -17,12 +20,14 @@ package struct ImportJob: Sendable {
         options: ImportOptions,
         environment: Environment,
         target: (any ImportTarget)?,
+        documents: (any DocumentEndpoint)? = nil,
         output: ImportOutput,
         interruption: Interruption = Interruption()
     ) {
         self.options = options
         self.environment = environment
         self.target = target
+        self.documents = documents
         self.output = output
         self.interruption = interruption
     }
@@ -49,7 +54,7 @@ package struct ImportJob: Sendable {
     ///
     /// - Throws: `ImportError` when nothing was done, or the import stopped on the way.
     package func run() async throws(ImportError) -> Summary {
-        guard options.dryRun || target != nil else {
+        guard options.dryRun || target != nil || documents != nil else {
             throw .usage("there is no database to write to")
         }
         var files: [InputFile] = []
@@ -58,6 +63,7 @@ package struct ImportJob: Sendable {
                 try InputFile(
                     path: path,
                     format: options.format,
+                    isDocuments: options.isDocuments,
                     environment: environment,
                     interruption: interruption
                 )
@@ -70,6 +76,7 @@ package struct ImportJob: Sendable {
         let isLocked = !options.dryRun && !RejectFile.isDevice(options.rejects)
         let lock = isLocked ? try ImportLock(of: options.rejects, fileSystem: environment.fileSystem) : nil
         defer { lock?.release() }
+        if options.isDocuments { return try await DocumentImport.run(self, files: files) }
         let existing = try await existingTable()
         let position = try resumePosition(files, into: existing)
         let table: ImportTable
@@ -96,7 +103,10 @@ package struct ImportJob: Sendable {
     // MARK: Resuming
 
     var stateArguments: String {
-        "\(options.table) in \(target?.name ?? "nothing"); \(options.fingerprint)"
+        if let documents {
+            return "the collection \(options.table) in \(documents.place); \(options.fingerprint)".replacing("\n", with: " ")
+        }
+        return "\(options.table) in \(target?.name ?? "nothing"); \(options.fingerprint)"
     }
 
     /// Whether this import can be resumed: not from standard input, not when nothing is written.
@@ -106,7 +116,7 @@ package struct ImportJob: Sendable {
 
     /// Where an interrupted run of the same import stopped, or the start: also when the table that it wrote to is gone,
     /// or was emptied, and `table` is another one.
-    private func resumePosition(
+    func resumePosition(
         _ files: [InputFile],
         into table: ImportTable?
     ) throws(ImportError) -> ImportPosition {
@@ -143,14 +153,14 @@ package struct ImportJob: Sendable {
         let position = state.position
         guard let table, table.identity == state.table else {
             output.line(
-                "the \(position.written.grouped) rows written before are gone with the table that held them: "
-                    + "beginning anew"
+                "the \(position.written.grouped) \(options.unit) written before are gone with the "
+                    + "\(options.isDocuments ? "collection" : "table") that held them: beginning anew"
             )
             return ImportPosition()
         }
         output.line(
             "resuming at \(files[position.file].path):\(position.line): "
-                + "\(position.written.grouped) rows were written and "
+                + "\(position.written.grouped) \(options.unit) were written and "
                 + "\(position.rejected.grouped) rejected before"
         )
         return position

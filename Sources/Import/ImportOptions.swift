@@ -5,9 +5,21 @@ package struct ImportOptions: Equatable, Sendable {
     /// How records are written in a file.
     package enum Format: String, Sendable, CaseIterable {
         case csv, tsv, ndjson
+        /// For documents only: a JSON array, and a dump of BSON.
+        case json, bson
+    }
+
+    /// An argument of `--type`.
+    package struct ChosenType: Equatable, Sendable {
+        let name: String
+        let type: FieldType
     }
 
     package var table: TableName
+    /// Whether `table` names a database and a collection, which the records go into as documents.
+    package var isDocuments = false
+    /// For documents: the CSV fields whose types are not to be inferred.
+    package var fieldTypes: [ChosenType] = []
     /// The files in order; "-" is standard input.
     package var files: [String]
     /// The format of all files; nil tells each file's by its name and content.
@@ -53,13 +65,21 @@ package struct ImportOptions: Equatable, Sendable {
 
     /// The path of the reject file. A dry run has its own: each run replaces the file of the one before, and those of a
     /// real import may still be needed.
-    package var rejects: String { rejectsPath ?? "\(table)\(dryRun ? ".dry-run" : "").rejects.csv" }
+    package var rejects: String { rejectsPath ?? "\(fileStem)\(dryRun ? ".dry-run" : "").rejects.csv" }
 
     /// Whether rejected records are kept.
     var keepsRejects: Bool { rejects != "/dev/null" }
 
     /// The path of the state file.
-    package var state: String { statePath ?? "\(table).import-state" }
+    package var state: String { statePath ?? "\(fileStem).import-state" }
+
+    /// A collection's name may have slashes, and be longer than that of a file.
+    private var fileStem: String {
+        isDocuments ? String(decoding: table.description.replacing("/", with: "_").utf8.prefix(200), as: UTF8.self) : "\(table)"
+    }
+
+    /// What messages call the things that are written.
+    var unit: String { isDocuments ? "documents" : "rows" }
 
     /// The arguments that decide what a byte of the input means: an import is resumed only with the
     /// same ones.
@@ -69,7 +89,7 @@ package struct ImportOptions: Equatable, Sendable {
             delimiter.map(String.init) ?? "", quote.map(String.init) ?? "",
             nulls?.joined(separator: "|") ?? "default", ignoreUnknown ? "ignore-unknown" : "",
         ]
-        return parts.joined(separator: ";").replacing("\n", with: " ")
+        return (parts + fieldTypes.map { "\($0.name)=\($0.type)" }).joined(separator: ";").replacing("\n", with: " ")
     }
 }
 

@@ -11,6 +11,7 @@ struct Progress {
     private var rateStart: UInt64
     private let startRows: Int
     private let totalBytes: Int?
+    private let unit: String
     private var isShown = false
 
     private static let second: UInt64 = 1_000_000_000
@@ -21,8 +22,10 @@ struct Progress {
         now: UInt64,
         totalBytes: Int?,
         startBytes: Int = 0,
-        startRows: Int = 0
+        startRows: Int = 0,
+        unit: String = "rows"
     ) {
+        self.unit = unit
         self.output = output
         start = now
         rateStart = now
@@ -73,7 +76,7 @@ struct Progress {
         let seconds = max(Double(now - rateStart) / Double(Progress.second), 0.001)
         let rate = Int(Double(rows - startRows) / seconds)
         let speed = Double(bytes - startBytes) / seconds
-        var text = "\(rows.grouped) rows · \(rate.grouped) rows/s · \(megabytes(speed)) MB/s"
+        var text = "\(rows.grouped) \(unit) · \(rate.grouped) \(unit)/s · \(megabytes(speed)) MB/s"
         if let totalBytes, totalBytes > 0 {
             text += " · \(min(100, bytes * 100 / totalBytes)) %"
             if speed > 0, seconds > 1 {

@@ -30,6 +30,7 @@ struct InputFile {
     init(
         path: String,
         format: ImportOptions.Format?,
+        isDocuments: Bool = false,
         environment: Environment,
         interruption: Interruption
     ) throws(ImportError) {
@@ -45,7 +46,8 @@ struct InputFile {
             raw = FileByteSource(file)
         }
         let head = try InputFile.readHead(raw)
-        isGzip = head.starts(with: GzipByteSource.magic)
+        // The size of a BSON document may begin with the same two bytes; gzip's third is its method, 8.
+        isGzip = head.starts(with: GzipByteSource.magic + (isDocuments ? [8] : []))
         identity =
             path == "-"
             ? nil
@@ -57,7 +59,26 @@ struct InputFile {
                 try GzipByteSource(ReplayByteSource(head, then: EmptyByteSource(path)))
             )
         }
-        self.format = format ?? InputFile.guess(path: path, head: text)
+        let guessed = format ?? InputFile.guess(path: path, head: text)
+        self.format = isDocuments ? try InputFile.documentFormat(guessed, isChosen: format != nil, path: path, head: text) : guessed
+    }
+
+    /// Refines the format for documents, which also come as BSON and as a JSON array.
+    private static func documentFormat(
+        _ format: ImportOptions.Format,
+        isChosen: Bool,
+        path: String,
+        head: [UInt8]
+    ) throws(ImportError) -> ImportOptions.Format {
+        let endings = path.lowercased().split(separator: ".").dropFirst().suffix(2)
+        let isNamedText = endings.contains { ["csv", "tsv", "tab"].contains($0) }
+        if isChosen ? format == .bson : endings.contains("bson") || BSONDumpReader.recognizes(head) { return .bson }
+        guard !head.starts(with: [0xFF, 0xFE]), !head.starts(with: [0xFE, 0xFF]), !head.prefix(2).contains(0) else {
+            throw .usage("\(path) is UTF-16 or binary; convert UTF-16 first: iconv -f UTF-16 -t UTF-8")
+        }
+        guard format == .json || format == .ndjson || !(isChosen || isNamedText) else { return format }
+        let first = head.dropFirst(head.starts(with: [0xEF, 0xBB, 0xBF]) ? 3 : 0).first { $0 > 0x20 }
+        return first == UInt8(ascii: "[") ? .json : format == .json ? .ndjson : format
     }
 
     /// The file's content from its start.

@@ -1,0 +1,98 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import BSON
+internal import Bytes
+internal import Client
+
+/// Inserts batches of records into a collection, and finds out which of them were refused.
+struct CollectionWriter: Sendable {
+    let endpoint: any DocumentEndpoint
+    let name: TableName
+
+    /// The write errors that one document causes.
+    ///
+    /// Any other, such as a timeout, stops the import.
+    private static let documentErrors: Set<ErrorCode> = [
+        .badValue, .typeMismatch, .overflow, .invalidBSON, .dollarPrefixedFieldName, .invalidIdField, .notSingleValueField,
+        .invalidDBRef, .emptyFieldName, .dottedFieldName, .documentValidationFailure, .cannotIndexParallelArrays, .objectTooLarge,
+        .duplicateKey, .keyTooLong, 16746, 16755,
+    ]
+
+    /// What tells the collection from an earlier one of its name; nil if it does not exist.
+    func identity() async throws(ImportError) -> String? {
+        let reply = try await run(["listCollections": 1, "filter": ["name": .string(name.table)]])
+        return DocumentCursor(reply).batch.first.map { ExtendedJSON.text($0["info"]?.asDocument?["uuid"] ?? .null) }
+    }
+
+    func create() async throws(ImportError) { _ = try await run(["create": .string(name.table)], allowing: .namespaceExists) }
+
+    func close() async throws(ImportError) {
+        do { try await endpoint.close() } catch { throw failure(error.message) }
+    }
+
+    /// Inserts the documents of the records, which begin with `_id`, and turns those that are refused into failures.
+    ///
+    /// - Parameter mayBeStored: whether an interrupted run may have sent them. Then a document that is already stored byte for
+    ///   byte counts as written.
+    /// - Returns: whether all that was written is new, and something is: no earlier run has come beyond this batch.
+    func insert(_ records: inout [DocumentRecord], mayBeStored: Bool) async throws(ImportError) -> Bool {
+        let sent = records.enumerated().compactMap { index, record in
+            (try? record.content.get()).map { (index: index, document: $0) }
+        }
+        guard !sent.isEmpty else { return false }
+        let command: Document = [
+            "insert": .string(name.table), "ordered": false, "bypassEmptyTsReplacement": true,
+            "writeConcern": ["w": "majority", "j": true],
+        ]
+        var refused: [Int: ServerFailure] = [:]
+        for failure in ServerFailure.ofWrites(in: try await run(command, documents: sent.map(\.document))) {
+            guard let index = failure.index, sent.indices.contains(index), Self.documentErrors.contains(failure.code) else {
+                throw self.failure(failure.description)
+            }
+            refused[index] = failure
+        }
+        let duplicates = sent.indices.filter { mayBeStored && refused[$0]?.code == .duplicateKey }
+        var stored = try await find(duplicates.compactMap { sent[$0].document["_id"] })
+        // A document that is twice in the batch was written once.
+        if !stored.isEmpty { stored.subtract(sent.indices.filter { refused[$0] == nil }.map { sent[$0].document.array }) }
+        let isNew = refused.count < sent.count && !duplicates.contains { stored.contains(sent[$0].document.array) }
+        for index in duplicates where stored.remove(sent[index].document.array) != nil { refused[index] = nil }
+        for (index, failure) in refused { records[sent[index].index].reject(failure.description) }
+        return isNew
+    }
+
+    /// The bytes of the documents with these ids.
+    private func find(_ ids: [Value]) async throws(ImportError) -> Set<[UInt8]> {
+        var found: Set<[UInt8]> = []
+        var command: Document? = ids.isEmpty ? nil : ["find": .string(name.table), "filter": ["_id": ["$in": .array(ids)]]]
+        while let next = command {
+            let cursor = DocumentCursor(try await run(next))
+            found.formUnion(cursor.batch.map(\.array))
+            command = cursor.getMore
+        }
+        return found
+    }
+
+    private func run(
+        _ command: Document,
+        documents: [Document] = [],
+        allowing: ErrorCode? = nil
+    ) async throws(ImportError) -> Document {
+        let reply: Document
+        do {
+            reply = try await endpoint.run(command, in: name.keyspace, documents: documents)
+        } catch {
+            throw failure(error.message)
+        }
+        guard let failure = ServerFailure(reply), failure.code != allowing else { return reply }
+        guard failure.code != .invalidNamespace else { throw .usage(self.failure(failure.description).description) }
+        throw self.failure(failure.description)
+    }
+
+    private func failure(_ message: String) -> ImportError {
+        // The server's message may quote stored text.
+        .failure(
+            "\(endpoint.place): \(String(message.unicodeScalars.map { $0.properties.generalCategory == .control ? "\u{FFFD}" : Character($0) }))"
+        )
+    }
+}

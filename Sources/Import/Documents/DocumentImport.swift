@@ -1,0 +1,201 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import BSON
+internal import Bytes
+internal import Client
+internal import Environment
+
+/// The loop of `tholos import --documents`: one batch is written while the next is read.
+///
+/// With one batch in flight, the first of two documents with one `_id` always wins, and the reject file is in file order.
+/// A missing `_id` is computed from the record's number and the start time, which is saved before the first write. A resumed
+/// run therefore makes the same documents again, and recognizes those that are stored.
+final class DocumentImport {
+    private struct Batch: Sendable {
+        var records: [DocumentRecord]
+        /// Where the next record begins.
+        ///
+        /// The counts are filled in once the batch is written.
+        let end: ImportPosition
+        /// The bytes read of the file's size on disk.
+        let consumed: Int
+        /// Whether no earlier run has come beyond it.
+        var isNew = false
+    }
+
+    private let job: ImportJob
+    private let files: [InputFile]
+    private let writer: CollectionWriter?
+    private let ledger: ImportLedger
+    /// Everything before this position is written or rejected.
+    private var done: ImportPosition
+    /// The id of record 0.
+    private let firstID: ObjectID
+    private var mayBeStored: Bool
+    private var inFlight: Task<Result<Batch, ImportError>, Never>?
+
+    private static let batchSizeMax = 4 << 20
+
+    static func run(_ job: ImportJob, files: [InputFile]) async throws(ImportError) -> ImportJob.Summary {
+        let writer = job.options.dryRun ? nil : job.documents.map { CollectionWriter(endpoint: $0, name: job.options.table) }
+        var identity = try await writer?.identity()
+        var start = try job.resumePosition(
+            files,
+            into: identity.map { ImportTable(name: job.options.table, columns: [], identity: $0) }
+        )
+        // A bad header in any file is refused before the first write.
+        for file in files where !file.isStandardInput { _ = try reader(of: file, job, at: ImportPosition()) }
+        if identity == nil {
+            try await writer?.create()
+            identity = try await writer?.identity()
+        }
+        let isResumed = start != ImportPosition()
+        if !isResumed { start.lastTimestamp = job.environment.clock.microsecondsSinceEpoch() }
+        let run = try DocumentImport(job, files: files, writer: writer, identity: identity, from: start, isResumed: isResumed)
+        do throws(ImportError) {
+            try run.ledger.save(start)
+            try await run.readFiles()
+            // Before the state is removed: a run that is killed while the database closes must not start over.
+            try await writer?.close()
+        } catch {
+            try? await run.settle()
+            throw run.ledger.stopped(error, at: run.done)
+        }
+        return try run.ledger.finish(at: run.done, from: start)
+    }
+
+    private init(
+        _ job: ImportJob,
+        files: [InputFile],
+        writer: CollectionWriter?,
+        identity: String?,
+        from start: ImportPosition,
+        isResumed: Bool
+    ) throws(ImportError) {
+        self.job = job
+        self.files = files
+        self.writer = writer
+        ledger = try ImportLedger(job, files: files, identity: identity, from: start)
+        done = start
+        mayBeStored = isResumed
+        // 20 bits of microseconds order the ids of successive imports; the rest sets those of simultaneous ones apart.
+        let salt = files.reduce(0) { SplitMix64.mixed($0 ^ ($1.identity?.checksum ?? job.environment.random.next())) }
+        let (seconds, microseconds) = UInt64(clamping: start.lastTimestamp).quotientAndRemainder(dividingBy: 1_000_000)
+        firstID = ObjectID(seconds: UInt32(truncatingIfNeeded: seconds), rest: microseconds << 44 | salt >> 21)
+    }
+
+    static func reader(of file: InputFile, _ job: ImportJob, at position: ImportPosition) throws(ImportError) -> any DocumentReader
+    {
+        guard file.format != .csv, file.format != .tsv else {
+            return try CSVDocumentReader(file, environment: job.environment, options: job.options, position: position)
+        }
+        let source = try file.open(job.environment)
+        guard file.format != .bson else { return try BSONDumpReader(source, offset: position.offset, line: position.line) }
+        return try JSONDocumentReader(source, isArray: file.format == .json, offset: position.offset, line: position.line)
+    }
+
+    private func readFiles() async throws(ImportError) {
+        var position = done
+        var shownTypes = ""
+        for index in position.file..<files.count {
+            if index > position.file { (position.file, position.offset, position.line) = (index, 0, 1) }
+            let reader = try Self.reader(of: files[index], job, at: position)
+            if position.offset > 0 { ledger.beginRates(consumed: reader.consumed) }
+            let csv = reader as? CSVDocumentReader
+            if let types = csv?.typeSummary, types != shownTypes {
+                ledger.say("fields of \(files[index].path):\n\(types)")
+                shownTypes = types
+            }
+            defer { for warning in csv?.warnings ?? [] { ledger.say(warning) } }
+            var isAtEnd = false
+            while !isAtEnd {
+                if job.interruption.isRequested { throw .interrupted("stopped") }
+                var records: [DocumentRecord] = []
+                isAtEnd = try read(reader, into: &records, &position)
+                try await settle()
+                write(Batch(records: records, end: position, consumed: reader.consumed))
+            }
+            try await settle()
+            ledger.finishFile(files[index])
+        }
+    }
+
+    /// Reads one batch and returns whether the file has ended.
+    private func read(
+        _ reader: any DocumentReader,
+        into records: inout [DocumentRecord],
+        _ position: inout ImportPosition
+    ) throws(ImportError) -> Bool {
+        var size = 0
+        defer { (position.offset, position.line) = (reader.offset, reader.line) }
+        while records.count < job.options.batchRows, size < Self.batchSizeMax {
+            guard var record = try reader.next() else { return true }
+            complete(&record, number: position.read)
+            position.read += 1
+            size += max(record.text?.count ?? 0, (try? record.content.get().size) ?? 0)
+            records.append(record)
+        }
+        return false
+    }
+
+    /// Makes the document what will be stored: with its `_id`, or a new one, as the first field.
+    private func complete(_ record: inout DocumentRecord, number: Int) {
+        guard case .success(var document) = record.content else { return }
+        let id = document.field("_id")
+        if id == nil || id?.bytes.base != document.first?.bytes.base {
+            var builder = DocumentBuilder(capacity: document.size + 17)
+            if let id {
+                builder.append(id)
+                for field in document where field.bytes.base != id.bytes.base { builder.append(field) }
+            } else {
+                builder.append("_id", .objectID(ObjectID(seconds: firstID.seconds, rest: firstID.rest &+ UInt64(number))))
+                builder.append(contentsOf: document)
+            }
+            document = builder.finish()
+        }
+        guard document.size <= Document.sizeMax else {
+            return record.reject("the document has \(document.size.grouped) bytes; the limit is \(Document.sizeMax.grouped)")
+        }
+        guard document.depth <= Document.depthMax else {
+            return record.reject("the document is nested \(document.depth) levels deep; the limit is \(Document.depthMax)")
+        }
+        record.content = .success(document)
+    }
+
+    private func write(_ batch: Batch) {
+        inFlight = Task { [writer, mayBeStored] in
+            var batch = batch
+            do throws(ImportError) {
+                batch.isNew = try await writer?.insert(&batch.records, mayBeStored: mayBeStored) ?? true
+                return .success(batch)
+            } catch {
+                return .failure(error)
+            }
+        }
+    }
+
+    /// Waits for the batch in flight and accounts for its records.
+    private func settle() async throws(ImportError) {
+        guard let task = inFlight else { return }
+        inFlight = nil
+        let batch = try await task.value.get()
+        if batch.isNew { mayBeStored = false }
+        var end = batch.end
+        (end.written, end.rejected) = (done.written, done.rejected)
+        for record in batch.records {
+            guard case .failure(let error) = record.content else {
+                end.written += 1
+                continue
+            }
+            end.rejected += 1
+            try (record.text ?? []).withView { (text) throws(ImportError) in
+                try ledger.rejects?.add(source: files[end.file].path, line: record.line, reason: error.message, record: text)
+            }
+        }
+        end.rejectBytes = ledger.rejects?.size ?? done.rejectBytes
+        done = end
+        ledger.showProgress(written: done.written, rejected: done.rejected, consumed: batch.consumed)
+        if done.rejected > job.options.maxRejects { throw ledger.tooManyRejects(done.rejected) }
+        try ledger.saveIfDue(done)
+    }
+}

@@ -1,0 +1,90 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import BSON
+internal import Bytes
+
+/// A record of an input file, as a document or with the reason why it is none.
+struct DocumentRecord: Sendable {
+    /// The line on which it begins.
+    ///
+    /// In a BSON dump, the number of the document.
+    let line: Int
+    /// The record as it was written, for the reject file; nil for a valid document of a BSON dump.
+    var text: [UInt8]?
+    var content: Result<Document, DocumentError>
+
+    mutating func reject(_ reason: String) {
+        if text == nil, case .success(let document) = content {
+            text = Array(ExtendedJSON.text(.document(document), .canonical).utf8)
+        }
+        content = .rejected(reason)
+    }
+}
+
+extension Result<Document, DocumentError> {
+    static func rejected(_ reason: String) -> Self { .failure(DocumentError(.failedToParse, reason)) }
+}
+
+/// Reads the records of one file in order.
+///
+/// Its memory is bounded by the largest record.
+protocol DocumentReader: AnyObject {
+    /// Where the next record begins, in decompressed bytes. A reader that is opened there reads the same records.
+    var offset: Int { get }
+    var line: Int { get }
+    /// The bytes read of the file's size on disk.
+    var consumed: Int { get }
+
+    /// Nil at the end of the file.
+    func next() throws(ImportError) -> DocumentRecord?
+}
+
+/// Reads BSON documents that follow each other, as mongodump writes a collection.
+final class BSONDumpReader: DocumentReader {
+    private let window: InputWindow
+    private(set) var line: Int
+
+    /// MongoDB's limit for documents that it handles internally.
+    private static let sizes = 5...Document.sizeMax + (16 << 10)
+    static let archiveMagic: [UInt8] = [0x6D, 0xE2, 0x99, 0x81]
+
+    init(_ source: any ByteSource, offset: Int, line: Int) throws(ImportError) {
+        window = try InputWindow(source, offset: offset)
+        self.line = line
+    }
+
+    var offset: Int { window.offset }
+    var consumed: Int { window.source.consumed }
+
+    /// Whether the first bytes of a file look like a dump.
+    ///
+    /// Text in UTF-8 has no NUL, which a document's size always has.
+    static func recognizes(_ head: [UInt8]) -> Bool {
+        guard head.count >= 5, !head.starts(with: archiveMagic) else { return head.count >= 5 }
+        let size = Int(head.withView { $0.loadLittleEndian(0, as: Int32.self) })
+        return sizes.contains(size) && (size == 5 || BSONType(rawValue: head[4]) != nil)
+            && (size > head.count || head[size - 1] == 0)
+    }
+
+    func next() throws(ImportError) -> DocumentRecord? {
+        guard try window.has(1) else { return nil }
+        let size = try window.has(4) ? Int(window.bytes.loadLittleEndian(0, as: Int32.self)) : 5
+        guard Self.sizes.contains(size) else {
+            if offset == 0, window.bytes.buffer.starts(with: Self.archiveMagic) {
+                throw .usage("\(window.source.name) is an archive of mongodump; load it with mongorestore --archive")
+            }
+            // Without its size, the next document cannot be found.
+            throw .failure("\(window.source.name) is damaged or not BSON: the document at byte \(offset) has the size \(size)")
+        }
+        let isWhole = try window.has(size)
+        let bytes = window.bytes.prefix(min(size, window.bytes.count))
+        let content: Result<Document, DocumentError> =
+            isWhole
+            ? Result { () throws(DocumentError) in try Document(validating: bytes) }
+            : .rejected("the file ends after \(bytes.count) bytes of a document")
+        window.consume(bytes.count)
+        line += 1
+        let text = (try? content.get()) == nil ? Array(Base64.encode(bytes.buffer).utf8) : nil
+        return DocumentRecord(line: line - 1, text: text, content: content)
+    }
+}

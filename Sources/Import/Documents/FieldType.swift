@@ -1,0 +1,74 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import BSON
+internal import Bytes
+import Glibc
+
+/// The type that the text of a CSV field is stored as.
+package enum FieldType: String, CaseIterable, Sendable {
+    /// The smallest of int, long, double and decimal that keeps every digit.
+    case number
+    case string, int, long, double, decimal, bool, date
+    case objectID = "objectId"
+
+    /// The types that a column is tried as, unless `--type` names one.
+    static let inferred: [FieldType] = [.number, .bool, .objectID]
+
+    /// Nil if the text is no such value.
+    ///
+    /// - Parameter isChosen: whether the user named the type. If not, only text that stands for nothing else is converted.
+    func value(of field: ByteView, isChosen: Bool) -> Value? {
+        let text = String(decoding: field.buffer, as: UTF8.self)
+        switch self {
+        case .string: return .string(text)
+        case .number: return Self.number(text)
+        case .int: return Int32(text).map(Value.int32)
+        case .long: return Int64(text).map(Value.int64)
+        case .double: return Double(text).flatMap { $0.isFinite || !text.contains(where: \.isNumber) ? .double($0) : nil }
+        case .decimal: return Decimal128(text).map(Value.decimal)
+        case .bool: return Bool(isChosen ? ["0": "false", "1": "true"][text] ?? text.lowercased() : text).map(Value.bool)
+        case .date: return (TimeParser.timestamp(field) ?? TimeParser.date(field).map { Int64($0) * 86_400_000 }).map(Value.date)
+        case .objectID:
+            // As mongoexport writes it.
+            let isWrapped = text.hasPrefix("ObjectId(") && text.hasSuffix(")")
+            guard isWrapped || isChosen else { return nil }
+            return ObjectID(hex: isWrapped ? String(text.dropFirst(9).dropLast()) : text).map(Value.objectID)
+        }
+    }
+
+    /// Takes JSON's form of a number alone, so that 01234 and +4930 stay text.
+    private static func number(_ text: String) -> Value? {
+        let unsigned = text.utf8.dropFirst(text.utf8.first == UInt8(ascii: "-") ? 1 : 0)
+        let whole = unsigned.prefix(while: isDigit)
+        let wholeCount = whole.count
+        guard wholeCount == 1 || (wholeCount > 1 && whole.first != UInt8(ascii: "0")) else { return nil }
+        if wholeCount == unsigned.count { return text == "-0" ? .double(-0.0) : Int(text).map(Value.integer) }
+        guard let last = unsigned.last, isDigit(last), unsigned.allSatisfy({ isDigit($0) || ".eE+-".utf8.contains($0) }),
+            let number = Double(text)
+        else { return nil }
+        let digits = significantDigits(text)
+        if number.isFinite, digits == significantDigits(number.description) { return .double(number) }
+        // Programs also write doubles with more digits than it takes to tell them apart.
+        if number.isNormal, digits.count <= 20, digits == significantDigits(number.text(digits: digits.count)) {
+            return .double(number)
+        }
+        return text.utf8.contains { $0 | 0x20 == UInt8(ascii: "e") } ? nil : Decimal128(text).map(Value.decimal)
+    }
+
+    private static func isDigit(_ byte: UInt8) -> Bool { byte &- UInt8(ascii: "0") < 10 }
+
+    private static func significantDigits(_ text: String) -> [UInt8] {
+        var digits = Array(text.utf8.prefix { $0 | 0x20 != UInt8(ascii: "e") }.filter(isDigit).drop { $0 == UInt8(ascii: "0") })
+        while digits.last == UInt8(ascii: "0") { digits.removeLast() }
+        return digits
+    }
+}
+
+extension Double {
+    /// The number correctly rounded to at most 20 digits.
+    fileprivate func text(digits: Int) -> String {
+        var buffer = [CChar](repeating: 0, count: 32)
+        let count = withVaList([Int32(digits - 1), self]) { vsnprintf(&buffer, 32, "%.*e", $0) }
+        return String(decoding: buffer.prefix(Int(count)).map(UInt8.init(bitPattern:)), as: UTF8.self)
+    }
+}

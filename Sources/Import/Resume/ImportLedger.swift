@@ -1,0 +1,149 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Environment
+
+/// The bookkeeping that imports of rows and of documents share: the reject file, the saved state, progress and the final count.
+final class ImportLedger {
+    /// Nil when rejected records are not kept.
+    let rejects: RejectFile?
+    private let job: ImportJob
+    private let files: [InputFile]
+    /// That of the table or collection.
+    private let identity: String?
+    private let keepsState: Bool
+    private var progress: Progress
+    private var finishedBytes: Int
+    private var lastSave: UInt64
+    private var savedPosition: ImportPosition?
+
+    private static let saveInterval: UInt64 = 1_000_000_000
+
+    init(_ job: ImportJob, files: [InputFile], identity: String?, from position: ImportPosition) throws(ImportError) {
+        self.job = job
+        self.files = files
+        self.identity = identity
+        keepsState = job.keepsState(files)
+        lastSave = job.environment.clock.monotonicNanoseconds()
+        rejects =
+            job.options.keepsRejects
+            ? try RejectFile(job.options.rejects, fileSystem: job.environment.fileSystem, keeping: position.rejectBytes) : nil
+        if let rejects, rejects.size < position.rejectBytes {
+            job.output.line("\(job.options.rejects) is gone or was cut: it lacks records that were rejected before")
+        }
+        let isKnown = files.allSatisfy { $0.identity != nil }
+        finishedBytes = files[..<position.file].reduce(0) { $0 + ($1.identity?.size ?? 0) }
+        progress = Progress(
+            job.output,
+            now: lastSave,
+            totalBytes: isKnown ? files.reduce(0) { $0 + ($1.identity?.size ?? 0) } : nil,
+            startBytes: finishedBytes,
+            startRows: position.written,
+            unit: job.options.unit
+        )
+    }
+
+    private var now: UInt64 { job.environment.clock.monotonicNanoseconds() }
+
+    // MARK: Progress
+
+    /// Leaves the bytes of the current file that an earlier run has read out of the rates.
+    func beginRates(consumed: Int) { progress.begin(now: now, bytes: finishedBytes + consumed) }
+
+    func showProgress(written: Int, rejected: Int, consumed: Int) {
+        progress.update(now: now, rows: written, rejected: rejected, bytes: finishedBytes + consumed)
+    }
+
+    func finishFile(_ file: InputFile) { finishedBytes += file.identity?.size ?? 0 }
+
+    /// Writes a line of output in place of the progress line.
+    func say(_ text: String) {
+        progress.clear()
+        job.output.line(text)
+    }
+
+    // MARK: State
+
+    func saveIfDue(_ reached: ImportPosition) throws(ImportError) {
+        guard now - lastSave >= Self.saveInterval else { return }
+        lastSave = now
+        try save(reached)
+    }
+
+    func save(_ reached: ImportPosition) throws(ImportError) {
+        guard keepsState, savedPosition != reached else { return }
+        try rejects?.sync()
+        let state = ImportState(
+            arguments: job.stateArguments,
+            table: identity,
+            files: files.compactMap(\.identity),
+            position: reached
+        )
+        do throws(FileError) {
+            try stateFile.write(Array(state.text.utf8))
+        } catch {
+            throw .failure("cannot save how far the import has come: \(error)")
+        }
+        savedPosition = reached
+    }
+
+    private var stateFile: SmallFile { SmallFile(path: job.options.state, fileSystem: job.environment.fileSystem) }
+
+    // MARK: The end
+
+    func tooManyRejects(_ count: Int) -> ImportError {
+        .failure(
+            "\(count.grouped) records are rejected, more than --max-rejects \(job.options.maxRejects) allows; the first are in "
+                + job.options.rejects
+        )
+    }
+
+    /// Saves the state and returns the error with how to go on.
+    func stopped(_ error: ImportError, at done: ImportPosition) -> ImportError {
+        progress.clear()
+        var text = error.description
+        if case .interrupted = error { text = "stopped by a signal" }
+        text += "\n\(done.written.grouped) \(job.options.unit) are written and \(done.rejected.grouped) rejected"
+        do throws(ImportError) {
+            try save(done)
+            try rejects?.close()
+            if keepsState { text += "; the same command goes on from there (\(job.options.state))" }
+        } catch {
+            text += "; \(error)"
+        }
+        switch error {
+        case .interrupted: return .interrupted(text)
+        case .usage, .failure: return .failure(text)
+        }
+    }
+
+    /// Checks the count, removes the state and reports.
+    ///
+    /// - Parameter isSettled: whether every batch that was read is acknowledged.
+    func finish(
+        at done: ImportPosition,
+        from start: ImportPosition,
+        isSettled: Bool = true
+    ) throws(ImportError) -> ImportJob.Summary {
+        progress.clear()
+        guard isSettled, done.read == done.written + done.rejected else {
+            throw .failure(
+                "the count does not come out: read \(done.read), written \(done.written), rejected \(done.rejected); this is a "
+                    + "mistake in tholos, please report it"
+            )
+        }
+        try rejects?.close()
+        if keepsState {
+            do throws(FileError) { try stateFile.remove() } catch { throw .failure("\(error)") }
+        }
+        let seconds = max(progress.seconds(now), 0.001)
+        let rate = Int(Double(done.written - start.written) / seconds)
+        let hundredths = Int(seconds * 100)
+        job.output.line(
+            "read \(done.read.grouped) = \(job.options.dryRun ? "convertible" : "written") \(done.written.grouped) + rejected "
+                + "\(done.rejected.grouped) · \(hundredths / 100).\(hundredths / 10 % 10)\(hundredths % 10) s · "
+                + "\(rate.grouped) \(job.options.unit)/s"
+        )
+        if done.rejected > 0, rejects != nil { job.output.line("rejected records, with reasons: \(job.options.rejects)") }
+        return ImportJob.Summary(read: done.read, written: done.written, rejected: done.rejected)
+    }
+}

@@ -1,0 +1,93 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import ArgumentParser
+import BSON
+import Bytes
+import Environment
+import Testing
+
+@testable import Import
+
+/// Files are read as the right documents, also from the position behind any record.
+@Suite struct DocumentReaderTests {
+    /// The documents as relaxed JSON with single quotes, and `!LINE` for each rejected record.
+    private func read(_ bytes: [UInt8], as path: String, arguments: [String] = []) throws -> [String] {
+        let fixture = Fixture()
+        try fixture.write(path, bytes)
+        let job = fixture.job(try ImportArguments.parse(arguments + ["--documents", "d.c", path]).options(), nil)
+        let file = try InputFile(
+            path: path,
+            format: nil,
+            isDocuments: true,
+            environment: job.environment,
+            interruption: Interruption()
+        )
+        func records(from position: ImportPosition) throws -> [(text: String, end: ImportPosition)] {
+            let reader = try DocumentImport.reader(of: file, job, at: position)
+            var found: [(String, ImportPosition)] = []
+            while let record = try reader.next() {
+                let text = try? ExtendedJSON.text(.document(record.content.get())).replacing("\"", with: "'")
+                found.append((text ?? "!\(record.line)", ImportPosition(offset: reader.offset, line: reader.line)))
+            }
+            return found
+        }
+        let all = try records(from: ImportPosition())
+        for (index, record) in all.dropLast().enumerated() {
+            #expect(try records(from: record.end).map(\.text) == all[(index + 1)...].map(\.text), "resumed behind record \(index)")
+        }
+        return all.map(\.text)
+    }
+
+    private static let files: [(path: String, text: String, expected: [String])] = [
+        ("a.json", "\u{FEFF}{'a':1}\r\n\r\n{'a':'}\\''}{'a':{'$numberLong':'3'}}", ["{'a':1}", "{'a':'}\\''}", "{'a':3}"]),
+        ("a", " [{'a':1}, 2, 'x,]', [], {'a':[{}]}]\n[{'a':3}]", ["{'a':1}", "!1", "!1", "!1", "{'a':[{}]}", "{'a':3}"]),
+        ("a.json", "{\n  'a': {\n    'b': 1,\n  }\n}\n{\n  'a': 2\n}\n", ["!1", "{'a':2}"]),
+        ("a.json", "{'a':[\n{'a':2}\n{'a':'x\nnonsense\n{'a':5}\n[6]\n{'a':", ["!1", "{'a':2}", "!3", "{'a':5}", "!6", "!7"]),
+        ("a.json", "[\n  {\n    'a': [\n      {'b': 'x}\n    ]\n  },\n  {'a': 2},\n", ["!2", "{'a':2}", "!8"]),
+        ("a.json", "[]", []),
+        (
+            "a.csv", "zip,n,ok\n90210,1.50,true\n01234,NA,\n",
+            ["{'zip':'90210','n':1.5,'ok':true}", "{'zip':'01234','n':null,'ok':null}"]
+        ),
+        ("a.tsv", "a.x\tb\ta.y\t\nNA\t\t1\t2\n1\n", ["{'a':{'x':'NA','y':1},'b':'','field4':2}", "!3"]),
+        (
+            "a.csv", "a,b,c,d,e\n12345678901234567890,0.12345678901234567890123,0.10000000000000001,1e999,+49\n",
+            ["{'a':'12345678901234567890','b':{'$numberDecimal':'0.12345678901234567890123'},'c':0.1,'d':'1e999','e':'+49'}"]
+        ),
+    ]
+
+    @Test(arguments: files) func recordsAreFound(path: String, text: String, expected: [String]) throws {
+        #expect(try read(Array(text.replacing("'", with: "\"").utf8), as: path) == expected)
+    }
+
+    @Test func chosenTypesAndNullsApply() throws {
+        let arguments = ["--type", "n=string", "--type", "at=date", "--null", "-"]
+        let found = try read(Array("n,at\n1,2024-02-29\n-,-\n3,02/03/2024\n".utf8), as: "a.csv", arguments: arguments)
+        #expect(found == ["{'n':'1','at':{'$date':'2024-02-29T00:00:00Z'}}", "{'n':null,'at':null}", "!4"])
+    }
+
+    @Test func aDumpIsRecognizedByItsContent() throws {
+        // Its first byte is "{".
+        let first: Document = ["a": .string(String(repeating: "x", count: 110))]
+        var damaged = (["a": true] as Document).array
+        damaged[4] = 99
+        let found = try read(first.array + damaged + Document().array + first.array.prefix(9), as: "dump")
+        #expect(found.dropFirst() == ["!2", "{}", "!4"] && first.array[0] == UInt8(ascii: "{"))
+    }
+
+    @Test(arguments: ["a;b\n1;2\n", "a,a\n1,2\n", "a,a.b\n1,2\n", "a\0,\0b\0"])
+    func anAmbiguousHeaderIsRefused(text: String) {
+        #expect(throws: ImportError.self) { try read(Array(text.utf8), as: "a.csv") }
+    }
+
+    @Test func aCutLineCostsNoOtherRecord() throws {
+        var random = SplitMix64(seed: 24)
+        let line = Array(#"{"a":[{"b":"}\"{"},[1,{"c":null}]],"d":{"e":"\\"}}"#.utf8)
+        for _ in 0..<30 {
+            let cuts = (0..<6).map { _ in random.next() % 3 == 0 ? Int.random(in: 1..<line.count, using: &random) : line.count }
+            let bytes = Array(cuts.map { Array([line.prefix($0), [0x0A], line[...], [0x0A]].joined()) }.joined())
+            let found = try read(bytes, as: "a.json").map { $0.hasPrefix("!") }
+            #expect(found == cuts.flatMap { [$0 < line.count, false] }, "\(cuts)")
+        }
+    }
+}
