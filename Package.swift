@@ -85,7 +85,13 @@ let package = Package(
 
         // DocumentQuery: MongoDB's query language: filters, updates, expressions, pipelines, index plans. No I/O.
         system("CPCRE2", "libpcre2-dev"),
-        .target(name: "DocumentQuery", dependencies: ["BSON", "Bytes", "CPCRE2", "Model"], swiftSettings: settings),
+        system("CICU", "libicu-dev"),
+        .target(name: "DocumentQuery", dependencies: ["BSON", "Bytes", "CICU", "CPCRE2", "Model"], swiftSettings: settings),
+        .testTarget(
+            name: "DocumentQueryTests",
+            dependencies: ["BSON", "Bytes", "DocumentQuery", "Environment", "TestEffort"],
+            swiftSettings: settings
+        ),
 
         // Environment: clock, files, network, randomness, executors.
         system("CUIO", "libc6-dev"),

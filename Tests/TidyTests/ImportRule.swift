@@ -10,7 +10,7 @@ enum ImportRule {
         ("Environment", ["Bytes", "CUIO", "Glibc", "Model", "Synchronization"]),
         ("Cluster", ["Bytes", "Model"]),
         ("BSON", ["Bytes", "CDecimal", "Glibc", "Model"]),
-        ("DocumentQuery", ["BSON", "Bytes", "CPCRE2", "Glibc", "Model", "Synchronization"]),
+        ("DocumentQuery", ["BSON", "Bytes", "CICU", "CPCRE2", "Glibc", "Model", "Synchronization"]),
         ("CQLProtocol", ["Bytes", "Model"]),
         ("MongoProtocol", ["BSON", "Bytes", "CZlib"]),
         (

@@ -13,7 +13,10 @@ extension Field {
     /// The order of `Value.compare`, without decoding text, binary data, documents or arrays.
     func order(against other: Field, collator: (any Collator)?) -> Int {
         if type.rank != other.type.rank { return Int(type.rank) - Int(other.type.rank) }
-        if collator == nil, let text = stringBytes, let otherText = other.stringBytes { return text.compare(otherText) }
+        if let text = stringBytes, let otherText = other.stringBytes {
+            if collator == nil { return text.compare(otherText) }
+            if let collation = collator as? Collation { return collation.compare(text, otherText) }
+        }
         if type == .binary {
             let lengths = payload.count - other.payload.count
             return lengths != 0 ? lengths : payload.compare(other.payload)

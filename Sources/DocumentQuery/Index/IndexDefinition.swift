@@ -19,35 +19,50 @@ package struct IndexDefinition: Sendable {
     package let isHidden: Bool
     package let expireAfterSeconds: Int?
     package let partialFilter: Filter?
+    /// Nil compares strings by their bytes.
+    package let collation: Collation?
     let pattern: KeyPattern
+    /// The version of the collation keys that the index was built with; empty without a collation.
+    private var keyVersion: [UInt8]
 
     /// The index that every collection has.
+    ///
+    /// No collation applies to it.
     package static let id = IndexDefinition(
         normalized: ["v": 2, "key": ["_id": 1], "name": "_id_"],
-        parts: [KeyPattern.Part(path: QueryPath(components: [Array("_id".utf8)]), isDescending: false)],
-        partialFilter: nil
+        parts: [KeyPattern.Part(path: QueryPath(components: [Array("_id".utf8)]), isDescending: false)]
     )
 
     /// Validates an element of `createIndexes.indexes`.
     ///
     /// The key `{_id: 1}` gives `id`, whatever its name.
-    package init(specification: Document) throws(DocumentError) {
-        let parsed = try IndexSpecification(specification)
+    ///
+    /// - Parameter defaultCollation: the collection's, for a specification that names none.
+    package init(specification: Document, defaultCollation: Collation? = nil) throws(DocumentError) {
+        let parsed = try IndexSpecification(specification, defaultCollation: defaultCollation)
         self =
             parsed.isID
-            ? .id : IndexDefinition(normalized: parsed.normalized, parts: parsed.parts, partialFilter: parsed.partialFilter)
+            ? .id
+            : IndexDefinition(
+                normalized: parsed.normalized,
+                parts: parsed.parts,
+                partialFilter: parsed.partialFilter,
+                collation: parsed.collation
+            )
     }
 
     /// Nil for bytes that `stored` of this version did not give.
     package init?(stored: [UInt8]) {
-        guard stored.first == Self.extractorVersion,
-            let document = stored.withView({ try? Document(validating: $0.dropFirst(1)) }),
+        guard stored.count > 5, stored[0] == Self.extractorVersion,
+            case let end = 1 + Int(stored.withView { $0.loadLittleEndian(1, as: UInt32.self) }), end <= stored.count,
+            let document = stored.withView({ try? Document(validating: $0[1..<end]) }),
             let definition = try? IndexDefinition(specification: document)
         else { return nil }
         self = definition
+        keyVersion = Array(stored[end...])
     }
 
-    private init(normalized: Document, parts: [KeyPattern.Part], partialFilter: Filter?) {
+    private init(normalized: Document, parts: [KeyPattern.Part], partialFilter: Filter? = nil, collation: Collation? = nil) {
         specification = normalized
         name = normalized["name"]?.asString ?? ""
         keyPattern = normalized["key"]?.asDocument ?? Document()
@@ -56,11 +71,18 @@ package struct IndexDefinition: Sendable {
         isHidden = normalized["hidden"]?.asBool ?? false
         expireAfterSeconds = normalized["expireAfterSeconds"]?.asExactInt64.map(Int.init)
         self.partialFilter = partialFilter
-        pattern = KeyPattern(parts: parts, collator: nil)
+        self.collation = collation
+        keyVersion = collation?.keyVersion ?? []
+        pattern = KeyPattern(parts: parts, collator: collation)
     }
 
     /// The form that the schema keeps.
-    package var stored: [UInt8] { [Self.extractorVersion] + specification.array }
+    package var stored: [UInt8] { [Self.extractorVersion] + specification.array + keyVersion }
+
+    /// Whether the index was built with collation keys that this version of ICU no longer gives.
+    ///
+    /// Queries do not use it then.
+    package var isOutdated: Bool { keyVersion != collation?.keyVersion ?? [] }
 
     /// Whether this is the index `_id_`.
     ///
@@ -75,6 +97,8 @@ package struct IndexDefinition: Sendable {
     /// The definition with one option set, as `collMod` does.
     package func changing(_ option: String, to value: Value) throws(DocumentError) -> IndexDefinition {
         let others = specification.filter { $0.name != option }.map { ($0.name, $0.value) }
-        return try IndexDefinition(specification: Document(others + [(option, value)]))
+        var changed = try IndexDefinition(specification: Document(others + [(option, value)]))
+        changed.keyVersion = keyVersion
+        return changed
     }
 }

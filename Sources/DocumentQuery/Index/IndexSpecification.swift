@@ -17,9 +17,10 @@ struct IndexSpecification {
     let normalized: Document
     let parts: [KeyPattern.Part]
     let partialFilter: Filter?
+    let collation: Collation?
     let isID: Bool
 
-    init(_ specification: Document) throws(DocumentError) {
+    init(_ specification: Document, defaultCollation: Collation?) throws(DocumentError) {
         var options: [String: Value] = [:]
         for field in specification { options[field.name] = try Self.option(field) }
         guard let key = options["key"]?.asDocument, let name = options["name"]?.asString else {
@@ -39,16 +40,28 @@ struct IndexSpecification {
         if options["expireAfterSeconds"] != nil, parts.count > 1 {
             throw Self.refusal("expireAfterSeconds needs a key of one field")
         }
+        collation = try options["collation"]?.asDocument.map(Self.collation(of:)) ?? defaultCollation
+        if isID, !Collation.areSame(collation, defaultCollation) {
+            throw DocumentError(.badValue, "the index on _id must have the collation of its collection")
+        }
+        var context = QueryContext()
+        context.collator = collation
         if let filter = options["partialFilterExpression"]?.asDocument {
             guard options["sparse"]?.asBool != true else { throw Self.refusal("give either sparse or partialFilterExpression") }
-            let parsed = try Filter(filter.detached, context: QueryContext(), allows: [])
+            let parsed = try Filter(filter.detached, context: context, allows: [])
             try Self.checkPartialFilter(parsed.root, depth: 0)
             partialFilter = parsed
         } else {
             partialFilter = nil
         }
-        let kept = Self.keptOptions.compactMap { option in options[option].map { (option, $0) } }
+        var kept = Self.keptOptions.compactMap { option in options[option].map { (option, $0) } }
+        if let collation { kept.append(("collation", .document(collation.specification))) }
         normalized = Document([("v", options["v"] ?? 2), ("key", .document(key)), ("name", .string(name))] + kept)
+    }
+
+    private static func collation(of document: Document) throws(DocumentError) -> Collation? {
+        guard !document.isEmpty else { throw DocumentError(.badValue, "the collation of an index must not be empty") }
+        return try Collation.parse(document)
     }
 
     private static func refusal(_ reason: String) -> DocumentError {
@@ -62,7 +75,7 @@ struct IndexSpecification {
             guard isValid else { throw field.unexpected(expectation, code: code) }
         }
         switch field.name {
-        case "key", "partialFilterExpression": try require(value.type == .document, "a document")
+        case "key", "partialFilterExpression", "collation": try require(value.type == .document, "a document")
         case "name": try require(value.type == .string, "a string")
         case "v":
             try require(value.isNumber, "a number")
@@ -79,10 +92,6 @@ struct IndexSpecification {
             let seconds = value.isNaN ? -1 : value.asClampedInt64 ?? -1
             try require(seconds >= 0 && seconds <= Int32.max, "seconds from 0 to \(Int32.max)", code: .cannotCreateIndex)
             return .integer(Int(seconds))
-        case "collation":
-            try require(value.type == .document, "a document")
-            try require(value.asDocument?["locale"]?.asString == "simple", "the locale \"simple\"", code: .badValue)
-            return nil
         case "storageEngine":
             try require(value.asDocument?.isEmpty == false, "a document that is not empty", code: .cannotCreateIndex)
             return nil

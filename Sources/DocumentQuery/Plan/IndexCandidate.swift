@@ -46,7 +46,7 @@ struct IndexCandidate {
     /// Without a filter, the whole index is scanned.
     init(_ index: PlannerIndex, filter analyzed: AnalyzedFilter?, sort: SortOrder?) {
         self.index = index
-        let hasSameCollation = analyzed?.filter.collator === index.definition.pattern.collator
+        let hasSameCollation = Collation.areSame(analyzed?.filter.collator, index.definition.collation)
         let shared = analyzed?.constraints ?? []
         alternatives = [IndexBounds(index, constraints: shared, hasSameCollation: hasSameCollation)]
         choices: for branches in analyzed?.choices ?? [] where branches.count * shared.count <= Self.choiceSizeMax {
@@ -131,7 +131,7 @@ struct IndexCandidate {
     }
 
     private func order(for sort: SortOrder) -> (isReversed: Bool, singleValuedFields: UInt32)? {
-        guard sort.random == nil, sort.pattern.collator === pattern.collator else { return nil }
+        guard sort.random == nil, Collation.areSame(sort.pattern.collator, pattern.collator) else { return nil }
         // Every term ends with the `_id`, which no collation applies to.
         let parts = pattern.parts + (pattern.collator == nil ? IndexDefinition.id.pattern.parts : [])
         let constantFields = alternatives.count == 1 ? alternatives[0].fields.prefix(while: \.isPoint).count : 0

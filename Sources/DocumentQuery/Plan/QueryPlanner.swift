@@ -60,7 +60,9 @@ package struct QueryPlanner {
             throw DocumentError(.noQueryExecutionPlans, "min and max need a hint that names an index")
         }
         if let natural { return naturalPlan(isReversed: natural < 0) }
-        let usable = [PlannerIndex(definition: .id)] + indexes.filter { !$0.definition.isID && !$0.definition.isHidden }
+        let usable =
+            [PlannerIndex(definition: .id)]
+            + indexes.filter { !$0.definition.isID && !$0.definition.isHidden && !$0.definition.isOutdated }
         if let hint {
             let index = try Self.index(for: hint, among: usable)
             var candidate = IndexCandidate(index, filter: hasKeyLimits ? nil : AnalyzedFilter(filter), sort: sort)

@@ -1,0 +1,157 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import BSON
+package import Bytes
+internal import CICU
+
+/// A language's rules for comparing strings, by ICU.
+package final class Collation: Collator, @unchecked Sendable {  // After `init`, ICU only reads `collator`.
+    /// The value of `version` that MongoDB's tools expect.
+    ///
+    /// It does not say which ICU is in use.
+    private static let compatibleVersion = "57.1"
+
+    /// An option, with each of its values as MongoDB and as ICU have it.
+    private struct Option {
+        let name: String
+        /// Nil for `maxVariable`, which ICU sets by a function of its own.
+        let attribute: UColAttribute?
+        var values: [(Value, UColAttributeValue)] = [(false, UCOL_OFF), (true, UCOL_ON)]
+    }
+
+    /// In the order of `specification`.
+    private static let options = [
+        Option(name: "caseLevel", attribute: UCOL_CASE_LEVEL),
+        Option(
+            name: "caseFirst",
+            attribute: UCOL_CASE_FIRST,
+            values: [("off", UCOL_OFF), ("upper", UCOL_UPPER_FIRST), ("lower", UCOL_LOWER_FIRST)]
+        ),
+        Option(
+            name: "strength",
+            attribute: UCOL_STRENGTH,
+            values: [(1, UCOL_PRIMARY), (2, UCOL_SECONDARY), (3, UCOL_TERTIARY), (4, UCOL_QUATERNARY), (5, UCOL_IDENTICAL)]
+        ),
+        Option(name: "numericOrdering", attribute: UCOL_NUMERIC_COLLATION),
+        Option(
+            name: "alternate",
+            attribute: UCOL_ALTERNATE_HANDLING,
+            values: [("non-ignorable", UCOL_NON_IGNORABLE), ("shifted", UCOL_SHIFTED)]
+        ),
+        Option(name: "maxVariable", attribute: nil, values: [("punct", UCOL_DEFAULT), ("space", UCOL_DEFAULT)]),
+        Option(name: "normalization", attribute: UCOL_NORMALIZATION_MODE),
+        Option(name: "backwards", attribute: UCOL_FRENCH_COLLATION),
+    ]
+
+    /// The collation with every option spelled out, as `listIndexes` and `listCollections` show it.
+    package let specification: Document
+    private let collator: OpaquePointer
+
+    /// Validates a `collation` argument.
+    ///
+    /// Nil for the locale "simple", which compares bytes.
+    package static func parse(_ document: Document) throws(DocumentError) -> Collation? {
+        var given: [String: Value] = [:]
+        for field in document where field.type != .null || field.name == "backwards" { given[field.name] = try value(of: field) }
+        guard let locale = given["locale"]?.asString else {
+            throw DocumentError(.missingField, "a collation needs the field locale")
+        }
+        return locale == "simple" ? nil : try Collation(locale: locale, given)
+    }
+
+    /// Whether two collators order all strings alike; nil compares bytes.
+    package static func areSame(_ a: (any Collator)?, _ b: (any Collator)?) -> Bool {
+        guard let first = a as? Collation, let second = b as? Collation else { return a === b }
+        return first.specification == second.specification
+    }
+
+    private static func value(of field: Field) throws(DocumentError) -> Value {
+        var value = field.value
+        if field.name == "locale" || field.name == "version" {
+            guard value.type == .string else { throw field.unexpected("a string", code: .typeMismatch) }
+            guard field.name == "locale" || value == .string(compatibleVersion) else {
+                throw field.unexpected(compatibleVersion, code: 161)
+            }
+            return value
+        }
+        guard let allowed = options.first(where: { $0.name == field.name })?.values.map(\.0) else {
+            throw DocumentError(.unknownField, "unknown collation option \(ExtendedJSON.quoted(field.name))")
+        }
+        if let number = value.asClampedInt64 { value = .integer(Int(number)) }
+        guard allowed.contains(value) else {
+            let code: ErrorCode = value.type.rank == allowed[0].type.rank ? .badValue : .typeMismatch
+            throw field.unexpected("one of \(ExtendedJSON.excerpt(.array(allowed)))", code: code)
+        }
+        return value
+    }
+
+    private init(locale: String, _ given: [String: Value]) throws(DocumentError) {
+        var status = U_ZERO_ERROR
+        let isPlain = locale.utf8.count < 64 && locale.utf8.allSatisfy { (0x30...0x7A).contains($0) && $0 != UInt8(ascii: ";") }
+        let opened = isPlain && locale != "root" && !locale.isEmpty ? collator_open(locale, &status) : nil
+        var isKept = false
+        defer { if !isKept { collator_close(opened) } }
+        // ICU falls back to a related locale without an error.
+        guard let opened, collator_locale(opened, &status).map({ String(cString: $0) }) == locale else {
+            throw DocumentError(
+                .badValue,
+                "unknown collation locale \(ExtendedJSON.quoted(locale)); use one such as \"en\" or \"fr_CA\""
+            )
+        }
+        var fields: [(String, Value)] = [("locale", .string(locale))]
+        for option in Self.options {
+            var chosen = option.values.first { $0.0 == given[option.name] }
+            if let attribute = option.attribute {
+                if let chosen { collator_set(opened, attribute, chosen.1, &status) }
+                chosen = option.values.first { $0.1 == collator_get(opened, attribute, &status) }
+            } else if chosen?.0 == "space" {
+                collator_set_max_variable(opened, UCOL_REORDER_CODE_SPACE, &status)
+            }
+            fields.append((option.name, (chosen ?? option.values[0]).0))
+        }
+        let full = Document(fields + [("version", .string(Self.compatibleVersion))])
+        guard status.rawValue <= U_ZERO_ERROR.rawValue else {
+            throw DocumentError(.badValue, "ICU refuses the collation: error \(status.rawValue)")
+        }
+        try Self.checkCombination(full)
+        specification = full
+        collator = opened
+        isKept = true
+    }
+
+    deinit { collator_close(collator) }
+
+    private static func checkCombination(_ options: Document) throws(DocumentError) {
+        let strength = options["strength"]?.asExactInt64 ?? 3
+        if strength == 1, options["backwards"] == true {
+            throw DocumentError(.badValue, "the collation option backwards needs a strength of 2 or more")
+        }
+        if strength <= 2, options["caseFirst"] != "off", options["caseLevel"] == false {
+            throw DocumentError(.badValue, "the collation option caseFirst needs caseLevel, or a strength of 3 or more")
+        }
+    }
+
+    /// Four bytes that change when ICU's sort keys for this collation do.
+    var keyVersion: [UInt8] {
+        var version: [UInt8] = [0, 0, 0, 0]
+        collator_version(collator, &version)
+        return version
+    }
+
+    /// The order of the sort keys, without making them.
+    func compare(_ a: ByteView, _ b: ByteView) -> Int {
+        Int(collator_compare(collator, a.base, Int32(clamping: a.count), b.base, Int32(clamping: b.count)))
+    }
+
+    package func sortKey(_ text: ByteView) -> [UInt8] {
+        let units = Array(String(decoding: text.buffer, as: UTF8.self).utf16)
+        var key = [UInt8](repeating: 0, count: 2 * units.count + 16)
+        while true {
+            let room = key.count
+            let size = Int(collator_key(collator, units, Int32(clamping: units.count), &key, Int32(clamping: room)))
+            // The size includes a final NUL.
+            if size <= room { return Array(key.prefix(max(0, size - 1))) }
+            key = [UInt8](repeating: 0, count: size)
+        }
+    }
+}

@@ -1,0 +1,196 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import BSON
+import Bytes
+import DocumentQuery
+import Environment
+import TestEffort
+import Testing
+
+/// Documents, filters and indexes over few names and values, so that they often meet.
+private struct RandomQueries {
+    var random: SplitMix64
+    /// Without arrays, the planner also intersects bounds and sorts on bounded fields.
+    let hasArrays: Bool
+
+    private static let paths = ["a", "b", "a", "b", "a.x", "a.y", "a.x.y", "a.0", "a.0.x", "_id"]
+    private static let scalars: [Value] = [
+        0, 1, 1, 2, 2, 2.5, .int64(3), .double(.nan), .double(-.infinity), .null, .null, "", "a", "A", "ab", "b", true, .minKey,
+        .maxKey,
+    ]
+
+    mutating func below(_ count: Int) -> Int { Int(random.next() % UInt64(count)) }
+    mutating func pick<Element>(_ items: [Element]) -> Element { items[below(items.count)] }
+    mutating func several<Element>(_ range: ClosedRange<Int>, _ make: (inout Self) -> Element) -> [Element] {
+        (0..<range.lowerBound + below(range.count)).map { _ in make(&self) }
+    }
+
+    mutating func value(depth: Int = 2) -> Value {
+        switch depth == 0 ? 9 : below(6) {
+        case 0 where hasArrays, 1 where hasArrays: .array(several(0...3) { $0.value(depth: depth - 1) })
+        case 2, 3: .document(Document(fields(["x", "y"], depth: depth - 1)))
+        default: below(40) == 0 ? .undefined : pick(Self.scalars)
+        }
+    }
+
+    mutating func fields(_ names: [String], depth: Int) -> [(String, Value)] {
+        names.compactMap { below(4) == 0 ? nil : ($0, value(depth: depth)) }
+    }
+
+    mutating func operand() -> Value { below(6) == 0 ? value(depth: 1) : pick(Self.scalars) }
+
+    mutating func condition() -> (String, Value) {
+        switch below(12) {
+        case 0: (pick(["$in", "$in", "$nin", "$all"]), .array(several(0...3) { $0.operand() }))
+        case 1: ("$exists", .bool(below(3) > 0))
+        case 2: ("$type", pick(["number", "string", "null", "array", "object", "int", "undefined"]))
+        case 3: ("$regex", pick(["^a", "^ab?", "^a|b", "b", "^ab*", "^"]))
+        case 4: ("$not", .document(Document([condition()])))
+        case 5: ("$elemMatch", .document(below(2) == 0 ? Document(several(1...2) { $0.condition() }) : filter(["x", "y", "0"])))
+        default: (pick(["$eq", "$eq", "$eq", "$ne", "$gt", "$gte", "$lt", "$lte"]), operand())
+        }
+    }
+
+    mutating func filter(_ paths: [String]) -> Document {
+        let clauses: [(String, Value)] = several(1...2) { this in
+            guard this.below(6) > 0 else { return ("$or", .array(this.several(1...2) { .document($0.filter(paths)) })) }
+            return (this.pick(paths), .document(Document(this.several(1...2) { $0.condition() })))
+        }
+        return Document(clauses)
+    }
+
+    mutating func pattern(_ paths: [String] = paths) -> Document { Document(paths.map { ($0, pick([1, -1])) }) }
+
+    mutating func collation() -> Document { below(4) == 0 ? ["locale": "en", "strength": 2] : ["locale": "simple"] }
+
+    mutating func index() -> IndexDefinition? {
+        let key = pattern(several(1...3) { $0.pick(Self.paths) })
+        let partial = filter(key.map(\.name))
+        let options: [(String, Value)] = pick([[], [], [("sparse", true)], [("partialFilterExpression", .document(partial))]])
+        return try? IndexDefinition(
+            specification: Document([("key", .document(key)), ("name", "i"), ("collation", .document(collation()))] + options)
+        )
+    }
+}
+
+/// An index in memory that is scanned as the engine does it.
+private struct ModelIndex {
+    let definition: IndexDefinition
+    var postings: [(term: [UInt8], number: Int)] = []
+    var multikeyFields: UInt32 = 0
+
+    init(_ definition: IndexDefinition, _ documents: [Document]) {
+        self.definition = definition
+        for (number, document) in documents.enumerated() {
+            let id = OrderedKey.encode(.integer(number))
+            var terms: [[UInt8]] = []
+            multikeyFields |= definition.extractTerms(from: document) { terms.append($0.array + id) }
+            postings += terms.map { ($0, number) }
+        }
+        postings.sort { $0.term.lexicographicallyPrecedes($1.term) }
+    }
+
+    func scan(_ scan: IndexScan) -> [Int] {
+        let found = scan.ranges.flatMap { range in
+            postings.filter { !$0.term.lexicographicallyPrecedes(range.lower) && $0.term.lexicographicallyPrecedes(range.upper) }
+        }
+        var seen: Set<Int> = []
+        return (scan.isReversed ? found.reversed() : found).map(\.number).filter { seen.insert($0).inserted }
+    }
+}
+
+@Suite struct QueryPlannerTests {
+    /// The numbers of the documents that the plan reads, and whether they come sorted; nil for a collection scan.
+    private func read(_ filter: Filter, _ sort: SortOrder, _ index: ModelIndex, _ ids: ModelIndex) throws -> ([Int], Bool)? {
+        var known = PlannerIndex(definition: index.definition)
+        while true {
+            let plan = try QueryPlanner(filter: filter, sort: sort, indexes: [known]).plan()
+            switch plan.access {
+            case .collection: return nil
+            case .ids(let keys):
+                return (keys.compactMap { key in ids.postings.first { $0.term == key + key }?.number }, plan.isSorted)
+            case .index(let scan) where scan.index.isID: return (ids.scan(scan), plan.isSorted)
+            case .index(let scan) where scan.singleValuedFields & index.multikeyFields == 0:
+                return (index.scan(scan), plan.isSorted)
+            case .index:
+                try #require(known.multikeyFields == 0, "the second plan relies on a field that is known to be multikey")
+                known.multikeyFields = index.multikeyFields
+            }
+        }
+    }
+
+    @Test func indexesDoNotChangeResults() throws {
+        var indexedMatches = 0
+        for seed in 0..<Effort.seeds(200) {
+            var queries = RandomQueries(random: SplitMix64(seed: UInt64(seed)), hasArrays: seed % 3 > 0)
+            guard let definition = queries.index() else { continue }
+            var documents: [Document] = []
+            for _ in 0..<30 {
+                let document = Document([("_id", .integer(documents.count))] + queries.fields(["a", "b"], depth: 3))
+                if (try? definition.terms(of: document)) != nil { documents.append(document) }
+            }
+            let (index, ids) = (ModelIndex(definition, documents), ModelIndex(.id, documents))
+            let paths = definition.keyPattern.map(\.name)
+            for _ in 0..<40 {
+                let source = queries.filter(paths + paths + ["a"])
+                let sortPaths = (paths + ["_id"]).dropFirst(queries.below(2)).prefix(queries.below(3))
+                var context = QueryContext()
+                context.collator = queries.below(4) > 0 ? definition.collation : try Collation.parse(queries.collation())
+                let sort = try SortOrder(queries.pattern(Array(sortPaths)), context: context)
+                guard let filter = try? Filter(source, context: context), let (read, isSorted) = try read(filter, sort, index, ids)
+                else { continue }
+                let found = try read.filter { try filter.matches(documents[$0]) }
+                let expected = try documents.indices.filter { try filter.matches(documents[$0]) }
+                let keys = isSorted ? found.compactMap { try? sort.key(of: documents[$0]) } : []
+                let isInOrder = zip(keys, keys.dropFirst()).allSatisfy { !$1.lexicographicallyPrecedes($0) }
+                let differing = Set(expected).subtracting(found).sorted().map { Value.document(documents[$0]) }
+                let story: Value = [
+                    .document(definition.specification), .document(source), .document(sort.source), .array(differing),
+                ]
+                try #require(found.sorted() == expected && isInOrder, "seed \(seed): \(ExtendedJSON.text(story))")
+                indexedMatches += found.count
+            }
+        }
+        #expect(indexedMatches > 5000)
+    }
+
+    /// A filter, a sort, and a part of the plan's description.
+    static let choices: [(String, String, String)] = [
+        ("{'_id': 1, 'a': 2}", "{}", "EXPRESS_IXSCAN"),
+        ("{'_id': {'$gt': 1}}", "{'_id': -1}", "'direction':'backward','indexBounds':{'_id':['[inf, 1)']}"),
+        ("{'a': {'$in': [2, 1]}, 'b': {'$gte': 1, '$lt': 5}}", "{}", "{'a':['[1, 1]','[2, 2]'],'b':['(5, 1]']}"),
+        ("{'a': 1}", "{'b': 1, '_id': -1}", "{'stage':'FETCH','filter':{'a':{'$eq':1}},'inputStage':{'stage':'IXSCAN'"),
+        ("{'$or': [{'a': 1}, {'a': {'$gt': 7}}]}", "{}", "'a':['[1, 1]','(7, inf]']"),
+        ("{'$expr': {'$eq': ['$a', 3]}}", "{}", "'a':['[3, 3]']"),
+        ("{'a': {'$elemMatch': {'$gt': 1, '$lt': 3}}}", "{}", "'a':['(1, 3)']"),
+        ("{'s': 1, 'a': 1}", "{}", "'indexName':'sparse'"),
+        ("{'s': null}", "{}", "COLLSCAN"),
+        ("{'p': {'$gt': 20}}", "{}", "'indexName':'partial'"),
+        ("{'p': {'$gt': 5}}", "{}", "COLLSCAN"),
+        ("{'b': 1}", "{'b': 1}", "{'stage':'SORT'"),
+    ]
+
+    @Test(arguments: choices) func choosesPlan(filter: String, sort: String, expected: String) throws {
+        let indexes = try [
+            "{'key': {'a': 1, 'b': -1}, 'name': 'compound'}", "{'key': {'s': 1}, 'name': 'sparse', 'sparse': true, 'unique': true}",
+            "{'key': {'p': 1}, 'name': 'partial', 'partialFilterExpression': {'p': {'$gt': 10}}}",
+            "{'key': {'b': 1}, 'name': 'hidden', 'hidden': true}",
+        ].map { PlannerIndex(definition: try IndexDefinition(specification: queryDocument($0))) }
+        let (filter, sort) = try (Filter(queryDocument(filter), context: .init()), SortOrder(queryDocument(sort), context: .init()))
+        let plan = try QueryPlanner(filter: filter, sort: sort, indexes: indexes).plan()
+        let text = String(ExtendedJSON.text(.document(plan.winningPlan)).map { $0 == "\"" ? "'" : $0 })
+        #expect(
+            text.filter { $0 != " " }.contains(expected.filter { $0 != " " }) && plan.isSorted != expected.contains("SORT"),
+            "\(text)"
+        )
+    }
+
+    @Test func termsFollowArrays() throws {
+        let index = try IndexDefinition(specification: ["key": ["a.x": 1, "a.y": -1, "b": 1], "name": "i"])
+        let document = try queryDocument("{'a': [{'x': 2, 'y': 1}, {'x': 1}, {'x': 1.0}]}")
+        let values = try index.terms(of: document).map { index.keyValue(of: document, term: $0.bytes) }
+        #expect(values == [["a.x": 1, "a.y": .null, "b": .null], ["a.x": 2, "a.y": 1, "b": .null]])
+        #expect(#expect(throws: DocumentError.self) { try index.terms(of: ["a": [], "b": [1]]) }?.code == 171)
+        #expect(IndexDefinition(stored: index.stored)?.specification == index.specification)
+    }
+}
