@@ -8,6 +8,8 @@ package struct QueryContext: Sendable {
     package var collator: (any Collator)?
     /// The values of `let`, by name.
     package var variables: [String: Value] = [:]
+    /// The names of variables that are defined, but whose value is missing.
+    var missingVariables: Set<String> = []
     /// `$$NOW` and `$currentDate`, in milliseconds since 1970.
     package var now: Int64
     /// 64 random bits.
@@ -18,6 +20,8 @@ package struct QueryContext: Sendable {
     package var timeZoneFile: @Sendable (String) -> [UInt8]? = { _ in nil }
     /// The most bytes that a blocking stage may hold.
     package var memoryMax = 100 << 20
+    /// How many pipelines enclose the one being parsed.
+    var pipelineDepth = 0
 
     package init(now: Int64 = 0, random: @escaping @Sendable () -> UInt64 = { 0 }) {
         self.now = now

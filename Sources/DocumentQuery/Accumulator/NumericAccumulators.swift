@@ -1,0 +1,102 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import BSON
+
+/// `$sum` and `$avg`.
+final class SumAccumulator: Accumulator {
+    private let isAverage: Bool
+    private var summation = Summation()
+    var size: Int { 0 }
+
+    private init(isAverage: Bool) { self.isAverage = isAverage }
+
+    static func sum(_: QueryContext) -> any Accumulator { SumAccumulator(isAverage: false) }
+    static func average(_: QueryContext) -> any Accumulator { SumAccumulator(isAverage: true) }
+
+    func add(_ value: Value?) { summation.add(value) }
+
+    func result() -> Value {
+        guard isAverage else { return summation.total }
+        return summation.count == 0 ? .null : ArithmeticOperators.quotient(summation.total, .integer(summation.count))
+    }
+}
+
+/// `$stdDevPop` and `$stdDevSamp`, by Welford's method.
+final class DeviationAccumulator: Accumulator {
+    /// 1 for a sample, whose mean is an estimate.
+    private let correction: Double
+    private var count = 0.0
+    private var mean = 0.0
+    private var squares = 0.0
+    var size: Int { 0 }
+
+    private init(correction: Double) { self.correction = correction }
+
+    static func population(_: QueryContext) -> any Accumulator { DeviationAccumulator(correction: 0) }
+    static func sample(_: QueryContext) -> any Accumulator { DeviationAccumulator(correction: 1) }
+
+    func add(_ value: Value?) {
+        guard let number = value?.asDouble else { return }
+        count += 1
+        let distance = number - mean
+        mean += distance / count
+        squares += distance * (number - mean)
+    }
+
+    func result() -> Value { count > correction ? .double((squares / (count - correction)).squareRoot()) : .null }
+}
+
+/// `$percentile` and `$median`.
+///
+/// The result is exact, although the method is named "approximate".
+final class PercentileAccumulator: Accumulator {
+    /// From 0 to 1; nil for the median.
+    private let ranks: [Double]?
+    private var numbers: [Double] = []
+    var size: Int { numbers.count * MemoryLayout<Double>.stride }
+
+    init(_ ranks: [Double]?) { self.ranks = ranks }
+
+    static func parse(
+        _ name: String,
+        _ operand: Value,
+        _ parser: ExpressionParser
+    ) throws -> (input: ExpressionNode, ranks: [Double]?) {
+        let isMedian = name == "$median"
+        let fields: KeyValuePairs<String, ErrorCode?> =
+            isMedian ? ["input": 40414, "method": 40414] : ["input": 40414, "method": 40414, "p": 40414]
+        let given = try Parameters(fields, notDocument: isMedian ? 7_436_100 : 7_429_703, unknown: .unknownField).read(
+            operand,
+            of: name
+        )
+        guard given[1]?.asString == "approximate" else {
+            let code: ErrorCode = given[1]?.type == .string ? .badValue : .typeMismatch
+            throw DocumentError(code, name, expected: "the method \"approximate\"", got: given[1])
+        }
+        let input = try parser.parse(given[0] ?? .null)
+        if isMedian { return (input, nil) }
+        func invalid(_ code: ErrorCode) -> DocumentError {
+            DocumentError(code, name, expected: "a constant array of numbers from 0 to 1 as p", got: given[2])
+        }
+        guard let constant = try parser.parse(given[2] ?? .null).constant else { throw invalid(7_750_300) }
+        guard let elements = constant.asArray, !elements.isEmpty else { throw invalid(7_750_301) }
+        let ranks = try elements.map { element in
+            guard let rank = element.asDouble else { throw invalid(7_750_302) }
+            guard rank >= 0, rank <= 1 else { throw invalid(7_750_303) }
+            return rank
+        }
+        return (input, ranks)
+    }
+
+    func add(_ value: Value?) {
+        if let number = value?.asDouble, !number.isNaN { numbers.append(number) }
+    }
+
+    func result() -> Value {
+        numbers.sort()
+        let values = (ranks ?? [0.5]).map { rank in
+            numbers.isEmpty ? Value.null : .double(numbers[max(0, Int((rank * Double(numbers.count)).rounded(.up)) - 1)])
+        }
+        return ranks == nil ? values[0] : .array(values)
+    }
+}

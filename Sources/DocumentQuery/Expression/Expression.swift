@@ -1,0 +1,132 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import BSON
+
+/// An aggregation expression, parsed once and evaluated for each document.
+package struct Expression: Sendable {
+    private let node: ExpressionNode
+
+    package init(_ value: Value, context: QueryContext) throws(DocumentError) {
+        node = try withDocumentError { try ExpressionParser(context).parse(value) }
+    }
+
+    /// Nil stands for a missing value.
+    package func evaluate(_ root: Document) throws(DocumentError) -> Value? {
+        try withDocumentError { try node.evaluate(root) }
+    }
+
+    /// The value, if it is the same for all documents.
+    package var constant: Value? { node.constant }
+}
+
+/// The document and the variables that an expression sees.
+struct Scope {
+    let root: Document
+    /// The variables of enclosing operators such as `$let` and `$map`, outermost first.
+    var variables: [Value?] = []
+}
+
+/// A parsed expression or a part of one.
+enum ExpressionNode: Sendable {
+    case literal(Value?)
+    /// A value computed from the command's variables.
+    ///
+    /// An operator that fails on it fails when it is evaluated, not when it is parsed.
+    case parameter(Value?)
+    /// A path in the root document; the document itself if nil.
+    case field(ExpressionPath?)
+    case variable(index: Int, ExpressionPath?)
+    case call(CallSite)
+
+    func evaluate(_ root: Document) throws -> Value? { try evaluate(in: Scope(root: root)) }
+
+    func evaluate(in scope: Scope) throws -> Value? {
+        switch self {
+        case .literal(let value), .parameter(let value): value
+        case .field(nil): .document(scope.root)
+        case .field(let path?): path.value(in: scope.root)
+        case .variable(let index, nil): scope.variables[index]
+        case .variable(let index, let path?): path.value(in: scope.variables[index])
+        case .call(let site): try site.function(Call(site: site, scope: scope))
+        }
+    }
+
+    var isLiteral: Bool { if case .literal = self { true } else { false } }
+
+    var isConstant: Bool {
+        switch self {
+        case .literal, .parameter: true
+        default: false
+        }
+    }
+
+    var constant: Value? {
+        switch self {
+        case .literal(let value), .parameter(let value): value
+        default: nil
+        }
+    }
+}
+
+extension QueryContext {
+    /// Evaluates the `let` of a command and adds its variables.
+    package mutating func bind(`let` definitions: Document) throws(DocumentError) {
+        for field in definitions {
+            let value = try withDocumentError { () throws -> Value? in
+                guard ExpressionParser.systemVariables.contains(field.name) == false else {
+                    throw DocumentError(4_738_901, "let cannot set the system variable \(field.name)")
+                }
+                try ExpressionParser.checkVariableName(field.name, isDefinition: true)
+                var parser = ExpressionParser(self)
+                parser.hasDocument = false
+                return try parser.parse(field.value).evaluate(Document())
+            }
+            bind(field.name, to: value)
+        }
+    }
+
+    mutating func bind(_ name: String, to value: Value?) {
+        variables[name] = value
+        if value == nil { missingVariables.insert(name) }
+    }
+}
+
+/// Gives `body` a typed error.
+///
+/// Expressions and stages throw only `DocumentError`, but their closures are shorter untyped.
+func withDocumentError<Result>(_ body: () throws -> Result) throws(DocumentError) -> Result {
+    do { return try body() } catch { throw DocumentError(wrapping: error) }
+}
+
+extension DocumentError {
+    init(wrapping error: any Error) { self = error as? DocumentError ?? DocumentError(.internalError, "\(error)") }
+
+    /// `subject` got the wrong kind of value, or none.
+    init(_ code: ErrorCode, _ subject: String, expected: String, got value: Value?) {
+        let found = value.map { "\(ExtendedJSON.excerpt($0)) of type \($0.type.name)" } ?? "a missing value"
+        self.init(code, "\(subject) needs \(expected), got \(found)")
+    }
+}
+
+extension String {
+    /// The start of a user's text, escaped and in quotes, for an error message.
+    var excerpt: String { ExtendedJSON.excerpt(.string(self)) }
+
+    /// Whether it begins with a dollar sign.
+    ///
+    /// `hasPrefix` would compare whole characters.
+    var startsWithDollar: Bool { utf8.first == UInt8(ascii: "$") }
+
+    func hasSameBytes(as other: String) -> Bool { utf8.count == other.utf8.count && utf8.elementsEqual(other.utf8) }
+
+    func droppingBytes(_ count: Int) -> String { String(decoding: utf8.dropFirst(count), as: UTF8.self) }
+}
+
+extension Value? {
+    /// Nil for null, undefined and missing.
+    var nonNull: Value? { self?.isNullish == false ? self : nil }
+
+    var isTruthy: Bool { self?.isTruthy ?? false }
+
+    var asExactInt32: Int? { self?.asExactInt64.flatMap { Int32(exactly: $0) }.map { Int($0) } }
+}

@@ -1,0 +1,122 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import BSON
+
+/// Turns BSON into expression nodes: resolves variables, checks arguments and folds constants.
+struct ExpressionParser {
+    static let systemVariables = ["ROOT", "REMOVE", "NOW", "CLUSTER_TIME", "USER_ROLES", "SEARCH_META"]
+
+    let context: QueryContext
+    /// False where there is no input document to refer to.
+    var hasDocument = true
+    /// The names of `Scope.variables`.
+    private var variables: [String] = []
+    private var depth = 0
+
+    init(_ context: QueryContext) { self.context = context }
+
+    /// A parser for the body of an operator that defines variables.
+    func defining(_ names: [String]) throws -> ExpressionParser {
+        for name in names { try Self.checkVariableName(name, isDefinition: true) }
+        var inner = self
+        inner.variables += names
+        return inner
+    }
+
+    func parse(_ value: Value) throws -> ExpressionNode {
+        guard depth < ValueLimits.depthMax else {
+            throw DocumentError(.overflow, "the expression is nested more than \(ValueLimits.depthMax) levels deep")
+        }
+        var inner = self
+        inner.depth += 1
+        switch value {
+        case .string(let text) where text.startsWithDollar: return try reference(text)
+        case .document(let document): return try inner.object(document)
+        case .array(let elements): return try call("an array", elements.map(inner.parse), ArrayOperators.literal)
+        default:
+            try ValueLimits.checkLiteral(value)
+            return .literal(value)
+        }
+    }
+
+    /// A node that applies `function`.
+    ///
+    /// With constant arguments it is applied at once.
+    func call(_ name: String, _ arguments: [ExpressionNode?], _ function: @escaping Call.Function) throws -> ExpressionNode {
+        let node = ExpressionNode.call(CallSite(name, arguments, context, function))
+        if arguments.allSatisfy({ $0?.isLiteral ?? true }) { return .literal(try node.evaluate(Document())) }
+        guard arguments.allSatisfy({ $0?.isConstant ?? true }) else { return node }
+        do { return .parameter(try node.evaluate(Document())) } catch { return node }
+    }
+
+    private func object(_ document: Document) throws -> ExpressionNode {
+        if let first = document.first, first.name.startsWithDollar {
+            guard document.count(where: { _ in true }) == 1 else {
+                throw DocumentError(15983, "an operator", expected: "a document of one field", got: .document(document))
+            }
+            guard let known = ExpressionOperator.all[first.name] else {
+                throw DocumentError(.invalidPipelineOperator, "unknown expression operator \(first.name.excerpt)")
+            }
+            return try known.parse(first.name, first.value, self)
+        }
+        let names = document.map(\.name)
+        var seen: Set<[UInt8]> = []
+        for name in names {
+            try ExpressionPath.checkName(name)
+            guard seen.insert(Array(name.utf8)).inserted else { throw DocumentError(16406, "duplicate field \(name.excerpt)") }
+        }
+        return try call("a document", document.map { try parse($0.value) }) { call in
+            var builder = DocumentBuilder()
+            for index in names.indices {
+                if let value = try call[index] { try builder.appendWithinLimit(names[index], value) }
+            }
+            return .document(try ValueLimits.checked(builder.finish()))
+        }
+    }
+
+    private func reference(_ text: String) throws -> ExpressionNode {
+        guard text.utf8.count > 1 else { throw DocumentError(16872, "\"$\" is not a field path; use $literal for a dollar sign") }
+        let rest = text.droppingBytes(1)
+        guard rest.startsWithDollar else { return try variable("CURRENT", ExpressionPath(rest)) }
+        let name = String(decoding: rest.utf8.dropFirst().prefix { $0 != UInt8(ascii: ".") }, as: UTF8.self)
+        try Self.checkVariableName(name, isDefinition: false)
+        let parts = try ExpressionPath(rest.droppingBytes(1)).parts.dropFirst()
+        return try variable(name, parts.isEmpty ? nil : ExpressionPath(parts: Array(parts)))
+    }
+
+    private func variable(_ name: String, _ path: ExpressionPath?) throws -> ExpressionNode {
+        if let index = variables.lastIndex(where: name.hasSameBytes) { return .variable(index: index, path) }
+        let value: Value?
+        switch name {
+        case "ROOT", "CURRENT":
+            guard hasDocument else { throw DocumentError(4_890_500, "the let of a command cannot refer to fields") }
+            return .field(path)
+        case "REMOVE": return .literal(nil)
+        case "NOW": value = .date(context.now)
+        case "CLUSTER_TIME": value = .timestamp(seconds: UInt32(clamping: context.now / 1000), increment: 1)
+        case "USER_ROLES": value = .array([])
+        case "SEARCH_META": throw DocumentError(6_347_902, "$$SEARCH_META needs a $search stage")
+        default:
+            value = context.variables[name]
+            guard value != nil || context.missingVariables.contains(name) else {
+                throw DocumentError(17276, "undefined variable \(name.excerpt)")
+            }
+        }
+        guard let path else { return .parameter(value) }
+        return .parameter(path.value(in: value))
+    }
+
+    static func checkVariableName(_ name: String, isDefinition: Bool) throws {
+        func isLower(_ byte: UInt8) -> Bool { byte >= 0x80 || (UInt8(ascii: "a")...UInt8(ascii: "z")).contains(byte) }
+        func isLetter(_ byte: UInt8) -> Bool { isLower(byte | 0x20) }
+        let startsWell = name.utf8.first.map(isDefinition && name != "CURRENT" ? isLower : isLetter) ?? false
+        guard startsWell, name.utf8.allSatisfy({ isLetter($0) || $0.isASCIIDigit || $0 == UInt8(ascii: "_") }) else {
+            let rule = "a lowercase letter, then letters, digits and underscores"
+            throw DocumentError(.failedToParse, "\(name.excerpt) is not a variable name: \(rule)")
+        }
+    }
+}
+
+extension UInt8 {
+    fileprivate var isASCIIDigit: Bool { self &- UInt8(ascii: "0") < 10 }
+}

@@ -1,0 +1,203 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import BSON
+internal import Glibc
+
+/// String operators.
+///
+/// They work on bytes or code points, never on Swift's characters, and ignore the collation.
+enum StringOperators {
+    static let table: ExpressionOperator.Table = [
+        "$concat": ExpressionOperator(variadic: concatenate),
+        "$toLower": ExpressionOperator(1, lowercase),
+        "$toUpper": ExpressionOperator(1, uppercase),
+        "$strcasecmp": ExpressionOperator(2, compareIgnoringCase),
+        "$strLenBytes": ExpressionOperator(1, byteCount),
+        "$strLenCP": ExpressionOperator(1, codePointCount),
+        "$substr": ExpressionOperator(3, substringBytes),
+        "$substrBytes": ExpressionOperator(3, substringBytes),
+        "$substrCP": ExpressionOperator(3, substringCodePoints),
+        "$indexOfBytes": ExpressionOperator(2...4, indexOfBytes),
+        "$indexOfCP": ExpressionOperator(2...4, indexOfCodePoints),
+        "$split": ExpressionOperator(2, split),
+        "$trim": trim(start: true, end: true),
+        "$ltrim": trim(start: true, end: false),
+        "$rtrim": trim(start: false, end: true),
+        "$replaceOne": replace(countMax: 1),
+        "$replaceAll": replace(countMax: .max),
+    ]
+
+    private static let whitespace = Set("\0 \t\n\u{B}\u{C}\r\u{A0}\u{1680}".unicodeScalars.map(\.value) + Array(0x2000...0x200A))
+
+    static func text(_ bytes: some Collection<UInt8>) -> Value { .string(String(decoding: bytes, as: UTF8.self)) }
+
+    static func isContinuation(_ byte: UInt8) -> Bool { byte & 0xC0 == 0x80 }
+
+    /// The text of an argument of the operators that also take numbers and dates.
+    private static func coerced(_ call: Call, _ index: Int) throws -> String {
+        switch try call[index].nonNull {
+        case nil: return ""
+        case .string(let text), .symbol(let text), .code(let text): return text
+        case .int32(let number): return String(number)
+        case .int64(let number): return String(number)
+        case .decimal(let number): return number.description
+        case .double(let number):
+            var buffer = [CChar](repeating: 0, count: 32)
+            let count = withVaList([number]) { vsnprintf(&buffer, 32, "%g", $0) }
+            return String(decoding: buffer.prefix(Int(count)).map { UInt8(bitPattern: $0) }, as: UTF8.self)
+        case .date(let time): return try DateFormat.iso.text(of: time, in: .utc)
+        case .timestamp(let seconds, let increment):
+            let time = CivilTime(milliseconds: Int(seconds) * 1000)
+            let clock = try DateFormat("%H:%M:%S").text(of: Int64(seconds) * 1000, in: .utc)
+            return "\(DateFormat.monthNames[time.month - 1].prefix(3)) \(time.day < 10 ? " " : "")\(time.day) \(clock):\(increment)"
+        case let other: throw call.error(16007, "a string, a number or a date", got: other)
+        }
+    }
+
+    private static func concatenate(_ call: Call) throws -> Value? {
+        var result = ""
+        for index in 0..<call.count {
+            guard let value = try call[index].nonNull else { return .null }
+            result += try call.string(value, else: 16702)
+            try ValueLimits.checkStringSize(result.utf8.count)
+        }
+        return .string(result)
+    }
+
+    private static func flippingCase(_ text: String, from first: Unicode.Scalar) -> [UInt8] {
+        text.utf8.map { $0 &- UInt8(ascii: first) < 26 ? $0 ^ 0x20 : $0 }
+    }
+
+    private static func lowercase(_ call: Call) throws -> Value? { text(flippingCase(try coerced(call, 0), from: "A")) }
+
+    private static func uppercase(_ call: Call) throws -> Value? { text(flippingCase(try coerced(call, 0), from: "a")) }
+
+    private static func compareIgnoringCase(_ call: Call) throws -> Value? {
+        let (a, b) = try (flippingCase(coerced(call, 0), from: "a"), flippingCase(coerced(call, 1), from: "a"))
+        return .int32(a == b ? 0 : a.lexicographicallyPrecedes(b) ? -1 : 1)
+    }
+
+    private static func byteCount(_ call: Call) throws -> Value? { .integer(try call.string(call[0], else: 34473).utf8.count) }
+
+    private static func codePointCount(_ call: Call) throws -> Value? {
+        .integer(try call.string(call[0], else: 34471).unicodeScalars.count)
+    }
+
+    private static func substringBytes(_ call: Call) throws -> Value? {
+        let bytes = try coerced(call, 0).utf8
+        let (first, second) = try (call[1], call[2])
+        _ = try (call.double(first, else: 16034), call.double(second, else: 16035))
+        let start = try call.truncatedInt64(first, notNumber: 16034)
+        guard start >= 0 else { throw call.error(50752, "a start that is not negative", got: first) }
+        let length = try call.truncatedInt64(second, notNumber: 16035)
+        let rest = bytes.dropFirst(Int(start))
+        let count = length < 0 ? rest.count : Int(length)
+        if rest.first.map(isContinuation) == true { throw call.error(28656, "a start between two characters", got: first) }
+        if rest.dropFirst(count).first.map(isContinuation) == true {
+            throw call.error(28657, "a length that ends between two characters", got: second)
+        }
+        return text(rest.prefix(count))
+    }
+
+    private static func substringCodePoints(_ call: Call) throws -> Value? {
+        let scalars = try coerced(call, 0).unicodeScalars
+        let start = try call.int32(call[1], notNumber: 34450, notWhole: 34451)
+        let length = try call.int32(call[2], notNumber: 34452, notWhole: 34453)
+        guard length >= 0 else { throw call.error(34454, "a length that is not negative", got: .integer(length)) }
+        guard start >= 0 else { throw call.error(34455, "a start that is not negative", got: .integer(start)) }
+        return .string(String(scalars.dropFirst(start).prefix(length)))
+    }
+
+    /// The index of the first occurrence, by the method of Knuth, Morris and Pratt.
+    private static func find(_ needle: [UInt8], in bytes: ArraySlice<UInt8>) -> Int? {
+        if needle.isEmpty { return bytes.startIndex }
+        var fallbacks = [0, 0]
+        func advance(_ matched: Int, by byte: UInt8) -> Int {
+            var matched = matched
+            while matched > 0, needle[matched] != byte { matched = fallbacks[matched] }
+            return needle[matched] == byte ? matched + 1 : 0
+        }
+        for index in 1..<needle.count { fallbacks.append(advance(fallbacks[index], by: needle[index])) }
+        var matched = 0
+        for index in bytes.indices {
+            matched = advance(matched, by: bytes[index])
+            if matched == needle.count { return index + 1 - matched }
+        }
+        return nil
+    }
+
+    private static func indexOfBytes(_ call: Call) throws -> Value? {
+        guard let input = try call[0].nonNull else { return .null }
+        let (bytes, needle) = try (Array(call.string(input, else: 40091).utf8), Array(call.string(call[1], else: 40092).utf8))
+        let (start, end) = try call.searchBounds(notWhole: 40096, negative: 40097)
+        guard start <= min(end, bytes.count) else { return .int32(-1) }
+        return .integer(find(needle, in: bytes[start..<min(end, bytes.count)]) ?? -1)
+    }
+
+    private static func indexOfCodePoints(_ call: Call) throws -> Value? {
+        guard let input = try call[0].nonNull else { return .null }
+        let (text, needle) = try (call.string(input, else: 40093), Array(call.string(call[1], else: 40094).utf8))
+        let (start, end) = try call.searchBounds(notWhole: 40096, negative: 40097)
+        if text.isEmpty, needle.isEmpty, start == 0 { return .int32(0) }
+        let bytes = Array(String(text.unicodeScalars.dropFirst(start)).utf8)
+        guard !bytes.isEmpty, let found = find(needle, in: bytes[...]) else { return .int32(-1) }
+        let index = start + bytes[..<found].count { !isContinuation($0) }
+        return .integer(index < end ? index : -1)
+    }
+
+    private static func split(_ call: Call) throws -> Value? {
+        guard case (let input?, let second?) = try (call[0].nonNull, call[1].nonNull) else { return .null }
+        var rest = Array(try call.string(input, else: 40085).utf8)[...]
+        let separator = Array(try call.string(second, else: 40086).utf8)
+        guard !separator.isEmpty else { throw call.error(40087, "a separator that is not empty", got: second) }
+        var parts = BoundedArray()
+        while let found = find(separator, in: rest) {
+            try parts.append(text(rest[..<found]))
+            rest = rest[(found + separator.count)...]
+        }
+        try parts.append(text(rest))
+        return parts.value
+    }
+
+    private static func trim(start: Bool, end: Bool) -> ExpressionOperator {
+        ExpressionOperator(Parameters(["input": 50695, "chars": nil], notDocument: 50696, unknown: 50694)) { call in
+            guard let input = try call[0].nonNull else { return .null }
+            var scalars = try call.string(input, else: 50699).unicodeScalars[...]
+            var unwanted = whitespace
+            if call.has(1) {
+                guard let given = try call[1].nonNull else { return .null }
+                unwanted = Set(try call.string(given, else: 50700).unicodeScalars.map(\.value))
+            }
+            while start, let first = scalars.first, unwanted.contains(first.value) { scalars = scalars.dropFirst() }
+            while end, let last = scalars.last, unwanted.contains(last.value) { scalars = scalars.dropLast() }
+            return .string(String(scalars))
+        }
+    }
+
+    private static func replace(countMax: Int) -> ExpressionOperator {
+        let parameters = Parameters(["input": 51749, "find": 51748, "replacement": 51747], notDocument: 51751, unknown: 51750)
+        return ExpressionOperator(parameters) { call in
+            func bytes(_ index: Int, else code: ErrorCode) throws -> [UInt8]? {
+                try call[index].nonNull.map { Array(try call.string($0, else: code).utf8) }
+            }
+            let arguments = try (bytes(0, else: 10_503_904), bytes(1, else: 10_503_901), bytes(2, else: 10_503_902))
+            guard case (let input?, let needle?, let replacement?) = arguments else { return .null }
+            var (result, rest, count) = ([UInt8](), input[...], 0)
+            while count < countMax, let found = find(needle, in: rest) {
+                result += rest[..<found]
+                result += replacement
+                try ValueLimits.checkStringSize(result.count)
+                rest = rest[(found + needle.count)...]
+                count += 1
+                guard needle.isEmpty else { continue }
+                // The empty string occurs before each character and at the end.
+                if rest.isEmpty { break }
+                let length = 1 + rest.dropFirst().prefix(while: isContinuation).count
+                result += rest.prefix(length)
+                rest = rest.dropFirst(length)
+            }
+            try ValueLimits.checkStringSize(result.count + rest.count)
+            return text(result + rest)
+        }
+    }
+}

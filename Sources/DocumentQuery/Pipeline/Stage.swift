@@ -1,0 +1,91 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import BSON
+
+/// A parsed stage of a pipeline.
+///
+/// It holds no state, so it can run any number of times.
+///
+/// A stream reads at most one batch of its input for each batch that it gives, and gives an empty one if it has no result yet.
+/// `$facet` relies on that to feed several pipelines in turn.
+protocol Stage: Sendable {
+    var ordering: StageOrdering { get }
+
+    func stream(over input: any DocumentStream, access: any CollectionAccess) -> any DocumentStream
+}
+
+/// What the order of a stage's input does to its output.
+enum StageOrdering {
+    /// Only the order of the output depends on it.
+    case passes
+    /// The documents depend on it.
+    case shows
+    /// Nothing that is promised depends on it.
+    case hides
+}
+
+/// To add a stage, write its type and add one line here.
+enum StageTable {
+    typealias Parse = @Sendable (_ operand: Value, QueryContext) throws -> [any Stage]
+
+    private static let parsers: [String: Parse] = [
+        "$addFields": one(TransformStage.addFields),
+        "$count": one(CountStage.init),
+        "$facet": one(FacetStage.init),
+        "$group": one(GroupStage.init),
+        "$limit": one(LimitStage.init),
+        "$lookup": one(LookupStage.init),
+        "$match": one(MatchStage.init),
+        "$project": one(TransformStage.project),
+        "$replaceRoot": one(TransformStage.replaceRoot),
+        "$replaceWith": one(TransformStage.replaceWith),
+        "$sample": one(SampleStage.init),
+        "$set": one(TransformStage.addFields),
+        "$skip": one(SkipStage.init),
+        "$sort": one(SortStage.init),
+        "$sortByCount": GroupStage.sortByCount,
+        "$unset": one(TransformStage.unset),
+        "$unwind": one(UnwindStage.init),
+    ]
+
+    /// Stages of MongoDB that Tholos does not have.
+    private static let unsupported: [String: ErrorCode] = [
+        "$changeStream": 40573, "$changeStreamSplitLargeEvent": 40573, "$search": 31082, "$searchMeta": 31082,
+        "$vectorSearch": 31082,
+        "$listSearchIndexes": 31082, "$geoNear": 115, "$currentOp": 115, "$listSessions": 115, "$listLocalSessions": 115,
+        "$planCacheStats": 115, "$querySettings": 115, "$queryStats": 115,
+    ]
+
+    private static func one(_ parse: @escaping @Sendable (Value, QueryContext) throws -> any Stage) -> Parse {
+        { [try parse($0, $1)] }
+    }
+
+    /// The only field of a stage's document.
+    static func field(of specification: Value) throws -> Field {
+        guard let document = specification.asDocument else {
+            throw DocumentError(.typeMismatch, "a pipeline", expected: "documents as its stages", got: specification)
+        }
+        guard let field = document.first, document.count(where: { _ in true }) == 1 else {
+            throw DocumentError(40323, "a stage", expected: "exactly one field", got: specification)
+        }
+        return field
+    }
+
+    static func parse(_ field: Field, _ context: QueryContext) throws -> [any Stage] {
+        if let code = unsupported[field.name] { throw DocumentError(code, "the stage \(field.name) is not supported") }
+        guard let parse = parsers[field.name] else { throw DocumentError(40324, "unknown pipeline stage \(field.name.excerpt)") }
+        return try parse(field.value, context)
+    }
+}
+
+extension QueryContext {
+    /// Throws if a blocking stage holds more than `memoryMax`.
+    func checkMemory(_ size: Int, of name: String) throws(DocumentError) {
+        guard size > memoryMax else { return }
+        let advice = "filter or project the documents first, or add a limit or an index"
+        throw DocumentError(
+            .queryExceededMemoryLimitNoDiskUseAllowed,
+            "\(name) needs more than \(memoryMax) bytes of memory; \(advice)"
+        )
+    }
+}

@@ -1,0 +1,35 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import BSON
+
+struct CountStage: Stage {
+    private let name: String
+    private let context: QueryContext
+    var ordering: StageOrdering { .hides }
+
+    init(_ operand: Value, _ context: QueryContext) throws {
+        func invalid(_ code: ErrorCode) -> DocumentError {
+            DocumentError(code, "$count", expected: "a field name other than _id, without dots or a leading $", got: operand)
+        }
+        guard let name = operand.asString else { throw invalid(40156) }
+        if name.isEmpty { throw invalid(40157) }
+        if name.startsWithDollar { throw invalid(40158) }
+        if name.utf8.contains(0) { throw invalid(40159) }
+        if name.utf8.contains(UInt8(ascii: ".")) { throw invalid(40160) }
+        if name == "_id" { throw invalid(9_039_800) }
+        self.name = name
+        self.context = context
+    }
+
+    func stream(over input: any DocumentStream, access: any CollectionAccess) -> any DocumentStream {
+        BlockingStream(input, context, Counter(name: name))
+    }
+
+    private struct Counter: Collector {
+        let name: String
+        var total = 0
+
+        mutating func add(_: Document) { total += 1 }
+        func finish() -> [Document] { total == 0 ? [] : [[name: .integer(total)]] }
+    }
+}

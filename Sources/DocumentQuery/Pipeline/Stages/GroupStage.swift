@@ -1,0 +1,111 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import BSON
+
+struct GroupStage: Stage {
+    let key: ExpressionNode
+    let fields: AccumulatedFields
+    let context: QueryContext
+    var ordering: StageOrdering { fields.needsOrder ? .shows : .hides }
+
+    func stream(over input: any DocumentStream, access: any CollectionAccess) -> any DocumentStream {
+        BlockingStream(input, context, Groups(stage: self, keys: ValueSet(collator: context.collator)))
+    }
+
+    /// Groups come in the order of their first documents.
+    private struct Groups: Collector {
+        let stage: GroupStage
+        var keys: ValueSet
+        var groups: [[any Accumulator]] = []
+        var size = 0
+
+        mutating func add(_ document: Document) throws {
+            let key = try stage.key.evaluate(document) ?? .null
+            let index = try keys.index(of: key) ?? addGroup(key)
+            size += try stage.fields.add(document, to: groups[index])
+            try stage.context.checkMemory(size, of: "$group")
+        }
+
+        private mutating func addGroup(_ key: Value) throws -> Int {
+            groups.append(try stage.fields.accumulators(for: key))
+            // The key is held both decoded and encoded. The rest is an estimate for the table and the accumulators.
+            size += 2 * (try ValueLimits.size(of: key)) + 64 * (1 + groups[0].count)
+            return keys.insert(key.detached).index
+        }
+
+        func finish() throws -> [Document] { try zip(keys.values, groups).map(stage.fields.document) }
+    }
+}
+
+extension GroupStage {
+    init(_ operand: Value, _ context: QueryContext) throws {
+        guard let document = operand.asDocument else { throw DocumentError(15947, "$group", expected: "a document", got: operand) }
+        let fields = try AccumulatedFields(document.settingField("_id", to: nil), context)
+        guard let id = document["_id"] else { throw DocumentError(15955, "$group needs an _id; null makes one group of all") }
+        let parts = id.asDocument.map { $0.first?.name.startsWithDollar == true ? [] : Array($0) } ?? []
+        if parts.contains(where: { $0.type.isNumber || $0.type == .bool }) {
+            throw DocumentError(17390, "the _id of $group", expected: "expressions such as \"$field\", not a projection", got: id)
+        }
+        // MongoDB keeps a key of one field as its bare value, so a missing value becomes null there too.
+        let key: Value = parts.count == 1 ? [parts[0].name: ["$ifNull": [parts[0].value, .null]]] : id
+        self.init(key: try ExpressionParser(context).parse(key), fields: fields, context: context)
+    }
+
+    static func sortByCount(_ operand: Value, _ context: QueryContext) throws -> [any Stage] {
+        guard (operand.asString ?? operand.asDocument?.first?.name)?.startsWithDollar == true else {
+            let code: ErrorCode = operand.type == .document ? 40147 : operand.type == .string ? 40148 : 40149
+            throw DocumentError(code, "$sortByCount", expected: "a path such as \"$field\" or an operator", got: operand)
+        }
+        return [try GroupStage(["_id": operand, "count": ["$sum": 1]], context), try SortStage(["count": -1], context)]
+    }
+}
+
+/// The output fields of a stage that groups, each with its accumulator.
+struct AccumulatedFields: Sendable {
+    private let fields: [(name: String, definition: AccumulatorDefinition)]
+
+    init(_ specification: Document, _ context: QueryContext) throws {
+        var names: Set<[UInt8]> = [Array("_id".utf8)]
+        fields = try specification.map { field in
+            func invalid(_ code: ErrorCode, _ problem: String) -> DocumentError {
+                DocumentError(code, "the output field \(field.name.excerpt) \(problem)")
+            }
+            guard let document = field.value.asDocument, let call = document.first, call.name.startsWithDollar else {
+                throw invalid(40234, "needs an accumulator, such as {$sum: 1}")
+            }
+            if field.name.utf8.contains(UInt8(ascii: ".")) { throw invalid(40235, "cannot have a dot") }
+            if field.name.startsWithDollar { throw invalid(40236, "cannot begin with $") }
+            if document.count(where: { _ in true }) > 1 { throw invalid(40238, "has more than one accumulator") }
+            if call.type == .array { throw invalid(40237, "has an array of arguments; an accumulator takes one") }
+            guard names.insert(Array(field.name.utf8)).inserted else {
+                throw invalid(field.name == "_id" ? 15948 : 16406, "occurs twice")
+            }
+            guard let definition = try AccumulatorDefinition.parse(call.name, call.value, ExpressionParser(context)) else {
+                throw invalid(15952, "has the unknown accumulator \(call.name.excerpt)")
+            }
+            return (field.name, definition)
+        }
+    }
+
+    var needsOrder: Bool { fields.contains { $0.definition.needsOrder } }
+
+    func accumulators(for key: Value) throws -> [any Accumulator] { try fields.map { try $0.definition.make(key) } }
+
+    /// Returns by how many bytes the accumulators have grown.
+    func add(_ document: Document, to accumulators: [any Accumulator]) throws -> Int {
+        var growth = 0
+        for (field, accumulator) in zip(fields, accumulators) {
+            growth -= accumulator.size
+            try accumulator.add(field.definition.argument.evaluate(document))
+            growth += accumulator.size
+        }
+        return growth
+    }
+
+    func document(key: Value, accumulators: [any Accumulator]) throws -> Document {
+        var builder = DocumentBuilder()
+        builder.append("_id", key)
+        for (field, accumulator) in zip(fields, accumulators) { try builder.appendWithinLimit(field.name, accumulator.result()) }
+        return try ValueLimits.checked(builder.finish())
+    }
+}

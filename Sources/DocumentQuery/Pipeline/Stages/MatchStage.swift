@@ -1,0 +1,19 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import BSON
+
+struct MatchStage: Stage {
+    let filter: Filter
+    private let context: QueryContext
+    var ordering: StageOrdering { .passes }
+
+    init(_ operand: Value, _ context: QueryContext) throws {
+        guard let document = operand.asDocument else { throw DocumentError(15959, "$match", expected: "a document", got: operand) }
+        filter = try Filter(document, context: context)
+        self.context = context
+    }
+
+    func stream(over input: any DocumentStream, access: any CollectionAccess) -> any DocumentStream {
+        FlatMapStream(input, context) { OptionalDocument(try filter.matches($0) ? $0 : nil) }
+    }
+}

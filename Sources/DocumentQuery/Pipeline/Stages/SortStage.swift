@@ -1,0 +1,65 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import BSON
+
+struct SortStage: Stage {
+    let order: SortOrder
+    /// How many documents later stages need at most.
+    var limit: Int?
+    private let context: QueryContext
+    /// Ties keep their order.
+    var ordering: StageOrdering { .shows }
+
+    init(_ operand: Value, _ context: QueryContext) throws {
+        guard let fields = operand.asDocument else { throw DocumentError(15973, "$sort", expected: "a document", got: operand) }
+        guard !fields.isEmpty else { throw DocumentError(15976, "$sort needs at least one field") }
+        order = try SortOrder(fields, context: context, allowsNatural: false)
+        self.context = context
+    }
+
+    func stream(over input: any DocumentStream, access: any CollectionAccess) -> any DocumentStream {
+        BlockingStream(input, context, Sorter(limit: limit, context: context, key: order.key))
+    }
+}
+
+/// Sorts the result of a scan.
+///
+/// Ties come in `_id` order, whatever the order of the scan.
+package final class SortStream: DocumentStream {
+    private let sorted: BlockingStream
+
+    /// - Parameter limit: how many documents to keep, those that will be skipped included.
+    package init(_ input: any DocumentStream, order: SortOrder, limit: Int?, context: QueryContext) {
+        let sorter = Sorter(limit: limit, context: context) { document in
+            var key = try order.key(of: document)
+            if let id = document["_id"] { OrderedKey.append(id, to: &key) }
+            return key
+        }
+        sorted = BlockingStream(input, context, sorter)
+    }
+
+    package func next(wanted: Int) async throws(DocumentError) -> [Document]? { try await sorted.next(wanted: wanted) }
+}
+
+/// Collects the documents with the least keys.
+struct Sorter: Collector {
+    private var documents: TopK<Document>
+    private let context: QueryContext
+    private let key: (Document) throws -> [UInt8]
+
+    init(limit: Int?, context: QueryContext, key: @escaping (Document) throws -> [UInt8]) {
+        documents = TopK(count: limit ?? .max)
+        self.context = context
+        self.key = key
+    }
+
+    mutating func add(_ document: Document) throws {
+        let key = try key(document)
+        guard documents.admits(key) else { return }
+        documents.insert(document, key: key, size: document.size)
+        if documents.size > context.memoryMax { documents.trim() }
+        try context.checkMemory(documents.size, of: "the sort")
+    }
+
+    mutating func finish() -> [Document] { documents.sorted() }
+}

@@ -1,0 +1,55 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import BSON
+
+/// A stage that turns each document into exactly one other.
+struct TransformStage: Stage {
+    let context: QueryContext
+    let transform: @Sendable (Document) throws -> Document
+    var ordering: StageOrdering { .passes }
+
+    static func addFields(_ operand: Value, _ context: QueryContext) throws -> TransformStage {
+        guard let fields = operand.asDocument else {
+            throw DocumentError(40272, "$addFields", expected: "a document", got: operand)
+        }
+        return TransformStage(context: context, transform: try Projection(addFields: fields, context: context).apply)
+    }
+
+    static func project(_ operand: Value, _ context: QueryContext) throws -> TransformStage {
+        guard let fields = operand.asDocument else { throw DocumentError(15969, "$project", expected: "a document", got: operand) }
+        return TransformStage(context: context, transform: try Projection(project: fields, context: context).apply)
+    }
+
+    static func unset(_ operand: Value, _ context: QueryContext) throws -> TransformStage {
+        let paths = operand.asArray ?? [operand]
+        guard !paths.isEmpty else { throw DocumentError(31119, "$unset needs at least one field") }
+        let fields = try paths.map { path -> (String, Value) in
+            guard let text = path.asString else {
+                throw DocumentError(operand.type == .array ? 31120 : 31002, "$unset", expected: "field names", got: path)
+            }
+            if text.utf8.contains(0) { try ExpressionPath.checkName(text) }
+            return (text, false)
+        }
+        return try project(.document(Document(fields)), context)
+    }
+
+    static func replaceRoot(_ operand: Value, _ context: QueryContext) throws -> TransformStage {
+        let given = try Parameters(["newRoot": 40414], notDocument: 40229, unknown: .unknownField).read(operand, of: "$replaceRoot")
+        return try replaceWith(given[0] ?? .null, context)
+    }
+
+    static func replaceWith(_ operand: Value, _ context: QueryContext) throws -> TransformStage {
+        let node = try ExpressionParser(context).parse(operand)
+        return TransformStage(context: context) { document in
+            let value = try node.evaluate(document)
+            guard let root = value?.asDocument else {
+                throw DocumentError(40228, "the new root", expected: "a document", got: value)
+            }
+            return root.detached
+        }
+    }
+
+    func stream(over input: any DocumentStream, access: any CollectionAccess) -> any DocumentStream {
+        FlatMapStream(input, context) { OptionalDocument(try transform($0)) }
+    }
+}

@@ -1,0 +1,125 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import BSON
+
+/// A batch ends once it has this many bytes.
+private let batchSizeMax = 4 << 20
+
+/// Turns each document into none, one or many, and gives them in batches of bounded size.
+final class FlatMapStream<Results: IteratorProtocol<Document>>: DocumentStream {
+    private let input: any DocumentStream
+    private let context: QueryContext
+    private let transform: (Document) throws -> Results
+    private var pending: ArraySlice<Document> = []
+    private var results: Results?
+
+    init(_ input: any DocumentStream, _ context: QueryContext, _ transform: @escaping (Document) throws -> Results) {
+        self.input = input
+        self.context = context
+        self.transform = transform
+    }
+
+    func next(wanted: Int) async throws(DocumentError) -> [Document]? {
+        try context.checkDeadline()
+        if pending.isEmpty, results == nil {
+            guard let batch = try await input.next(wanted: wanted) else { return nil }
+            pending = batch[...]
+        }
+        var (batch, size) = ([Document](), 0)
+        while batch.count < max(wanted, 1), size < batchSizeMax {
+            if let result = results?.next() {
+                batch.append(result)
+                size += result.size
+            } else {
+                results = try withDocumentError { try pending.popFirst().map(transform) }
+                if results == nil { break }
+            }
+        }
+        return batch
+    }
+}
+
+/// Turns each document into another by a function that may read collections.
+final class AsyncMapStream: DocumentStream {
+    /// `upcoming` are the documents that follow, for which the function may read ahead.
+    typealias Transform = (Document, _ upcoming: ArraySlice<Document>) async throws -> Document
+
+    private let input: any DocumentStream
+    private let context: QueryContext
+    private let transform: Transform
+    private var pending: ArraySlice<Document> = []
+
+    init(_ input: any DocumentStream, _ context: QueryContext, _ transform: @escaping Transform) {
+        (self.input, self.context, self.transform) = (input, context, transform)
+    }
+
+    func next(wanted: Int) async throws(DocumentError) -> [Document]? {
+        if pending.isEmpty {
+            guard let batch = try await input.next(wanted: wanted) else { return nil }
+            pending = batch[...]
+        }
+        var (batch, size) = ([Document](), 0)
+        while batch.count < max(wanted, 1), size < batchSizeMax, let document = pending.popFirst() {
+            try context.checkDeadline()
+            do { batch.append(try await transform(document, pending)) } catch { throw DocumentError(wrapping: error) }
+            size += batch[batch.count - 1].size
+        }
+        return batch
+    }
+}
+
+/// None or one document, for `FlatMapStream`.
+struct OptionalDocument: IteratorProtocol {
+    private var document: Document?
+
+    init(_ document: Document?) { self.document = document }
+
+    mutating func next() -> Document? { document.take() }
+}
+
+/// The state of a stage that must see all its input before it gives a result.
+protocol Collector {
+    mutating func add(_ document: Document) throws
+    mutating func finish() throws -> [Document]
+}
+
+final class BlockingStream: DocumentStream {
+    private let input: any DocumentStream
+    private let context: QueryContext
+    private var collector: (any Collector)?
+
+    init(_ input: any DocumentStream, _ context: QueryContext, _ collector: some Collector) {
+        self.input = input
+        self.context = context
+        self.collector = collector
+    }
+
+    func next(wanted: Int) async throws(DocumentError) -> [Document]? {
+        guard collector != nil else { return nil }
+        try context.checkDeadline()
+        let batch = try await input.next(wanted: .max)
+        return try withDocumentError {
+            guard let batch else {
+                defer { collector = nil }
+                return try collector?.finish()
+            }
+            for document in batch { try collector?.add(document) }
+            return []
+        }
+    }
+}
+
+/// Makes its stream when it is first read.
+final class DeferredStream: DocumentStream {
+    private let open: () async throws -> any DocumentStream
+    private var stream: (any DocumentStream)?
+
+    init(_ open: @escaping () async throws -> any DocumentStream) { self.open = open }
+
+    func next(wanted: Int) async throws(DocumentError) -> [Document]? {
+        if stream == nil {
+            do { stream = try await open() } catch { throw DocumentError(wrapping: error) }
+        }
+        return try await stream?.next(wanted: wanted)
+    }
+}

@@ -1,0 +1,39 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import BSON
+
+/// Reshapes documents: the projection of `find`, and the stages `$project`, `$addFields` and `$unset`.
+package struct Projection: Sendable {
+    private let root: ProjectionNode
+    private let mode: ProjectionNode.Mode
+    private let selections: [ArraySelection]
+
+    /// - Parameter filter: decides which element the positional operator `$` selects.
+    package init(find specification: Document, filter: Filter, context: QueryContext) throws(DocumentError) {
+        self = try withDocumentError { try Projection(specification, ProjectionParser(context, filter: filter)) }
+    }
+
+    init(project specification: Document, context: QueryContext) throws {
+        guard !specification.isEmpty else { throw DocumentError(51272, "$project needs at least one field") }
+        try self.init(specification, ProjectionParser(context, filter: nil))
+    }
+
+    init(addFields specification: Document, context: QueryContext) throws {
+        (root, mode, selections) = (try ProjectionParser(context, filter: nil).parseAdditions(specification), .addition, [])
+    }
+
+    private init(_ specification: Document, _ parser: consuming ProjectionParser) throws {
+        mode = try parser.parse(specification)
+        (root, selections) = (parser.root, parser.selections)
+    }
+
+    package func apply(to document: Document) throws(DocumentError) -> Document {
+        try withDocumentError {
+            var builder = DocumentBuilder()
+            try root.write(document, mode, scope: Scope(root: document), to: &builder)
+            var result = builder.finish()
+            for selection in selections { result = try selection.apply(to: result, original: document) }
+            return root.computes ? try ValueLimits.checked(result) : result
+        }
+    }
+}

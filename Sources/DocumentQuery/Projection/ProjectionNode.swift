@@ -1,0 +1,127 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import BSON
+internal import Bytes
+
+/// What a projection does with the fields of one level of a document.
+final class ProjectionNode: @unchecked Sendable {  // Only the parser that makes it changes it.
+    /// What becomes of the fields that are not named: an inclusion drops them, the others keep them.
+    enum Mode { case inclusion, exclusion, addition }
+
+    enum Action {
+        case keep
+        case drop
+        case compute(ExpressionNode)
+        case descend(ProjectionNode)
+    }
+
+    /// In the order of the specification.
+    private var entries: [(name: String, bytes: [UInt8], action: Action)] = []
+    /// Indexes of `entries`, sorted by name.
+    private var byName: [Int] = []
+    /// Whether a field is computed here or below.
+    private(set) var computes = false
+
+    /// How a path collides with an earlier one.
+    enum Collision { case withPrefix, withSameOrLonger }
+
+    func add(_ action: Action, at path: ArraySlice<String>) -> Collision? {
+        guard let name = path.first else { return .withSameOrLonger }
+        if case .compute = action { computes = true }
+        let bytes = Array(name.utf8)
+        switch bytes.withView(self.action(for:)) {
+        case .descend(let child): return child.add(action, at: path.dropFirst())
+        case .some: return path.count == 1 ? .withSameOrLonger : .withPrefix
+        case nil:
+            let child = path.count == 1 ? nil : ProjectionNode()
+            byName.insert(entries.count, at: bytes.withView(position(of:)))
+            entries.append((name, bytes, child.map(Action.descend) ?? action))
+            return child?.add(action, at: path.dropFirst())
+        }
+    }
+
+    private func position(of name: ByteView) -> Int {
+        byName.partitionPoint { entries[$0].bytes.withView { $0.compare(name) >= 0 } }
+    }
+
+    private func action(for name: ByteView) -> Action? {
+        let position = position(of: name)
+        guard position < byName.count, entries[byName[position]].bytes.withView(name.equals) else { return nil }
+        return entries[byName[position]].action
+    }
+
+    /// Appends the projected fields of `document`.
+    ///
+    /// Those that stay keep their order, and new ones follow.
+    func write(_ document: Document, _ mode: Mode, scope: Scope, to builder: inout DocumentBuilder) throws {
+        for field in document {
+            switch action(for: field.nameBytes) {
+            case nil: if mode != .inclusion { builder.append(field) }
+            case .keep: builder.append(field)
+            case .drop: break
+            case .compute(let node):
+                if mode != .inclusion, let value = try node.evaluate(in: scope) { try builder.appendWithinLimit(field.name, value) }
+            case .descend(let child): try child.write(field, as: field.name, mode, scope: scope, to: &builder)
+            }
+        }
+        guard computes else { return }
+        for entry in entries {
+            switch entry.action {
+            case .compute(let node) where mode == .inclusion || document.field(entry.name) == nil:
+                if let value = try node.evaluate(in: scope) { try builder.appendWithinLimit(entry.name, value) }
+            case .descend(let child) where child.computes:
+                let field = document.field(entry.name)
+                guard field == nil || (mode == .inclusion && field?.container == nil) else { break }
+                try child.writeDocument(Document(), as: entry.name, mode, scope: scope, to: &builder)
+            default: break
+            }
+        }
+    }
+
+    /// Projects the value of a field that a path goes through.
+    ///
+    /// Returns whether anything was appended.
+    @discardableResult
+    private func write(
+        _ field: Field,
+        as name: String,
+        _ mode: Mode,
+        scope: Scope,
+        to builder: inout DocumentBuilder
+    ) throws -> Bool {
+        guard let container = field.container else {
+            switch mode {
+            case .inclusion: return false
+            case .exclusion: builder.append(name, valueOf: field)
+            case .addition: try writeDocument(Document(), as: name, mode, scope: scope, to: &builder)
+            }
+            return true
+        }
+        guard field.type == .array else {
+            try writeDocument(container, as: name, mode, scope: scope, to: &builder)
+            return true
+        }
+        let mark = builder.begin(name, isArray: true)
+        var count = 0
+        for element in container {
+            // In an array, computed fields turn scalars into documents.
+            let elementMode = computes && element.container == nil ? .addition : mode
+            if try write(element, as: String(count), elementMode, scope: scope, to: &builder) { count += 1 }
+        }
+        builder.end(mark)
+        return true
+    }
+
+    private func writeDocument(
+        _ document: Document,
+        as name: String,
+        _ mode: Mode,
+        scope: Scope,
+        to builder: inout DocumentBuilder
+    ) throws {
+        let mark = builder.begin(name)
+        try write(document, mode, scope: scope, to: &builder)
+        builder.end(mark)
+        try ValueLimits.checkDocumentSize(builder.size)
+    }
+}
