@@ -82,6 +82,11 @@ let package = Package(
         // BSON: values, documents, their order, Extended JSON. Pure values.
         system("CDecimal", "libintelrdfpmath-dev"),
         .target(name: "BSON", dependencies: ["Bytes", "CDecimal", "Model"], swiftSettings: settings),
+        .testTarget(
+            name: "BSONTests",
+            dependencies: ["BSON", "Bytes", "Environment", "Model", "TestEffort"],
+            swiftSettings: settings
+        ),
 
         // DocumentQuery: MongoDB's query language: filters, updates, expressions, pipelines, index plans. No I/O.
         system("CPCRE2", "libpcre2-dev"),

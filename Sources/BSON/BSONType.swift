@@ -34,7 +34,9 @@ package enum BSONType: UInt8, Sendable, CaseIterable {
         }
     }
 
-    /// The place in the order across types. Types that compare by value with each other share one.
+    /// The place in the order across types.
+    ///
+    /// Types that compare by value with each other share one.
     ///
     /// It is the first byte of an `OrderedKey`, and so part of the stored format.
     package var rank: UInt8 {

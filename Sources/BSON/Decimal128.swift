@@ -2,7 +2,9 @@
 
 internal import CDecimal
 
-/// An IEEE 754 decimal128 in the binary integer encoding. Arithmetic is that of Intel's library.
+/// An IEEE 754 decimal128 in the binary integer encoding.
+///
+/// Arithmetic is that of Intel's library.
 ///
 /// `==` compares bits; `Value.compare` compares numbers.
 package struct Decimal128: Hashable, Sendable {
@@ -50,7 +52,9 @@ package struct Decimal128: Hashable, Sendable {
 
     private var hasLargeForm: Bool { high >> 61 & 3 == 3 }
 
-    /// Of a finite number, which is `coefficient` times ten to the `exponent`. A coefficient out of range counts as zero.
+    /// Of a finite number, which is `coefficient` times ten to the `exponent`.
+    ///
+    /// A coefficient out of range counts as zero.
     package var coefficient: UInt128 {
         let stored = UInt128(high & (1 << 49 - 1)) << 64 | UInt128(low)
         return hasLargeForm || stored >= Self.coefficientLimit ? 0 : stored

@@ -43,7 +43,9 @@ package struct Document: @unchecked Sendable {  // The bytes never change, and `
         self.init(owner: buffer, bytes: ByteView(UnsafeRawBufferPointer(buffer.memory)))
     }
 
-    /// Uses well-formed bytes in place. Neither the document nor a value taken from it may outlive them.
+    /// Uses well-formed bytes in place.
+    ///
+    /// Neither the document nor a value taken from it may outlive them.
     package init(borrowing bytes: ByteView) { self.init(owner: nil, bytes: bytes) }
 
     /// Checks bytes from outside and copies them.
@@ -93,7 +95,9 @@ package struct Document: @unchecked Sendable {  // The bytes never change, and `
         return name.withUTF8 { field(ByteView(UnsafeRawBufferPointer($0))) }
     }
 
-    /// The value of the first field of a name. A dot in the name is no path.
+    /// The value of the first field of a name.
+    ///
+    /// A dot in the name is no path.
     package subscript(name: String) -> Value? { field(name)?.value }
 
     /// Where one of this document's fields begins in `bytes`.

@@ -2,7 +2,9 @@
 
 internal import Bytes
 
-/// Encodes a document field by field. The caller enforces limits of size and depth.
+/// Encodes a document field by field.
+///
+/// The caller enforces limits of size and depth.
 ///
 /// NUL cannot stand in a name or a regular expression. Callers refuse it in users' text; here it is left out, so that the
 /// result is always well-formed.
@@ -42,7 +44,9 @@ package struct DocumentBuilder: Sendable {
         withExtendedLifetime(document) { bytes.append(contentsOf: document.bytes[range].buffer) }
     }
 
-    /// Opens an embedded document or array: what is appended until `end` goes into it. Array elements are named "0", "1", ….
+    /// Opens an embedded document or array: what is appended until `end` goes into it.
+    ///
+    /// Array elements are named "0", "1", ….
     package mutating func begin(_ name: String, isArray: Bool = false) -> Mark {
         appendHeader(isArray ? .array : .document, name)
         return open()

@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// One of MongoDB's error codes. Codes without a name here are written as integer literals.
+/// One of MongoDB's error codes.
+///
+/// Codes without a name here are written as integer literals.
 package struct ErrorCode: Hashable, Sendable, ExpressibleByIntegerLiteral {
     package let number: Int32
 

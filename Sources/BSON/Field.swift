@@ -2,7 +2,9 @@
 
 package import Bytes
 
-/// One element of a document, still encoded. Its views are valid as long as it lives.
+/// One element of a document, still encoded.
+///
+/// Its views are valid as long as it lives.
 package struct Field: @unchecked Sendable {  // The views are into `parent`, which never changes.
     private let parent: Document
     package let type: BSONType
@@ -47,7 +49,9 @@ package struct Field: @unchecked Sendable {  // The views are into `parent`, whi
     /// The UTF-8 of a string or symbol.
     package var stringBytes: ByteView? { type == .string || type == .symbol ? payload.lengthPrefixedText : nil }
 
-    /// An embedded document, or an array as the document of its elements. Decodes nothing.
+    /// An embedded document, or an array as the document of its elements.
+    ///
+    /// Decodes nothing.
     package var container: Document? { type == .document || type == .array ? parent.embedded(payload) : nil }
 
     /// Allocates only for arrays, binary data, the rare types and text of more than 15 bytes.

@@ -4,7 +4,9 @@
 struct NumberKey {
     /// The number rounded toward zero to a double, as bits in ascending order; 0 for NaN.
     private let ordered: UInt64
-    /// For a number that is no double: its decimal exponent and its digits, filled up to 34. Both are 0 otherwise.
+    /// For a number that is no double: its decimal exponent and its digits, filled up to 34.
+    ///
+    /// Both are 0 otherwise.
     private var exponent: UInt16 = 0
     private var digits: UInt128 = 0
 

@@ -52,7 +52,9 @@ extension Value {
         return asDouble.map { $0.isNaN ? 0 : Int64(exactly: $0.rounded(.towardZero)) ?? ($0 < 0 ? .min : .max) }
     }
 
-    /// The sum in the wider type. An int32 that overflows becomes an int64; nil if an int64 overflows.
+    /// The sum in the wider type.
+    ///
+    /// An int32 that overflows becomes an int64; nil if an int64 overflows.
     package func adding(_ other: Value) -> Value? { combine(other, { $0.addingReportingOverflow($1) }, +, +) }
 
     /// The difference, with the types of `adding`.

@@ -9,7 +9,9 @@ package protocol Collator: AnyObject, Sendable {
 }
 
 extension Value {
-    /// Negative, zero or positive in BSON's order across types. Numbers compare by value; NaN is the least and equals itself.
+    /// Negative, zero or positive in BSON's order across types.
+    ///
+    /// Numbers compare by value; NaN is the least and equals itself.
     package func compare(_ other: Value, collator: (any Collator)? = nil) -> Int {
         switch (self, other) {
         case (.int32(let a), .int32(let b)): return Self.order(a, b)

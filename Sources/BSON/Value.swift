@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// A decoded BSON value. Embedded documents stay encoded and share the memory of their parent.
+/// A decoded BSON value.
+///
+/// Embedded documents stay encoded and share the memory of their parent.
 ///
 /// `==` is identity: the same type and bytes. Queries use `compare`.
 package enum Value: Sendable {

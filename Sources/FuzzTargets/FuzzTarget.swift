@@ -21,6 +21,8 @@ package struct FuzzTarget: Sendable {
         FuzzTarget(name: "wire", run: WireFuzz.run, seeds: WireFuzz.seeds),
         FuzzTarget(name: "cql", run: CQLSyntaxFuzz.run, seeds: CQLSeeds.statements),
         FuzzTarget(name: "values", run: ValueFuzz.run, seeds: ValueFuzz.seeds),
+        FuzzTarget(name: "bson", run: BSONFuzz.runBSON, seeds: BSONFuzz.bsonSeeds),
+        FuzzTarget(name: "json", run: BSONFuzz.runJSON, seeds: BSONFuzz.jsonSeeds),
         FuzzTarget(name: "commitlog", run: CommitLogFuzz.run, seeds: CommitLogFuzz.seeds),
         FuzzTarget(name: "mutation", run: MutationFuzz.run, seeds: MutationFuzz.seeds),
         FuzzTarget(name: "manifest", run: ManifestFuzz.run, seeds: ManifestFuzz.seeds),

@@ -12,7 +12,9 @@ package enum ExtendedJSON {
         case canonical
     }
 
-    /// Reads one value in either mode. It also takes the `$binary`, `$regex` and `$date` of version 1, and `$uuid`.
+    /// Reads one value in either mode.
+    ///
+    /// It also takes the `$binary`, `$regex` and `$date` of version 1, and `$uuid`.
     ///
     /// A whole number becomes an int32, an int64 or a double, whichever holds it first. Fields keep their order.
     package static func parse(_ text: ByteView) throws(DocumentError) -> Value {
@@ -29,7 +31,9 @@ package enum ExtendedJSON {
 
     package static func parse(_ text: String) throws(DocumentError) -> Value { try parse(Array(text.utf8)) }
 
-    /// One line without spaces. Control characters are escaped, so it is safe in a terminal or a log.
+    /// One line without spaces.
+    ///
+    /// Control characters are escaped, so it is safe in a terminal or a log.
     package static func text(_ value: Value, _ mode: Mode = .relaxed) -> String {
         var bytes: [UInt8] = []
         append(value, mode, to: &bytes)

@@ -3,7 +3,9 @@
 internal import Bytes
 internal import Model
 
-/// Encodes JSON as BSON in one pass, without a tree. An object that turns out to be a type wrapper is replaced when it ends.
+/// Encodes JSON as BSON in one pass, without a tree.
+///
+/// An object that turns out to be a type wrapper is replaced when it ends.
 struct JSONParser: ~Copyable {
     private var scanner: JSONScanner
     private var output: ByteWriter

@@ -2,13 +2,17 @@
 
 internal import Model
 
-/// Reads objects such as `{"$oid": "…"}`. Wrappers inside the object have been replaced already.
+/// Reads objects such as `{"$oid": "…"}`.
+///
+/// Wrappers inside the object have been replaced already.
 struct TypeWrapper {
     let object: Document
     /// Where the object ends in the text.
     let offset: Int
 
-    /// Nil for an ordinary document. One that has a wrapper's key must have exactly the wrapper's form.
+    /// Nil for an ordinary document.
+    ///
+    /// One that has a wrapper's key must have exactly the wrapper's form.
     func value() throws(JSONProblem) -> Value? {
         for field in object {
             let name = field.name
