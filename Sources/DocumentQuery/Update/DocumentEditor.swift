@@ -1,0 +1,164 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import BSON
+internal import Bytes
+
+/// Applies a tree of operations to one document.
+///
+/// Only the containers on the updated paths are rebuilt; the fields around the changes are copied as bytes.
+struct DocumentEditor {
+    let original: Document
+    let arrayFilters: ArrayFilters
+    let context: QueryContext
+    /// Whether an upsert is building a new document.
+    let isInsert: Bool
+    /// The bytes of finished containers that wait for their parents.
+    ///
+    /// It stops an update early that would grow too large.
+    var pendingSize = 0
+
+    /// MongoDB's limit on the nulls that fill the gap before a new array element.
+    private static let paddingMax = 1_500_000
+
+    private enum Edit {
+        case remove
+        case set(Value)
+        case rebuilt(Document, isArray: Bool)
+    }
+
+    mutating func apply(_ root: UpdateNode) throws(DocumentError) -> Document {
+        try editFields(of: original, root, inArray: false) ?? original
+    }
+
+    /// Nil if nothing changes.
+    ///
+    /// `inArray` tells whether an existing array lies on the way to the target.
+    private mutating func edit(_ target: UpdateTarget, _ node: UpdateNode, inArray: Bool) throws(DocumentError) -> Edit? {
+        guard let child = node.children.first else { return try editLeaf(target, node.operations[0], inArray: inArray) }
+        let field = target.field
+        if let field, field.type == .array, let array = field.container {
+            return try editElements(of: array, in: field, node).map { .rebuilt($0, isArray: true) }
+        }
+        guard child.component.kind != .elements else {
+            let found = field.map { ExtendedJSON.excerpt($0.value) } ?? "no such field"
+            let name = ExtendedJSON.excerpt(.string(child.component.name))
+            throw DocumentError(.badValue, "the path \(child.path) needs an array before \(name), but found \(found)")
+        }
+        if case .missing = target {
+            return try editFields(of: Document(), node, inArray: inArray).map { .rebuilt($0, isArray: false) }
+        }
+        if let document = field?.container {
+            return try editFields(of: document, node, inArray: inArray).map { .rebuilt($0, isArray: false) }
+        }
+        // No change is possible behind a scalar, but some operators fail there and others do nothing.
+        for child in node.children { _ = try edit(target.child(child.component), child, inArray: inArray) }
+        return nil
+    }
+
+    private func editLeaf(_ target: UpdateTarget, _ operation: UpdateOperation, inArray: Bool) throws(DocumentError) -> Edit? {
+        let path = operation.path
+        var modifier = operation.modifier
+        switch modifier {
+        case .unset: return target.field == nil ? nil : .remove
+        case .setOnInsert where !isInsert: return nil
+        case .rename(let sourcePath):
+            let source = sourcePath.find(in: original)
+            guard let field = try source.target.reachableField(at: sourcePath) else { return nil }
+            guard !source.crossesArray, !inArray else {
+                throw DocumentError(.badValue, "cannot rename \(sourcePath) to \(path): $rename does not work inside arrays")
+            }
+            modifier = .set(field.value)
+        default: break
+        }
+        let current = try target.reachableField(at: path)
+        guard let value = try modifier.value(after: current, at: path, collator: context.collator) else { return nil }
+        guard path.components.count + value.depth <= Document.depthMax else { throw StoredDocument.tooDeep }
+        return .set(value)
+    }
+
+    private mutating func editFields(of document: Document, _ node: UpdateNode, inArray: Bool) throws(DocumentError) -> Document? {
+        let outerSize = pendingSize
+        // Searching the document for each of many names would take quadratic time.
+        let byName = node.children.count <= 8 ? nil : Dictionary(document.map { ($0.nameBytes.array, $0) }) { first, _ in first }
+        var edits: [(offset: Int, size: Int, name: String, edit: Edit)] = []
+        for child in node.children {
+            let name = child.component.name
+            let field = if let byName { byName[Array(name.utf8)] } else { document.field(name) }
+            guard let edit = try edit(field.map(UpdateTarget.field) ?? .missing, child, inArray: inArray) else { continue }
+            if node.depth == 0, !isInsert, field == nil || child.children.isEmpty { try Self.checkTopLevel(name, edit) }
+            edits.append((field.map(document.offset) ?? document.size - 1, field?.bytes.count ?? 0, name, edit))
+        }
+        if edits.isEmpty { return nil }
+        // The sort is stable, so new fields stay in the order of the children.
+        if edits.count > 1 { edits.sort { $0.offset < $1.offset } }
+        var builder = DocumentBuilder(capacity: document.size + 32)
+        var copied = 4
+        for (offset, size, name, edit) in edits {
+            builder.append(fieldsOf: document, in: copied..<offset)
+            try Self.append(name, edit, to: &builder)
+            copied = offset + size
+        }
+        builder.append(fieldsOf: document, in: copied..<document.size - 1)
+        return try finish(builder, outerSize: outerSize)
+    }
+
+    private mutating func editElements(of array: Document, in field: Field, _ node: UpdateNode) throws(DocumentError) -> Document? {
+        var byIndex: [Int: [UpdateNode]] = [:]
+        for child in node.children where child.component.kind != .elements {
+            if let index = child.component.index {
+                byIndex[index, default: []].append(child)
+            } else {
+                _ = try edit(.blocked(by: field), child, inArray: true)
+            }
+        }
+        let outerSize = pendingSize
+        var builder = DocumentBuilder(capacity: array.size + 32)
+        var (count, isChanged) = (0, false)
+        for element in array {
+            let nodes = try arrayFilters.children(of: node, matching: element) + (byIndex.removeValue(forKey: count) ?? [])
+            if let merged = try UpdateNode.merging(nodes), let edit = try edit(.field(element), merged, inArray: true) {
+                // Removing an element would move those behind it.
+                if case .remove = edit { builder.append(String(count), .null) }
+                try Self.append(String(count), edit, to: &builder)
+                isChanged = true
+            } else {
+                builder.append(element)
+            }
+            count += 1
+            if count % 1024 == 0 { try context.checkDeadline() }
+        }
+        for (index, nodes) in byIndex.sorted(by: { $0.key < $1.key }) {
+            guard let merged = try UpdateNode.merging(nodes), let edit = try edit(.missing, merged, inArray: true) else { continue }
+            guard index - count <= Self.paddingMax else {
+                throw DocumentError(34, "the path \(merged.path) would pad an array with more than \(Self.paddingMax) nulls")
+            }
+            for gap in count..<index { builder.append(String(gap), .null) }
+            try Self.append(String(index), edit, to: &builder)
+            (count, isChanged) = (index + 1, true)
+        }
+        return isChanged ? try finish(builder, outerSize: outerSize) : nil
+    }
+
+    private static func append(_ name: String, _ edit: Edit, to builder: inout DocumentBuilder) throws(DocumentError) {
+        switch edit {
+        case .remove: break
+        case .set(let value): builder.append(name, value)
+        case .rebuilt(let container, let isArray):
+            let mark = builder.begin(name, isArray: isArray)
+            builder.append(contentsOf: container)
+            builder.end(mark)
+        }
+        try StoredDocument.checkSize(builder.size)
+    }
+
+    private mutating func finish(_ builder: consuming DocumentBuilder, outerSize: Int) throws(DocumentError) -> Document {
+        pendingSize = outerSize + builder.size
+        try StoredDocument.checkSize(pendingSize)
+        return builder.finish()
+    }
+
+    private static func checkTopLevel(_ name: String, _ edit: Edit) throws(DocumentError) {
+        if case .remove = edit { return }
+        try StoredDocument.checkUpdatedName(name)
+    }
+}

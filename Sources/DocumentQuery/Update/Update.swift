@@ -1,0 +1,116 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import BSON
+internal import Bytes
+
+/// The change that an update statement makes to each document: operators, a replacement or a pipeline.
+///
+/// Applying it has no side effect, so a write that is retried may apply it again.
+package struct Update: Sendable {
+    private enum Form {
+        case operators(OperatorUpdate)
+        case replacement(Document)
+        case pipeline(UpdatePipeline)
+    }
+
+    private let form: Form
+    private let context: QueryContext
+    /// The command's `bypassEmptyTsReplacement`: whether `Timestamp(0, 0)` in a replacement is stored as it is.
+    package var keepsEmptyTimestamps = false
+
+    package init(_ specification: Value, arrayFilters: [Document] = [], context: QueryContext) throws(DocumentError) {
+        self.context = context
+        let filters = try ArrayFilters(arrayFilters, context: context)
+        switch specification {
+        case .document(let document) where document.first?.nameBytes.buffer.first == UInt8(ascii: "$"):
+            form = .operators(try OperatorUpdate(document, arrayFilters: filters, context: context))
+        case .document(let document): form = .replacement(document)
+        case .array(let stages):
+            guard arrayFilters.isEmpty else { throw DocumentError(.failedToParse, "a pipeline update takes no arrayFilters") }
+            form = .pipeline(try UpdatePipeline(stages, context: context))
+        default: throw DocumentError(.failedToParse, "an update", needs: "a document or a pipeline", got: specification)
+        }
+    }
+
+    package var isReplacement: Bool { if case .replacement = form { true } else { false } }
+
+    /// The new version of a stored document, ready to store.
+    ///
+    /// If nothing changes, it has the same bytes.
+    package func apply(to document: Document, matchedBy filter: Filter) throws(DocumentError) -> Document {
+        switch form {
+        case .operators(let operators): return try Self.checkSameID(try operators.apply(to: document, matchedBy: filter), document)
+        case .replacement(let replacement):
+            for field in replacement { try StoredDocument.checkUpdatedName(field.name) }
+            return try replace(document, with: replacement)
+        case .pipeline(let pipeline): return try replace(document, with: try pipeline.apply(to: document))
+        }
+    }
+
+    /// The document that an upsert inserts: the filter's equalities, then the update.
+    ///
+    /// It is ready to store.
+    package func upserted(from filter: Filter, newID: () -> ObjectID) throws(DocumentError) -> Document {
+        let seed = try seed(from: filter)
+        switch form {
+        case .operators(let operators):
+            let document = try Self.checkSameID(try operators.apply(to: seed, matchedBy: nil), seed)
+            return try StoredDocument.prepare(document, newID: newID)
+        case .replacement(let replacement): return try replace(seed, with: replacement, newID: newID)
+        case .pipeline(let pipeline): return try replace(seed, with: try pipeline.apply(to: seed), newID: newID)
+        }
+    }
+
+    /// The filter's equalities as a document.
+    ///
+    /// A replacement takes only `_id` from them.
+    private func seed(from filter: Filter) throws(DocumentError) -> Document {
+        var operations: [UpdateOperation] = []
+        for (text, value) in try filter.equalities(onlyID: isReplacement) {
+            let path = try UpdatePath(literal: text)
+            guard !isReplacement || path.components.count == 1 else {
+                throw DocumentError(111, "an upsert with a replacement needs the whole _id in its filter, not \(path)")
+            }
+            operations.append(UpdateOperation(path: path, modifier: .set(value)))
+        }
+        if operations.isEmpty { return Document() }
+        var editor = DocumentEditor(original: Document(), arrayFilters: ArrayFilters(), context: context, isInsert: true)
+        return try editor.apply(try UpdateNode(operations))
+    }
+
+    /// The new document with the `_id` of the old one.
+    ///
+    /// `newID` is called only if neither has one, so only in upserts.
+    private func replace(
+        _ old: Document,
+        with new: Document,
+        newID: () -> ObjectID = { ObjectID(seconds: 0, rest: 0) }
+    ) throws(DocumentError) -> Document {
+        let oldID = old.field("_id")
+        var complete = new
+        if let oldID, new.field("_id") == nil {
+            var builder = DocumentBuilder(capacity: new.size + oldID.bytes.count)
+            builder.append(oldID)
+            builder.append(contentsOf: new)
+            complete = builder.finish()
+        }
+        let prepared = try StoredDocument.prepare(
+            complete,
+            now: isReplacement && !keepsEmptyTimestamps ? context.now : nil,
+            newID: newID
+        )
+        // An equal number of another type is the same `_id` here, though not for operators.
+        if let oldID, prepared.first?.value.compare(oldID.value) != 0 { throw Self.immutable(oldID) }
+        return prepared
+    }
+
+    private static func checkSameID(_ new: Document, _ old: Document) throws(DocumentError) -> Document {
+        if let id = old.field("_id"), new.field("_id")?.bytes.equals(id.bytes) != true { throw immutable(id) }
+        return new
+    }
+
+    private static func immutable(_ id: Field) -> DocumentError {
+        let reason = "the update would change the immutable _id \(ExtendedJSON.excerpt(id.value))"
+        return DocumentError(.immutableField, "\(reason); insert a new document and delete this one")
+    }
+}

@@ -1,0 +1,68 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import BSON
+
+/// One operator at one path.
+struct UpdateOperation: Sendable {
+    var path: UpdatePath
+    let modifier: Modifier
+}
+
+/// The operations whose paths share their first `depth` components, as a tree.
+///
+/// Building it finds conflicts.
+struct UpdateNode: Sendable {
+    /// Never empty.
+    let operations: [UpdateOperation]
+    let depth: Int
+    /// In the order in which new fields are added.
+    ///
+    /// A leaf has none, and one operation.
+    let children: [UpdateNode]
+
+    /// The last of the shared components.
+    ///
+    /// The root has none.
+    var component: UpdatePath.Component { operations[0].path.components[depth - 1] }
+    /// One of the paths through this node, for error messages.
+    var path: UpdatePath { operations[0].path }
+
+    init(_ operations: [UpdateOperation], depth: Int = 0) throws(DocumentError) {
+        self.operations = operations
+        self.depth = depth
+        if operations.count == 1 {
+            children = operations[0].path.components.count == depth ? [] : [try UpdateNode(operations, depth: depth + 1)]
+            return
+        }
+        let first = operations[0].path
+        for other in operations.dropFirst() {
+            guard first.components.count > depth, other.path.components.count > depth,
+                (first.components[depth].kind == .elements) == (other.path.components[depth].kind == .elements)
+            else { throw Self.conflict(first, other.path) }
+        }
+        func name(_ operation: UpdateOperation) -> String.UTF8View { operation.path.components[depth].name.utf8 }
+        var rest = operations.sorted { name($0).lexicographicallyPrecedes(name($1)) }[...]
+        var children: [UpdateNode] = []
+        while let next = rest.first {
+            let group = rest.prefix { name($0).elementsEqual(name(next)) }
+            children.append(try UpdateNode(Array(group), depth: depth + 1))
+            rest.removeFirst(group.count)
+        }
+        self.children = children.sorted { Self.precedes($0.component, $1.component) }
+    }
+
+    /// One node for several that turn out to update the same array element.
+    static func merging(_ nodes: [UpdateNode]) throws(DocumentError) -> UpdateNode? {
+        nodes.count <= 1 ? nodes.first : try UpdateNode(nodes.flatMap(\.operations), depth: nodes[0].depth)
+    }
+
+    /// Numbers by value, other names by their bytes.
+    private static func precedes(_ a: UpdatePath.Component, _ b: UpdatePath.Component) -> Bool {
+        if let x = a.index, let y = b.index, a.name.first != "0", b.name.first != "0" { return x < y }
+        return a.name.utf8.lexicographicallyPrecedes(b.name.utf8)
+    }
+
+    private static func conflict(_ a: UpdatePath, _ b: UpdatePath) -> DocumentError {
+        DocumentError(.conflictingUpdateOperators, "the update paths \(a) and \(b) conflict; change each field only once")
+    }
+}
