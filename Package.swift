@@ -316,7 +316,7 @@ let package = Package(
         .target(
             name: "SSTableTool",
             dependencies: [
-                "Bytes", "Environment", "Model", "Storage",
+                "BSON", "Bytes", "CQL", "Environment", "Model", "Node", "Storage",
                 .product(name: "ArgumentParser", package: "swift-argument-parser"),
             ],
             swiftSettings: settings

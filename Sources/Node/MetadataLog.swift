@@ -33,6 +33,19 @@ final class MetadataLog {
     let schema: Schema
     /// Names the node for good.
     let hostID: UUID
+    /// The storage ids of the tables whose drop or truncation the log held when it was opened.
+    let droppedTables: Set<UUID>
+
+    /// What the records of a file amount to.
+    struct Contents {
+        var schema: Schema
+        var hostID: UUID?
+        fileprivate var storageIDs: Set<UUID> = []
+
+        init(schema: Schema) { self.schema = schema }
+
+        var droppedTables: Set<UUID> { storageIDs.filter { schema.table(storageID: $0) == nil } }
+    }
 
     /// Opens the log in `folder`, which is made if it isn't there.
     init(
@@ -46,8 +59,8 @@ final class MetadataLog {
         self.initial = initial
         self.rewriteSize = rewriteSize
         let files = environment.fileSystem
-        var schema = initial
-        var hostID = UUID(random: environment.random.next(), environment.random.next())
+        var contents = Contents(schema: initial)
+        let newHostID = UUID(random: environment.random.next(), environment.random.next())
         var names: [String] = []
         do throws(FileError) {
             try files.createDirectoryDurably(folder)
@@ -58,10 +71,11 @@ final class MetadataLog {
         lastNumber = 1
         if let newest = names.compactMap({ MetadataLog.number($0) }).max() {
             lastNumber = newest + 1
-            (schema, hostID) = try MetadataLog.read(files, folder, newest, initial)
+            try MetadataLog.read(files, folder, newest, into: &contents)
         }
-        self.schema = schema
-        self.hostID = hostID
+        schema = contents.schema
+        hostID = contents.hostID ?? newHostID
+        droppedTables = contents.droppedTables
         do throws(FileError) {
             let path = MetadataLog.path(folder, lastNumber)
             log = try MetadataLog.write(schema, hostID, initial, path, lastNumber, environment)
@@ -147,7 +161,7 @@ final class MetadataLog {
     }
 
     /// Writes the file at `path` with the whole state; it is durable under its name on return.
-    private static func write(
+    static func write(
         _ schema: Schema,
         _ hostID: UUID,
         _ initial: Schema,
@@ -176,15 +190,14 @@ final class MetadataLog {
         for edit in edits { edit.encode(to: &writer) }
     }
 
-    private static func read(
+    /// Applies the records of a file to `found`. After an error it holds those before the damage.
+    static func read(
         _ files: any FileSystem,
         _ folder: String,
         _ number: UInt64,
-        _ initial: Schema
-    ) throws(StorageError) -> (Schema, UUID) {
+        into found: inout Contents
+    ) throws(StorageError) {
         let path = path(folder, number)
-        var schema = initial
-        var hostID = UUID(random: 0, 0)
         let contents = try FileContents(files, path: path)
         // Tables that it didn't name would be dropped with all that they have.
         let reader = RecordLogReader(
@@ -196,28 +209,25 @@ final class MetadataLog {
         )
         _ = try reader.read(contents.view) { (offset, payload) throws(StorageError) in
             do throws(MalformedBytes) {
-                try apply(payload, &schema, &hostID)
+                try apply(payload, to: &found)
             } catch {
                 let supported = "the changes of version \(ProductVersion.text)"
                 throw .unknownRecord("an unknown change of the schema", at: offset, of: path, supported: supported)
             }
         }
-        return (schema, hostID)
     }
 
-    private static func apply(
-        _ payload: ByteView,
-        _ schema: inout Schema,
-        _ hostID: inout UUID
-    ) throws(MalformedBytes) {
+    private static func apply(_ payload: ByteView, to found: inout Contents) throws(MalformedBytes) {
         var reader = ByteReader(payload)
         switch try reader.readByte() {
         case hostRecord:
-            hostID = try reader.readUUID()
+            found.hostID = try reader.readUUID()
         case editRecord:
             let version = try reader.readUUID()
             for _ in 0..<(try reader.readCount(max: reader.remaining)) {
-                schema.apply(try SchemaEdit(from: &reader), version: version)
+                let edit = try SchemaEdit(from: &reader)
+                if case .putTable(let table) = edit { found.storageIDs.insert(table.storageID) }
+                found.schema.apply(edit, version: version)
             }
         default: throw MalformedBytes(offset: 0, expected: "a metadata record")
         }

@@ -359,6 +359,9 @@ package final class Node: Sendable {
             }
             timestampBound.close()
             files.manifest.close()
+            if let failure = StopRecord(environment.fileSystem, root: options.dataDirectory).write() {
+                tasks.tell("The clean stop was not recorded, so the next start cannot check that the logs are complete: \(failure)")
+            }
             lock.close()
             done(error)
         }

@@ -16,6 +16,10 @@ package struct RecoveryReport: Sendable, Equatable {
     package var tornTails: [String] = []
     /// The files of unfinished flushes, compactions and drops that were removed.
     package var removedFiles: [String] = []
+    /// The new paths of the files that no log accounted for and that were set aside.
+    package var orphans: [String] = []
+    /// The files that earlier starts have set aside.
+    package var earlierOrphans: [String] = []
     /// The SSTables that can't be opened, and why: what they may have can't be read.
     package var unreadableFiles: [String] = []
     /// The SSTables that are live.
@@ -65,6 +69,7 @@ struct NodeOpener {
         let lock = try takeLock()
         let refusal: NodeError
         do throws(StorageError) {
+            if let damage = try StopRecord(fileSystem, root: root).damagedLogs().first { throw .corruption(damage.error) }
             if options.isOnItsOwn, try hasCluster() {
                 refusal = .withoutSeeds(root)
             } else if options.isEmbedded, try !isAlone() {
@@ -92,6 +97,7 @@ struct NodeOpener {
 
     private func open(_ lock: any FileLock) throws(StorageError) -> Parts {
         try checkIsWhole()
+        try StopRecord(fileSystem, root: root).remove()
         var report = RecoveryReport()
         let metadata = try MetadataLog(
             environment: environment,
@@ -111,13 +117,20 @@ struct NodeOpener {
             postingMemory: options.store.postingMemory,
             termExtractors: options.store.termExtractors
         )
-        let live = try openSSTables(schema, files, &report)
-        try removeLeftovers(live, &report)
+        let sweep = FolderSweep(
+            fileSystem: fileSystem,
+            root: root,
+            tables: try confirmedTables(of: schema),
+            droppedTables: metadata.droppedTables
+        )
+        // Before the manifest forgets unknown tables: the next start would take that for proof that they were dropped.
+        try storing { () throws(FileError) in try sweep.run(files, &report) }
+        let live = try openSSTables(sweep.tables, files, &report)
         let shardMap = ShardMap(count: options.shardCount, ignoredBits: options.ignoredTokenBits)
         let shards = makeShards(schema, shardMap, files, live)
         let isMember = try isMember()
         if isMember { for shard in shards { shard.store.joinCluster() } }
-        try replay(shards, shardMap, files, &report)
+        try replay(shards, shardMap, files, sweep, &report)
         let timestampBound = try TimestampBound(
             environment,
             dataDirectory: root,
@@ -162,6 +175,21 @@ struct NodeOpener {
         return metadata.nodes.count { $0.state != .left } <= 1
     }
 
+    /// The tables whose data this start may use, by storage id.
+    ///
+    /// A member drops the tables that its cluster log lacks. If the log has never had one, it may have been cut short, and the
+    /// table's files must be set aside first.
+    private func confirmedTables(of schema: Schema) throws(StorageError) -> [UUID: TableSchema] {
+        var tables = Dictionary(schema.tables.map { ($0.storageID, $0) }) { first, _ in first }
+        guard try isMember() else { return tables }
+        var unseen = schema.tables.filter { systemSchema.keyspaces[$0.keyspace] == nil }
+        let found = try ClusterLog.read(environment, folder: "\(root)/cluster") { metadata in
+            unseen.removeAll { metadata.schema.table(storageID: $0.storageID) != nil }
+        }
+        if found.recovery.metadata.identity != nil { for table in unseen { tables[table.storageID] = nil } }
+        return tables
+    }
+
     /// Makes sure that the folder isn't a part of one: a disk may not be mounted, or a backup put back in part. SSTables
     /// and commit logs of which nothing says what they are would be removed as leftovers.
     private func checkIsWhole() throws(StorageError) {
@@ -178,7 +206,8 @@ struct NodeOpener {
                 offset: 0,
                 expected: "what says what \(flaw.left) is",
                 found: "nothing",
-                advice: "mount or restore the whole data folder, or move it away to begin an empty one"
+                advice: "mount or restore the whole data folder, rebuild it with 'tholos sstable recover \(root)', "
+                    + "or move it away to begin an empty one"
             )
         )
     }
@@ -251,14 +280,14 @@ struct NodeOpener {
 
     /// Opens the SSTables that the manifest names, of tables that still exist.
     private func openSSTables(
-        _ schema: Schema,
+        _ tables: [UUID: TableSchema],
         _ files: TableFiles,
         _ report: inout RecoveryReport
     ) throws(StorageError) -> [Live] {
         var live: [Live] = []
         var unknown: [UUID] = []
         for file in files.manifest.allLiveFiles {
-            guard let table = schema.table(storageID: file.table) else {
+            guard let table = tables[file.table] else {
                 if !unknown.contains(file.table) { unknown.append(file.table) }
                 continue
             }
@@ -281,12 +310,16 @@ struct NodeOpener {
             live.append(entry)
         }
         let counted = files.manifest.eras.keys.sorted()
-        for table in counted where schema.table(storageID: table) == nil && !unknown.contains(table) { unknown.append(table) }
+        for table in counted where tables[table] == nil && !unknown.contains(table) { unknown.append(table) }
         // A flush makes its file live for all tokens of its shard. Those among which the file has none may belong to
         // another shard now, which would never take them from it: so the file would never go.
         let edits = unknown.map { ManifestEdit.dropTable($0) } + live.flatMap(\.pointless)
         if !edits.isEmpty {
             let dead = try files.manifest.append(edits)
+            for entry in live where dead.contains(entry.file.number) {
+                try storing { () throws(FileError) in try fileSystem.remove(entry.path) }
+                report.removedFiles.append(entry.path)
+            }
             live.removeAll { dead.contains($0.file.number) }
         }
         report.sstableCount = live.count
@@ -309,39 +342,6 @@ struct NodeOpener {
                 advice: "see to the disk; " + CorruptionError.restoreAdvice
             )
         default: return nil
-        }
-    }
-
-    /// Removes files that no manifest entry names: of interrupted flushes, compactions and drops.
-    private func removeLeftovers(_ live: [Live], _ report: inout RecoveryReport) throws(StorageError) {
-        let named = Set(live.map(\.path))
-        do throws(FileError) {
-            let data = "\(root)/data"
-            guard try fileSystem.kind(data) == .directory else { return }
-            for keyspace in try fileSystem.list(data) {
-                // A file here is a person's, and so is one beside the tables' folders.
-                guard try fileSystem.kind("\(data)/\(keyspace)") == .directory else { continue }
-                for table in try fileSystem.list("\(data)/\(keyspace)") {
-                    let folder = "\(data)/\(keyspace)/\(table)"
-                    guard try fileSystem.kind(folder) == .directory else { continue }
-                    for name in try fileSystem.list(folder) {
-                        let path = "\(folder)/\(name)"
-                        let isOurs = name.hasSuffix(".sst") || name.hasSuffix(".tmp")
-                        guard isOurs, !named.contains(path) else { continue }
-                        try fileSystem.remove(path)
-                        report.removedFiles.append(path)
-                    }
-                    report.removedFiles += try Snapshots.removeLeftovers(in: folder, fileSystem)
-                    if try fileSystem.list(folder).isEmpty {
-                        try fileSystem.removeDirectory(folder)
-                    }
-                }
-                if try fileSystem.list("\(data)/\(keyspace)").isEmpty {
-                    try fileSystem.removeDirectory("\(data)/\(keyspace)")
-                }
-            }
-        } catch {
-            throw .file(error)
         }
     }
 
@@ -419,6 +419,7 @@ struct NodeOpener {
         _ shards: [Shard],
         _ shardMap: ShardMap,
         _ files: TableFiles,
+        _ sweep: FolderSweep,
         _ report: inout RecoveryReport
     ) throws(StorageError) {
         let folder = "\(root)/commitlog"
@@ -432,8 +433,11 @@ struct NodeOpener {
         }
         // Damage is found before anything is flushed: else each start that it refuses would leave one more copy.
         // To read them only once, all that they hold would have to stay in memory until the last of them has been read.
-        for name in names {
-            _ = try CommitLog.replay(directory: "\(folder)/\(name)", fileSystem: fileSystem) { _, _ in }
+        var orphans: Set<String> = []
+        for directory in names.map({ "\(folder)/\($0)" }) {
+            _ = try CommitLog.replay(directory: directory, fileSystem: fileSystem) { position, record in
+                if !sweep.accountsFor(record) { orphans.insert(CommitLog.path(directory: directory, segment: position.segment)) }
+            }
         }
         let before = Set(files.manifest.allLiveFiles.map(\.number))
         let replayed: [(directory: String, segments: [UInt64])]
@@ -447,7 +451,14 @@ struct NodeOpener {
         do throws(FileError) {
             if report.replayedRecords > 0 { try RepairProofs.noteReplay(environment, dataDirectory: root) }
             for (directory, segments) in replayed {
-                try CommitLog.remove(segments, fileSystem: fileSystem, directory: directory)
+                for segment in segments {
+                    let path = CommitLog.path(directory: directory, segment: segment)
+                    if orphans.contains(path) {
+                        try sweep.setAside(path, &report)
+                    } else {
+                        try CommitLog.remove([segment], fileSystem: fileSystem, directory: directory)
+                    }
+                }
                 guard try fileSystem.kind(directory) == .directory else { continue }
                 // Space that was set aside for a next segment, by a shard that may be no more.
                 for name in try fileSystem.list(directory) where name.hasSuffix(".next") {

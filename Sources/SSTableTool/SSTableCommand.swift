@@ -10,7 +10,8 @@ package struct SSTableCommand: ParsableCommand {
         abstract: "Look into SSTables and check them.",
         discussion: """
             Each PATH is an SSTable, or a folder below which all files *.sst are taken: a table's \
-            folder, a keyspace's, or a node's data folder. Files are only read, so a node may run.
+            folder, a keyspace's, or a node's data folder. Files are only read, so a node may run. \
+            The exception is 'recover', which repairs the data folder of a stopped node.
 
             EXAMPLES
               tholos sstable ls ./data
@@ -18,12 +19,13 @@ package struct SSTableCommand: ParsableCommand {
               tholos sstable dump --key JFK --limit 10 ./data/data/demo
               tholos sstable verify ./data && echo sound
               tholos sstable salvage --output saved.sst 0000000001.sst
+              tholos sstable recover ./data
 
             EXIT CODES
               0  done, nothing wrong      1  a file is damaged or can't be read
               2  wrong arguments
             """,
-        subcommands: [Info.self, List.self, Dump.self, Verify.self, Salvage.self]
+        subcommands: [Info.self, List.self, Dump.self, Verify.self, Salvage.self, RecoverCommand.self]
     )
 
     package init() {}

@@ -101,6 +101,11 @@ package struct CorruptionError: Error, Equatable, Sendable, CustomStringConverti
         "restore the file from a snapshot or a replica; 'tholos sstable verify' lists all damage, and "
         + "'tholos sstable salvage' saves what can be read"
 
+    /// What helps with a damaged manifest or metadata log.
+    package static let recoverAdvice =
+        "restore the data folder from a backup or snapshot, or rebuild the manifest and the schema from the SSTables with "
+        + "'tholos sstable recover'"
+
     /// The same error with the keys that are concerned.
     package func with(keys: KeySpan) -> CorruptionError {
         var copy = self

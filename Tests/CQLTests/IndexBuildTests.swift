@@ -81,7 +81,7 @@ import Testing
         let leftovers = (try? files.list("/node/data/k")) ?? []
         for folder in leftovers {
             let names = (try? files.list("/node/data/k/\(folder)")) ?? []
-            #expect(names.allSatisfy { $0.hasSuffix(".sst") }, "\(place): \(names)")
+            #expect(names.allSatisfy { $0.hasSuffix(".sst") || $0.hasSuffix(".orphan") }, "\(place): \(names)")
         }
     }
 

@@ -87,7 +87,8 @@ extension ModelRun {
         }
         let others =
             files("\(root)/manifest").filter { !$0.hasSuffix("/CURRENT") }.dropFirst()
-            + files("\(root)/metadata").dropFirst() + files("\(root)/commitlog")
+            + files("\(root)/metadata").dropFirst()
+            + files("\(root)/commitlog").filter { !$0.hasSuffix(".orphan") }
         guard unknown.isEmpty, others.isEmpty else {
             throw ModelMismatch(description: "files that nobody knows: \(unknown + others)")
         }

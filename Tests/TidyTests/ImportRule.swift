@@ -76,7 +76,7 @@ enum ImportRule {
             ["BSON", "MongoProtocol", "Bytes", "CQL", "CQLProtocol", "Cluster", "Environment", "Import", "Model", "Shell", "Storage"]
         ),
         ("Fuzz", ["Bytes", "FuzzTargets", "Glibc"]),
-        ("SSTableTool", ["ArgumentParser", "Bytes", "Environment", "Glibc", "Model", "Storage"]),
+        ("SSTableTool", ["ArgumentParser", "BSON", "Bytes", "CQL", "Environment", "Glibc", "Model", "Node", "Storage"]),
         (
             "Bench",
             [

@@ -25,10 +25,11 @@ final class ClusterLog {
     /// Why nothing more may follow in the file until it was written anew: what is on disk isn't known.
     private var failure: FileError?
 
-    /// Reads what is there.
+    /// Reads what is there. `visit` sees the metadata after each record.
     static func read(
         _ environment: Environment,
-        folder: String
+        folder: String,
+        visit: (ClusterMetadata) -> Void = { _ in }
     ) throws(StorageError) -> (recovery: MetadataRecovery, number: UInt64) {
         var recovery = MetadataRecovery()
         let files = environment.fileSystem
@@ -65,6 +66,7 @@ final class ClusterLog {
                 let (expected, found) = ("an entry that is legal", "one that is not: \(error)")
                 throw .corruption(CorruptionError(path: path, offset: offset, expected: expected, found: found))
             }
+            visit(recovery.metadata)
         }
         return (recovery, newest)
     }

@@ -138,6 +138,7 @@ package final class NodeServer: Sendable {
         if !recovery.removedFiles.isEmpty {
             notice("Removed \(recovery.removedFiles.count) files of interrupted flushes or compactions")
         }
+        for warning in node.orphanWarnings { notice(warning) }
         node.tasks.onNotice(notice)
     }
 

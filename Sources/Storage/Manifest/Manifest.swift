@@ -17,6 +17,8 @@ package final class Manifest: @unchecked Sendable {  // State: `lock`.
     package let directory: String
     /// Where the manifest that was opened had a torn tail, for the log; nil if it was whole.
     package let tornTail: CommitLogReplay.TornTail?
+    /// The files whose removal the manifest recorded when it was opened, with the storage ids of their tables.
+    package let retiredFiles: [UInt64: UUID]
     private let environment: Environment
     private let rewriteSize: Int
     private let lock = Lock()
@@ -56,6 +58,7 @@ package final class Manifest: @unchecked Sendable {  // State: `lock`.
         number = loaded.number
         lastNumber = loaded.number
         tornTail = loaded.tornTail
+        retiredFiles = loaded.retiredFiles
         do throws(FileError) {
             try rewrite()
         } catch {
@@ -70,7 +73,7 @@ package final class Manifest: @unchecked Sendable {  // State: `lock`.
         lock.withLock { state.files.values.filter { $0.table == table } }.sorted { $0.number < $1.number }
     }
 
-    /// All live files, lowest number first. Any other SSTable in the data folder is a leftover.
+    /// All live files, lowest number first.
     package var allLiveFiles: [LiveFile] {
         lock.withLock { Array(state.files.values) }.sorted { $0.number < $1.number }
     }

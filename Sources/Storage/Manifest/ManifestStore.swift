@@ -2,6 +2,7 @@
 
 internal import Bytes
 internal import Environment
+internal import Model
 
 /// The files of a manifest: finds the one that counts, reads it, and switches to a new one.
 struct ManifestStore {
@@ -17,6 +18,10 @@ struct ManifestStore {
         /// The number of the manifest that counts; 0 without one.
         var number: UInt64 = 0
         var tornTail: CommitLogReplay.TornTail?
+        /// The table of each file that an edit has made live.
+        var addedFiles: [UInt64: UUID] = [:]
+
+        var retiredFiles: [UInt64: UUID] { addedFiles.filter { state.files[$0.key] == nil } }
     }
 
     private var currentPath: String { FilePath.join(directory, "CURRENT") }
@@ -43,7 +48,9 @@ struct ManifestStore {
         )
         let summary = try reader.read(contents.view) { (offset, payload) throws(StorageError) in
             do throws(MalformedBytes) {
-                _ = loaded.state.apply(try ManifestEdit.readAll(payload))
+                let edits = try ManifestEdit.readAll(payload)
+                for case .add(let file, let table, _) in edits { loaded.addedFiles[file] = table }
+                _ = loaded.state.apply(edits)
             } catch {
                 let supported = "the edits of version \(RecordLogFormat.version)"
                 throw .unknownRecord("an unknown edit", at: offset, of: path, supported: supported)
@@ -92,7 +99,7 @@ struct ManifestStore {
                 offset: 0,
                 expected: expected,
                 found: found,
-                advice: "restore the data folder from a backup or snapshot"
+                advice: CorruptionError.recoverAdvice
             )
         )
     }
@@ -180,7 +187,7 @@ struct ManifestStore {
         }
     }
 
-    private func numbers() throws(FileError) -> [UInt64] {
+    func numbers() throws(FileError) -> [UInt64] {
         try fileSystem.list(directory).compactMap { name in
             name.hasPrefix("MANIFEST-") ? UInt64(name.dropFirst(9)) : nil
         }

@@ -48,14 +48,17 @@ package final class TableFiles: Sendable {
     }
 
     /// The folder of a table's SSTables.
-    package func folder(_ schema: TableSchema) -> String {
+    package func folder(_ schema: TableSchema) -> String { TableFiles.folder(schema, in: root) }
+
+    /// The same in the data folder `root`.
+    package static func folder(_ schema: TableSchema, in root: String) -> String {
         "\(root)/data/\(FolderName.safe(schema.keyspace))/\(schema.folderName)-\(schema.storageID.digits)"
     }
 
     /// The path of an SSTable.
-    package func path(_ number: UInt64, _ schema: TableSchema) -> String { path(number, in: folder(schema)) }
+    package func path(_ number: UInt64, _ schema: TableSchema) -> String { TableFiles.path(number, in: folder(schema)) }
 
-    private func path(_ number: UInt64, in folder: String) -> String {
+    package static func path(_ number: UInt64, in folder: String) -> String {
         "\(folder)/\(TextDigits.padded(String(number), 10)).sst"
     }
 
@@ -125,7 +128,7 @@ package final class TableFiles: Sendable {
             return nil
         }
         if let failure { throw .file(failure) }
-        return (number, path(number, in: folder))
+        return (number, TableFiles.path(number, in: folder))
     }
 
     /// Removes a table's folder if nothing is in it and no SSTable is to come there. That of a table that is written to stays,

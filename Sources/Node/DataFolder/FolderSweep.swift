@@ -1,0 +1,103 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Bytes
+internal import Environment
+internal import Model
+internal import Storage
+
+/// Deals with the files that a start finds and no log names.
+///
+/// A file is deleted only if it is unfinished, or a log records its removal. Anything else may hold the only copy of its
+/// rows, since a log that was cut short looks like a crash. It is set aside as an orphan.
+struct FolderSweep {
+    /// Orphans are renamed in their own folder, which needs no free space and never crosses a mount point.
+    static let orphanSuffix = ".orphan"
+
+    let fileSystem: any FileSystem
+    let root: String
+    /// The tables that exist, by storage id.
+    let tables: [UUID: TableSchema]
+    /// The storage ids of tables whose drop or truncation is in the metadata log.
+    let droppedTables: Set<UUID>
+
+    /// Deletes or sets aside the SSTables that are not live files of existing tables.
+    ///
+    /// Durable on return.
+    func run(_ files: TableFiles, _ report: inout RecoveryReport) throws(FileError) {
+        let live = Set(files.manifest.allLiveFiles.compactMap { file in tables[file.table].map { files.path(file.number, $0) } })
+        for folder in try TableFolder.all(fileSystem, root: root) {
+            let removedCount = report.removedFiles.count
+            for name in try fileSystem.list(folder.path) {
+                let path = "\(folder.path)/\(name)"
+                if name.hasSuffix(Self.orphanSuffix) { report.earlierOrphans.append(path) }
+                guard name.hasSuffix(".sst") || name.hasSuffix(".tmp"), !live.contains(path) else { continue }
+                if name.hasSuffix(".tmp") || isRetired(name, in: folder, files.manifest) {
+                    try fileSystem.remove(path)
+                    report.removedFiles.append(path)
+                } else {
+                    try setAside(path, &report)
+                }
+            }
+            // The logs that prove these removals were just rewritten: a file that came back would be an orphan.
+            if report.removedFiles.count > removedCount { try fileSystem.syncDirectory(folder.path) }
+            report.removedFiles += try Snapshots.removeLeftovers(in: folder.path, fileSystem)
+            try removeIfEmpty(folder.path)
+        }
+        for keyspace in try fileSystem.names(in: "\(root)/data") { try removeIfEmpty("\(root)/data/\(keyspace)") }
+        for shard in try fileSystem.names(in: "\(root)/commitlog") {
+            let folder = "\(root)/commitlog/\(shard)"
+            report.earlierOrphans += try fileSystem.names(in: folder).filter { $0.hasSuffix(Self.orphanSuffix) }.map {
+                "\(folder)/\($0)"
+            }
+        }
+    }
+
+    /// Whether each table that a commit-log record writes to exists or is known to be dropped.
+    func accountsFor(_ record: ByteView) -> Bool {
+        var reader = MutationReader(record)
+        // The replay refuses a malformed record.
+        while let group = try? reader.nextGroup() {
+            guard tables[group.storageID] != nil || droppedTables.contains(group.storageID) else { return false }
+            for _ in 0..<group.count where (try? reader.nextEntry()) == nil { return true }
+        }
+        return true
+    }
+
+    /// Renames a file so that no start reads or deletes it.
+    ///
+    /// Durable on return.
+    func setAside(_ path: String, _ report: inout RecoveryReport) throws(FileError) {
+        let orphan = try fileSystem.freePath(path, suffix: Self.orphanSuffix)
+        try fileSystem.rename(path, to: orphan)
+        try fileSystem.syncDirectory(FilePath.parent(of: path) ?? ".")
+        report.orphans.append(orphan)
+    }
+
+    private func isRetired(_ name: String, in folder: TableFolder, _ manifest: Manifest) -> Bool {
+        guard let table = folder.storageID, let number = TableFiles.number(ofFile: name) else { return false }
+        return droppedTables.contains(table) || manifest.retiredFiles[number] == table
+    }
+
+    private func removeIfEmpty(_ path: String) throws(FileError) {
+        if try fileSystem.kind(path) == .directory, try fileSystem.list(path).isEmpty { try fileSystem.removeDirectory(path) }
+    }
+}
+
+extension Node {
+    /// Writes `orphanWarnings` to standard error, for tools that open a data folder and have no log.
+    package func printOrphanWarnings() {
+        _ = StandardOutput.write(orphanWarnings.flatMap { "Warning: \($0)\n".utf8 }, to: 2)
+    }
+
+    /// Lines for the operator about the files that this start, or an earlier one, has set aside.
+    package var orphanWarnings: [String] {
+        let all = recovery.orphans + recovery.earlierOrphans
+        guard let first = all.first else { return [] }
+        let lines = recovery.orphans.map { "Set aside \($0): the manifest and the schema do not account for it" }
+        return lines + [
+            "The data folder has \(all.count) set-aside \(all.count == 1 ? "file" : "files") (\(first)\(all.count == 1 ? "" : ", …")). "
+                + "A crash can leave these, and so can a damaged log. If rows or tables are missing, stop the node and run "
+                + "'tholos sstable recover --orphans \(options.dataDirectory)'; otherwise delete the files *\(FolderSweep.orphanSuffix)"
+        ]
+    }
+}
