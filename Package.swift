@@ -66,7 +66,7 @@ let package = Package(
         // CQL: the language. Parses, plans, executes.
         .target(
             name: "CQL",
-            dependencies: ["Bytes", "CQLProtocol", "Cluster", "Environment", "Model", "Node", "Storage"],
+            dependencies: ["BSON", "Bytes", "CQLProtocol", "Cluster", "Environment", "Model", "Node", "Storage"],
             swiftSettings: settings
         ),
         .testTarget(

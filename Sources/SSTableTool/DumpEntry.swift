@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import BSON
 internal import Bytes
 internal import Model
 
@@ -148,6 +149,8 @@ struct DumpCell {
     private let localTime: Int64
     private let path: (value: [UInt8], type: CQLType)?
     private let value: (value: [UInt8], type: CQLType)?
+    /// The value as relaxed Extended JSON, if it is a document of a collection.
+    private var document: String?
 
     init(_ cell: Cell, _ table: TableSchema?) {
         let column = table?.columns.first { $0.id == cell.column }
@@ -184,6 +187,9 @@ struct DumpCell {
             path = nil
         }
         value = cell.flags.hasValue ? valueType.map { (value: cell.value.array, type: $0) } : nil
+        if table?.collection != nil, name == "doc", cell.flags.hasValue {
+            document = (try? Document(validating: cell.value)).map { ExtendedJSON.text(.document($0)) }
+        }
     }
 
     /// A set's element or a map's key, of which a path is the ordered encoding; bytes that are none as they are.
@@ -202,7 +208,7 @@ struct DumpCell {
         var line = name
         if let path { line += "[" + path.value.withView { path.type.literal($0) } + "]" }
         if flags.contains(.collectionDeletion) { line += " all elements" }
-        if let value { line += " = " + value.value.withView { value.type.literal($0) } }
+        if let value { line += " = " + (document ?? value.value.withView { value.type.literal($0) }) }
         if !flags.hasValue { line += flags.contains(.expiring) ? "  expired" : "  deleted" }
         if timestamp != rowTimestamp || !flags.hasValue {
             line += "  \(Text.time(microseconds: timestamp))"
@@ -222,7 +228,7 @@ struct DumpCell {
             members.append(("path", path.value.withView { DumpEntry.json($0, path.type) }))
         }
         if let value {
-            members.append(("value", value.value.withView { DumpEntry.json($0, value.type) }))
+            members.append(("value", document.map(JSON.encoded) ?? value.value.withView { DumpEntry.json($0, value.type) }))
         }
         members.append(("timestamp", .integer(timestamp)))
         if flags.contains(.collectionDeletion) {

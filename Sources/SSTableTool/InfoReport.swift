@@ -44,7 +44,7 @@ package struct InfoReport {
         let keys = KeyText(reader)
         var lines: [(String, String)] = []
         if let table = keys.table {
-            lines.append(("table", "\(table.keyspace).\(table.name), id \(table.id)"))
+            lines.append(("table", "\(printable(table.keyspace)).\(printable(table.name)), id \(table.id)"))
         } else {
             lines.append(("table", "unknown: the schema in the file can't be read"))
         }

@@ -9,6 +9,8 @@ enum JSON {
     case integer(Int64)
     /// A number in its own notation, for those that a 64-bit integer can't hold.
     case number(String)
+    /// JSON text that is already encoded.
+    case encoded(String)
     case text(String)
     case array([JSON])
     case object([(String, JSON)])
@@ -28,7 +30,7 @@ enum JSON {
         case .null: bytes += Array("null".utf8)
         case .boolean(let value): bytes += Array((value ? "true" : "false").utf8)
         case .integer(let value): bytes += Array(String(value).utf8)
-        case .number(let text): bytes += Array(text.utf8)
+        case .number(let text), .encoded(let text): bytes += Array(text.utf8)
         case .text(let text): JSONString.append(text, to: &bytes)
         case .array(let elements):
             bytes.append(UInt8(ascii: "["))

@@ -1,5 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import BSON
+internal import Bytes
+internal import CQL
 internal import Model
 internal import Storage
 
@@ -18,6 +21,7 @@ extension KeyText {
                     + "give --key \(columns.count) times, not \(values.count)"
             )
         }
-        return try table.partition(of: values)
+        guard table.collection != nil, !table.isHiddenFromCQL else { return try table.partition(of: values) }
+        return try table.partition(of: [OrderedKey.encode(try IDText.parse(values[0])).withView(CQLType.hex)])
     }
 }

@@ -103,7 +103,8 @@ package struct SSTableCommand: ParsableCommand {
         static let configuration = CommandConfiguration(
             abstract: "Show the entries of files: rows, cells, timestamps, TTLs, deletions.",
             discussion: """
-                Each file is shown by itself: what another file deletes or replaces is shown too.
+                Each file is shown by itself: what another file deletes or replaces is shown too. \
+                The documents of a collection are shown as relaxed Extended JSON.
 
                 EXAMPLES
                   tholos sstable dump --limit 20 ./data/data/demo
@@ -117,7 +118,8 @@ package struct SSTableCommand: ParsableCommand {
             // A number may be below zero.
             parsing: .unconditionalSingleValue,
             help: ArgumentHelp(
-                "Only this partition; once for each column of the partition key, in order. (default: all)",
+                "Only this partition; once for each column of the partition key, in order. "
+                    + "For a collection, an _id in Extended JSON. (default: all)",
                 valueName: "value"
             )
         )

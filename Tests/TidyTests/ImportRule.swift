@@ -34,7 +34,7 @@ enum ImportRule {
         (
             "CQL",
             [
-                "Bytes", "CQLProtocol", "Cluster", "Environment", "Model", "Node", "Storage",
+                "BSON", "Bytes", "CQLProtocol", "Cluster", "Environment", "Model", "Node", "Storage",
                 "Synchronization",
             ]
         ),

@@ -77,7 +77,7 @@ package struct Describer {
         _ name: QualifiedName, _ internals: Bool
     ) throws(DescribeError) -> DescribeResult {
         let keyspace = try keyspace(name.keyspace?.name)
-        guard let table = keyspace.tables[name.name.name], table.view == nil else {
+        guard let table = keyspace.tables[name.name.name], table.view == nil, !table.isHiddenFromCQL else {
             throw DescribeError(
                 message: "Table '\(name.name.name)' not found in keyspace '\(keyspace.name)'")
         }
@@ -102,7 +102,7 @@ package struct Describer {
             return .statements(elements(of: keyspace, internals))
         }
         let keyspace = try keyspace(name.keyspace?.name ?? currentKeyspace ?? plain)
-        guard let table = keyspace.tables[plain] else {
+        guard let table = keyspace.tables[plain], !table.isHiddenFromCQL else {
             if keyspace.tableOfIndex(plain) != nil { return try describeIndex(name) }
             throw DescribeError(message: "'\(plain)' not found in keyspace '\(keyspace.name)'")
         }
@@ -124,7 +124,8 @@ package struct Describer {
     }
 
     private func tables(of keyspace: KeyspaceSchema) -> [TableSchema] {
-        keyspace.tables.values.filter { $0.view == nil }.sorted { $0.name.utf8.lexicographicallyPrecedes($1.name.utf8) }
+        keyspace.tables.values.filter { $0.view == nil && !$0.isHiddenFromCQL }
+            .sorted { $0.name.utf8.lexicographicallyPrecedes($1.name.utf8) }
     }
 
     private func types(of keyspace: KeyspaceSchema) -> [UserType] {
@@ -164,7 +165,7 @@ package struct Describer {
         if let base = keyspace.base(of: table) {
             return [element(table, SchemaText.view(table, of: base, withInternals: internals))]
         }
-        let indexes = table.indexes.sorted { $0.name.utf8.lexicographicallyPrecedes($1.name.utf8) }
+        let indexes = table.indexes.filter { $0.definition == nil }.sorted { $0.name.utf8.lexicographicallyPrecedes($1.name.utf8) }
         return [element(table, SchemaText.table(table, withInternals: internals))]
             + indexes.map { element($0, table) }
     }

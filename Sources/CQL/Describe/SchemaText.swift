@@ -42,6 +42,7 @@ package enum SchemaText {
     ///   added and dropped again, so that the statements make a table that can take its files.
     package static func table(_ table: TableSchema, withInternals: Bool = false) -> String {
         if SystemSchema.listedAsVirtual.contains(table.keyspace) { return virtualTable(table) }
+        if table.collection != nil { return table.collectionDescription }
         let dropped = withInternals ? lastDrops(table) : []
         let indent = "\n    AND "
         return createTable(table, dropped: dropped)

@@ -199,7 +199,7 @@ extension Schema {
         guard let definition = keyspaces[keyspace] else {
             throw .invalid("\(name.position) Keyspace '\(keyspace)' does not exist (keyspace \(keyspace) does not exist)")
         }
-        guard let table = definition.tables[name.name.name] else {
+        guard let table = definition.tables[name.name.name], !table.isHiddenFromCQL else {
             // The words of older and of newer versions of Cassandra: programs look for either.
             throw .invalid("\(name.position) unconfigured table \(name.name.name)"
                 + " (table \(name.name.name) does not exist in keyspace \(keyspace))")
@@ -217,6 +217,7 @@ extension Schema {
             )
         }
         guard table.view == nil else { throw .invalid("Cannot directly modify a materialized view") }
+        try table.refuseIfCollection()
         return table
     }
 }

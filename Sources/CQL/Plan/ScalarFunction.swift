@@ -25,6 +25,8 @@ enum ScalarFunction: Hashable, Sendable {
     case token(isComposite: Bool)
     /// A function or operator over arguments of these types.
     case generic(GenericFunction, of: [CQLType], result: CQLType)
+    /// What the planner puts around the columns of a collection; no statement can name it.
+    case document(DocumentFunction)
 
     private static let byName: [String: (function: ScalarFunction, arguments: Int)] = [
         "uuid": (.uuid, 0), "now": (.now, 0), "currenttimeuuid": (.now, 0),
@@ -83,6 +85,7 @@ enum ScalarFunction: Hashable, Sendable {
         case .asBlob: .blob
         case .fromBlob(let type): type
         case .generic(_, _, let result): result
+        case .document(let function): function.resultType
         }
     }
 
@@ -122,7 +125,7 @@ enum ScalarFunction: Hashable, Sendable {
             default: break
             }
             return .timeuuid
-        case .uuid, .now, .currentTimestamp, .currentDate, .currentTime, .token, .generic:
+        case .uuid, .now, .currentTimestamp, .currentDate, .currentTime, .token, .generic, .document:
             throw .invalid("the function takes no arguments")
         }
     }
@@ -144,6 +147,7 @@ enum ScalarFunction: Hashable, Sendable {
         case .fromBlob(let type): "blobas\(type)"
         case .token: "token"
         case .generic(let function, _, _): function.title
+        case .document: "id"
         }
     }
 
@@ -230,6 +234,7 @@ enum ScalarFunction: Hashable, Sendable {
                 )
             }
             return argument
+        case .document(let function): return try argument.withView(function.call)
         default: return argument
         }
     }

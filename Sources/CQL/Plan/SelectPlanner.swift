@@ -25,10 +25,7 @@ struct SelectPlanner {
         if select.orderBy.contains(where: { $0.nearest != nil }) { throw .notYet("ORDER BY … ANN OF") }
         let (selectors, columns) = try compileSelection(select)
         var bindsSelectors = !compiler.markers.isEmpty
-        let unordered = select.allowsFiltering ? table.clustering.map(\.id) : table.indexes.map(\.column)
-        var planner = RestrictionPlanner(table: table, compiler: compiler, unordered: Set(unordered))
-        var restrictions = try planner.plan(select.relations)
-        compiler = planner.compiler
+        var restrictions = try restrict(select)
         let indexPlanner = IndexPlanner(table, restrictions)
         // Before columns that are only tested get slots too.
         try checkSelected(restrictions, select, indexPlanner)
@@ -75,6 +72,20 @@ struct SelectPlanner {
         )
     }
 
+    private mutating func restrict(_ select: SelectStatement) throws(CQLError) -> Restrictions {
+        if table.collection != nil { return try CollectionRestrictions.plan(select.relations, of: table, &compiler) }
+        let unordered = select.allowsFiltering ? table.clustering.map(\.id) : table.indexes.map(\.column)
+        var planner = RestrictionPlanner(table: table, compiler: compiler, unordered: Set(unordered))
+        defer { compiler = planner.compiler }
+        return try planner.plan(select.relations)
+    }
+
+    /// A column as it is shown. Both columns of a collection are text that is made of the stored document.
+    private mutating func selector(of column: ColumnSchema) -> Selector {
+        guard table.collection != nil, let document = table.column("doc") else { return .column(slot(column)) }
+        return .call(.document(column.isInKey ? .id : .json), [.column(slot(document))])
+    }
+
     private func specification(_ name: String, _ type: CQLType) -> ColumnSpecification {
         ColumnSpecification(keyspace: table.keyspace, table: table.name, name: name, type: type)
     }
@@ -95,8 +106,12 @@ struct SelectPlanner {
         var selectors: [Selector] = []
         var columns: [ColumnSpecification] = []
         if select.selectors.isEmpty {
-            for column in table.columns {
-                selectors.append(.column(slot(column)))
+            let shown = table.shownInCQL ?? table
+            if select.isJSON, table.collection != nil {
+                return (shown.regulars.map { selector(of: $0) }, [specification("[json]", .text)])
+            }
+            for column in shown.columns {
+                selectors.append(selector(of: column))
                 columns.append(specification(column.name, column.type))
             }
         }
@@ -126,8 +141,8 @@ struct SelectPlanner {
     mutating func compile(_ term: Term) throws(CQLError) -> (Selector, CQLType) {
         switch term.form {
         case .column(let name):
-            let column = try table.resolve(name)
-            return (.column(slot(column)), column.type)
+            let column = try (table.shownInCQL ?? table).resolve(name)
+            return (selector(of: column), column.type)
         case .countRows: return (aggregate(.countRows, nil, .bigint), .bigint)
         case .call(let call): return try compile(call, term)
         case .cast(let inner, let reference):
@@ -308,6 +323,7 @@ struct SelectPlanner {
     }
 
     private func checkDistinct(_ restrictions: Restrictions, _ select: SelectStatement) throws(CQLError) {
+        if table.collection != nil { throw .invalid("SELECT DISTINCT is not supported on a collection; its ids are distinct already") }
         if select.perPartitionLimit != nil {
             throw .invalid("PER PARTITION LIMIT is not allowed with SELECT DISTINCT queries")
         }

@@ -17,6 +17,7 @@ extension SchemaPlanner {
         guard let base = existing.tables[baseName] else {
             throw .invalid("Base table '\(baseName)' doesn't exist")
         }
+        try base.refuseIfCollection()
         if let other = existing.tables[name] {
             guard other.view != nil else {
                 throw .invalid(

@@ -144,6 +144,7 @@ package struct SchemaPlanner {
     func place(of table: QualifiedName, for action: String) throws(CQLError) -> (keyspace: String, name: String) {
         let (keyspace, name) = (try keyspaceName(of: table), table.name.name)
         try protect(keyspace, action, "<table \(keyspace).\(name)>")
+        try schema.table(keyspace, name)?.refuseIfCollection()
         return (keyspace, name)
     }
 

@@ -153,7 +153,7 @@ struct SystemTables {
 
     /// As Cassandra has it, the column table_name has the keyspace's name.
     private func appendBuiltIndexes(_ schema: Schema, to rows: inout VirtualRows) {
-        for table in schema.tables {
+        for table in schema.tables where table.collection == nil {
             for index in table.indexes where progress(index, table).isBuilt {
                 rows.append([
                     "table_name": ValueCoding.text(table.keyspace),
@@ -165,7 +165,7 @@ struct SystemTables {
 
     /// All indexes, those that are being built too.
     private func appendIndexes(_ schema: Schema, to rows: inout VirtualRows) {
-        for table in schema.tables {
+        for table in schema.tables where table.collection == nil {
             for index in table.indexes {
                 let progress = progress(index, table)
                 let column = table.column(of: index)
@@ -241,7 +241,8 @@ struct SystemTables {
                 continue
             }
             // Who asks for one table shouldn't hold up a shard for thousands.
-            for table in keyspace.tables.values where rows.wants(keyspace.name, table.name) {
+            for stored in keyspace.tables.values where rows.wants(keyspace.name, stored.name) {
+                guard let table = stored.shownInCQL else { continue }
                 switch name {
                 case "tables": if table.view == nil { rows.append(row(of: table)) }
                 case "views":

@@ -147,6 +147,9 @@ package final class EmbeddedImportTarget: ImportTarget {
         guard schema.view == nil else {
             throw ImportError.failure("\(table.name) is a materialized view: rows come to it from its table")
         }
+        guard schema.collection == nil else {
+            throw ImportError.failure("\(table.name) is a document collection: import into it with --documents")
+        }
         let fresh = RowMutationPlan(schema, columns: columns, shards: node.shardMap)
         plan.withLock { $0 = fresh }
     }

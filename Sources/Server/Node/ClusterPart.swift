@@ -376,6 +376,8 @@ extension SchemaNotice {
             case .putKeyspace(let name, _, _):
                 return SchemaNotice(old.keyspaces[name] == nil ? .created : .updated, keyspace: name, target: .keyspace)
             case .dropKeyspace(let name): return SchemaNotice(.dropped, keyspace: name, target: .keyspace)
+            case .putTable(let table) where table.isHiddenFromCQL: return nil
+            case .dropTable(let keyspace, let name) where old.table(keyspace, name)?.isHiddenFromCQL == true: return nil
             case .putTable(let table):
                 let former = old.table(table.keyspace, table.name)
                 // After a TRUNCATE it is what it was: a driver would read the schema for nothing.
