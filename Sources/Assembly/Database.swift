@@ -42,6 +42,8 @@ package final class Database: Sendable {
             executors: executors,
             systemSchema: QueryProcessor.systemSchema
         )
+        // The embedded tools have no log.
+        if options.isEmbedded { _ = StandardOutput.write(node.orphanWarnings.flatMap { "Warning: \($0)\n".utf8 }, to: 2) }
         system = try settings.system(node)
         cql = QueryProcessor(node: node, system: system, limits: settings.queryLimits, onSchemaChange: settings.onSchemaChange)
         batches = BatchReplayer(node, notice: settings.notice)

@@ -44,7 +44,11 @@ enum DocumentFunction: Hashable, Sendable {
 
 /// Plans the WHERE clause of a SELECT from a collection.
 enum CollectionRestrictions {
-    static func plan(_ relations: [Relation], of table: TableSchema, _ compiler: inout ExpressionCompiler) throws(CQLError) -> Restrictions {
+    static func plan(
+        _ relations: [Relation],
+        of table: TableSchema,
+        _ compiler: inout ExpressionCompiler
+    ) throws(CQLError) -> Restrictions {
         var planner = RestrictionPlanner(table: table.shownInCQL ?? table, compiler: compiler)
         var restrictions = try planner.plan(relations.map(withTextLiterals))
         compiler = planner.compiler

@@ -33,7 +33,6 @@ package final class EmbeddedImportTarget: ImportTarget {
             for executor in executors { executor.stop() }
             throw .failure("\(error)")
         }
-        node.printOrphanWarnings()
     }
 
     package var name: String { "the embedded database \(folder)" }

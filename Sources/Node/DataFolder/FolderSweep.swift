@@ -84,11 +84,6 @@ struct FolderSweep {
 }
 
 extension Node {
-    /// Writes `orphanWarnings` to standard error, for tools that open a data folder and have no log.
-    package func printOrphanWarnings() {
-        _ = StandardOutput.write(orphanWarnings.flatMap { "Warning: \($0)\n".utf8 }, to: 2)
-    }
-
     /// Lines for the operator about the files that this start, or an earlier one, has set aside.
     package var orphanWarnings: [String] {
         let all = recovery.orphans + recovery.earlierOrphans

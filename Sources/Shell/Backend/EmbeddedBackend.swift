@@ -40,7 +40,6 @@ package final class EmbeddedBackend: ShellBackend {
             background.stop()
             throw ShellError(connection: "cannot open \(folder): \(error)")
         }
-        database.node.printOrphanWarnings()
         self.shards = shards
         self.background = background
         // Logged batches that a crash cut short are finished first, as a server does.
