@@ -256,6 +256,13 @@ let package = Package(
             swiftSettings: settings
         ),
 
+        // Documents: MongoDB's commands over a node: catalog, reads, conditional writes, cursors. It never imports CQL.
+        .target(
+            name: "Documents",
+            dependencies: ["BSON", "Bytes", "Cluster", "DocumentQuery", "Environment", "Model", "Node", "Storage"],
+            swiftSettings: settings
+        ),
+
         // Simulator: whole clusters in one thread, from a seed, with faults and checkers.
         .target(
             name: "Simulator",
@@ -346,7 +353,7 @@ let package = Package(
         .executableTarget(
             name: "tholos",
             dependencies: [
-                "Admin", "Bench", "DocumentQuery", "Import", "Model", "SSTableTool", "Server", "Shell", "Simulator",
+                "Admin", "Bench", "Documents", "Import", "Model", "SSTableTool", "Server", "Shell", "Simulator",
                 .product(name: "ArgumentParser", package: "swift-argument-parser"),
             ],
             swiftSettings: settings

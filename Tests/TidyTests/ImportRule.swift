@@ -40,6 +40,10 @@ enum ImportRule {
         ),
         ("Assembly", ["CQL", "CQLProtocol", "Documents", "Environment", "Model", "Node", "Storage"]),
         (
+            "Documents",
+            ["BSON", "Bytes", "Cluster", "DocumentQuery", "Environment", "Model", "Node", "Storage", "Synchronization"]
+        ),
+        (
             "Server",
             [
                 "Assembly",

@@ -1,0 +1,195 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import BSON
+internal import Cluster
+internal import DocumentQuery
+internal import Environment
+internal import Model
+internal import Node
+internal import Storage
+internal import Synchronization
+
+/// Databases and collections, as keyspaces and tables of the node's schema.
+final class Catalog: Sendable {
+    /// What a name stands for.
+    enum Source: Sendable {
+        case collection(Collection)
+        /// A table of CQL, which can only be read.
+        case table(TableSchema)
+    }
+
+    private let node: Node
+    private let replicasMax: Int
+    /// The collections that were parsed in one state of the schema, by table id.
+    private let cache = Mutex<(epoch: UInt64, collections: [UUID: Collection])>((0, [:]))
+
+    init(node: Node, replicasMax: Int) {
+        self.node = node
+        self.replicasMax = replicasMax
+    }
+
+    // MARK: Lookup
+
+    func source(_ namespace: Namespace) throws(DocumentError) -> Source? {
+        let schema = node.schema
+        guard let table = Self.table(namespace, in: schema) else { return nil }
+        return table.collection == nil ? .table(table) : .collection(try parsed(table, in: schema))
+    }
+
+    /// For commands that write: a table of CQL is refused.
+    func collection(_ namespace: Namespace) throws(DocumentError) -> Collection? {
+        switch try source(namespace) {
+        case .collection(let collection): return collection
+        case .table: throw Self.readOnly(namespace)
+        case nil: return nil
+        }
+    }
+
+    /// The databases that have a collection or a table, by name.
+    var databases: [String] { node.schema.keyspaceNames.filter { !tables(of: $0).isEmpty } }
+
+    /// The collections and CQL tables of a database, by name.
+    func tables(of database: String) -> [TableSchema] {
+        guard let keyspace = node.schema.keyspaces[database], !Self.isReserved(database) else { return [] }
+        return keyspace.tables.values.filter { !CollectionTables.isHidden($0) }.sorted { $0.name < $1.name }
+    }
+
+    /// How many replicas a database has, or would get.
+    func replicas(of database: String) -> Int {
+        ReplicationStrategy(options: node.schema.keyspaces[database]?.replication ?? newReplication)?.factor ?? 1
+    }
+
+    /// The visible table of a name.
+    ///
+    /// The schema compares names by Unicode equivalence, MongoDB by bytes.
+    static func table(_ namespace: Namespace, in schema: Schema) -> TableSchema? {
+        guard let table = schema.table(namespace.database, namespace.collection), !CollectionTables.isHidden(table),
+            !isReserved(table.keyspace), table.name.utf8.elementsEqual(namespace.collection.utf8),
+            table.keyspace.utf8.elementsEqual(namespace.database.utf8)
+        else { return nil }
+        return table
+    }
+
+    static func readOnly(_ namespace: Namespace) -> DocumentError {
+        DocumentError(.commandNotSupportedOnView, "\(namespace) is a CQL table: it can be read here, but only CQL can change it")
+    }
+
+    private static func isReserved(_ database: String) -> Bool {
+        database.hasPrefix("system")
+            && ["", "_schema", "_auth", "_distributed", "_traces", "_views", "_virtual_schema"].contains(database.dropFirst(6))
+    }
+
+    private func parsed(_ table: TableSchema, in schema: Schema) throws(DocumentError) -> Collection {
+        if let known = cache.withLock({ $0.epoch == schema.epoch ? $0.collections[table.id] : nil }) { return known }
+        let collection = try Collection(table, in: schema)
+        cache.withLock { cache in
+            if cache.epoch < schema.epoch { cache = (schema.epoch, [:]) }
+            if cache.epoch == schema.epoch { cache.collections[table.id] = collection }
+        }
+        return collection
+    }
+
+    // MARK: Changes
+
+    /// Changes the schema.
+    ///
+    /// `plan` sees the schema as it is then, and may run more than once.
+    @discardableResult
+    func change(_ plan: @escaping @Sendable (Schema) throws(DocumentError) -> [SchemaEdit]) async throws(DocumentError) -> Schema {
+        let result: Result<Schema, SchemaChangeError<DocumentError>> = await withCheckedContinuation { continuation in
+            node.changeSchema(plan) { continuation.resume(returning: $0) }
+        }
+        switch result {
+        case .success(let schema): return schema
+        case .failure(.refused(let error)): throw error
+        case .failure(.storage(let error)): throw DocumentError(.operationFailed, "the catalog cannot be changed: \(error)")
+        case .failure(.untimely(let reason)): throw DocumentError(.conflictingOperationInProgress, reason)
+        case .failure(.cluster(let reason)): throw DocumentError(.hostUnreachable, reason)
+        }
+    }
+
+    /// The collection of a name, which is created with its database if need be.
+    func ensure(_ namespace: Namespace) async throws(DocumentError) -> Collection {
+        if let collection = try collection(namespace) { return collection }
+        let schema = try await change { [self] (schema) throws(DocumentError) in
+            Self.table(namespace, in: schema) == nil ? try creating(namespace, in: schema).edits : []
+        }
+        guard let table = Self.table(namespace, in: schema) else {
+            throw DocumentError(.namespaceNotFound, "\(namespace) was dropped while it was being created")
+        }
+        guard table.collection != nil else { throw Self.readOnly(namespace) }
+        return try parsed(table, in: schema)
+    }
+
+    /// The edits that create a collection which does not exist, and its table, which the last of them puts.
+    func creating(
+        _ namespace: Namespace,
+        options: Document = Document(),
+        in schema: Schema
+    ) throws(DocumentError) -> (edits: [SchemaEdit], table: TableSchema) {
+        try namespace.checkCreatable()
+        let database = namespace.database
+        guard !Self.isReserved(database) else {
+            throw DocumentError(.invalidNamespace, "the name '\(database)' is reserved for a system keyspace; choose another")
+        }
+        var edits: [SchemaEdit] = []
+        if schema.keyspaces[database]?.name.utf8.elementsEqual(database.utf8) != true {
+            let folded = database.lowercased()
+            if let twin = schema.keyspaceNames.first(where: { $0.lowercased() == folded }) {
+                throw DocumentError(.databaseDifferCase, "database '\(twin)' exists; '\(database)' differs only in case or accents")
+            }
+            edits.append(.putKeyspace(name: database, replication: newReplication, durableWrites: true))
+        }
+        guard schema.table(database, namespace.collection) == nil else {
+            throw DocumentError(.namespaceExists, "\(namespace) exists, or a collection whose name is equivalent in Unicode")
+        }
+        if schema.table(database, CollectionTables.receiptsName) == nil {
+            edits.append(.putTable(CollectionTables.receipts(of: database, id: newID())))
+        }
+        let table = CollectionTables.collection(namespace, id: newID(), options: options)
+        return (edits + [.putTable(table)], table)
+    }
+
+    /// The edits that drop a collection and its claims.
+    static func dropping(_ table: TableSchema, in schema: Schema) -> [SchemaEdit] {
+        droppingClaims(of: table.indexes, table, in: schema) + [.dropTable(keyspace: table.keyspace, name: table.name)]
+    }
+
+    /// The edits that add indexes.
+    ///
+    /// New unique ones are then checked by `UniqueIndexBuild`.
+    func adding(_ definitions: [IndexDefinition], to table: TableSchema) -> [SchemaEdit] {
+        let numbered = zip(definitions, table.nextIndexID...)
+        let claims = numbered.filter { $0.0.isUnique }.map { CollectionTables.claims(of: table, index: $1, id: newID()) }
+        let changed = table.changing(
+            indexes: table.indexes + numbered.map { CollectionTables.index($0, id: $1) },
+            nextIndexID: table.nextIndexID + UInt32(definitions.count)
+        )
+        return (claims + [changed]).map(SchemaEdit.putTable)
+    }
+
+    /// The edits that remove indexes and their claims.
+    static func removing(_ indexes: [IndexSchema], from table: TableSchema, in schema: Schema) -> [SchemaEdit] {
+        let kept = table.indexes.filter { index in !indexes.contains { $0.id == index.id } }
+        return [.putTable(table.changing(indexes: kept))] + droppingClaims(of: indexes, table, in: schema)
+    }
+
+    private static func droppingClaims(of indexes: [IndexSchema], _ table: TableSchema, in schema: Schema) -> [SchemaEdit] {
+        indexes.compactMap { schema.table(table.keyspace, CollectionTables.claimsName(of: table, index: $0.id)) }
+            .map { .dropTable(keyspace: $0.keyspace, name: $0.name) }
+    }
+
+    private func newID() -> UUID { UUID(random: node.environment.random.next(), node.environment.random.next()) }
+
+    /// Up to `replicasMax` replicas in each data center.
+    private var newReplication: [String: String] {
+        var nodes: [String: Int] = [:]
+        for record in node.coordinator?.view.nodes ?? [] where record.state.ownsTokens {
+            nodes[record.location.dataCenter, default: 0] += 1
+        }
+        guard !nodes.isEmpty else { return ["class": "org.apache.cassandra.locator.SimpleStrategy", "replication_factor": "1"] }
+        var replication = nodes.mapValues { String(min($0, replicasMax)) }
+        replication["class"] = "org.apache.cassandra.locator.NetworkTopologyStrategy"
+        return replication
+    }
+}

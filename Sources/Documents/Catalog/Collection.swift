@@ -1,0 +1,61 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import BSON
+internal import DocumentQuery
+internal import Model
+internal import Synchronization
+
+/// A collection in one state of the schema, with its definitions parsed.
+final class Collection: Sendable {
+    final class Index: Sendable {
+        let schema: IndexSchema
+        let definition: IndexDefinition
+        /// The table of claims of a unique index other than `_id_`.
+        let claims: TableSchema?
+        /// The fields that scans have found to be multikey, a bit for each.
+        ///
+        /// Only a cache: scans verify what plans assume.
+        let multikeyFields = Atomic<UInt32>(0)
+
+        init(schema: IndexSchema, definition: IndexDefinition, claims: TableSchema?) {
+            self.schema = schema
+            self.definition = definition
+            self.claims = claims
+        }
+
+        /// False while existing documents are still being checked against a new unique index.
+        var isUniquenessChecked: Bool { claims.map { CollectionTables.definition(of: $0)["complete"] == true } ?? true }
+    }
+
+    let namespace: Namespace
+    let table: TableSchema
+    /// The database's table of receipts for retried writes.
+    let receipts: TableSchema
+    /// As `listCollections` shows them.
+    let options: Document
+    /// `_id_` is the first.
+    let indexes: [Index]
+    /// Those with claims.
+    let uniqueIndexes: [Index]
+
+    init(_ table: TableSchema, in schema: Schema) throws(DocumentError) {
+        let namespace = try Namespace(database: table.keyspace, collection: table.name)
+        let definition = CollectionTables.definition(of: table)
+        let unreadable = DocumentError(.internalError, "\(namespace) was defined by a newer version of Tholos; upgrade this node")
+        guard definition["v"] == CollectionTables.version,
+            let receipts = schema.table(table.keyspace, CollectionTables.receiptsName)
+        else { throw unreadable }
+        self.namespace = namespace
+        self.table = table
+        self.receipts = receipts
+        options = definition["options"]?.asDocument ?? Document()
+        indexes = try table.indexes.map { (index) throws(DocumentError) in
+            guard let definition = index.definition.flatMap(IndexDefinition.init(stored:)) else { throw unreadable }
+            let claims = schema.table(table.keyspace, CollectionTables.claimsName(of: table, index: index.id))
+            return Index(schema: index, definition: definition, claims: claims)
+        }
+        uniqueIndexes = indexes.filter { $0.claims != nil }
+    }
+
+    func index(named name: String) -> Index? { indexes.first { $0.definition.name.utf8.elementsEqual(name.utf8) } }
+}

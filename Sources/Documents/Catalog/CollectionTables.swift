@@ -1,0 +1,92 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import BSON
+internal import Bytes
+internal import DocumentQuery
+package import Model
+
+/// The tables behind collections (docs/formats/documents.md).
+///
+/// All keep a BSON document in the column `doc`.
+///
+/// The names of hidden tables begin with `$`, which neither language allows.
+package enum CollectionTables {
+    static let version: Value = 1
+    static let receiptsName = "$receipts"
+    static let documentColumn: UInt32 = 2
+    static let originColumn: UInt32 = 3
+
+    /// For `NodeOptions`: computes the terms of collections' indexes.
+    package static let extractors: TermExtractorFactory = { IndexDefinition(stored: $0).map(Extractor.init) }
+
+    private struct Extractor: TermExtractor {
+        let definition: IndexDefinition
+
+        func extract(cell: ByteView, partitionKey: ByteView, into terms: inout TermList) {
+            terms.multikeyFields = definition.extractTerms(from: Document(borrowing: cell)) { term in
+                terms.bytes.append(term)
+                terms.append(partitionKey)
+            }
+        }
+    }
+
+    static func isHidden(_ table: TableSchema) -> Bool { table.name.utf8.first == UInt8(ascii: "$") }
+
+    static func definition(of table: TableSchema) -> Document {
+        table.collection?.withView { try? Document(validating: $0) } ?? Document()
+    }
+
+    static func definition(options: Document) -> [UInt8] { (["v": version, "options": .document(options)] as Document).array }
+
+    static func claimsDefinition(isComplete: Bool) -> [UInt8] { (["v": version, "complete": .bool(isComplete)] as Document).array }
+
+    static func claimsName(of collection: TableSchema, index: UInt32) -> String { "$claims.\(collection.id.digits).\(index)" }
+
+    static func collection(_ namespace: Namespace, id: UUID, options: Document) -> TableSchema {
+        let origin = ColumnSchema(id: originColumn, name: "origin", type: .blob, kind: .regular)
+        return table(namespace.database, namespace.collection, id: id, definition(options: options), extra: [origin])
+            .changing(indexes: [index(IndexDefinition.id, id: 1)], nextIndexID: 2)
+    }
+
+    static func receipts(of database: String, id: UUID) -> TableSchema {
+        let statement = ColumnSchema(id: 3, name: "statement", type: .blob, kind: .clustering)
+        // Receipts expire by themselves and are never deleted, so nothing can come back when they are purged.
+        return table(database, receiptsName, id: id, definition(options: Document()), extra: [statement], grace: 3600)
+    }
+
+    static func claims(of collection: TableSchema, index: UInt32, id: UUID) -> TableSchema {
+        table(collection.keyspace, claimsName(of: collection, index: index), id: id, claimsDefinition(isComplete: false))
+    }
+
+    /// CQL's index names are unique in a keyspace, so MongoDB's name is in the definition only.
+    static func index(_ definition: IndexDefinition, id: UInt32) -> IndexSchema {
+        IndexSchema(id: id, name: "$\(id)", column: documentColumn, part: .whole, definition: definition.stored)
+    }
+
+    private static func table(
+        _ database: String,
+        _ name: String,
+        id: UUID,
+        _ definition: [UInt8],
+        extra: [ColumnSchema] = [],
+        grace: Int32? = nil
+    ) -> TableSchema {
+        var options = TableOptions()
+        options.allowAutoSnapshot = false
+        options.compression["chunk_length_in_kb"] = "4"
+        if let grace { options.gcGraceSeconds = grace }
+        let columns = [
+            ColumnSchema(id: 1, name: "id", type: .blob, kind: .partitionKey),
+            ColumnSchema(id: documentColumn, name: "doc", type: .blob, kind: .regular),
+        ]
+        return TableSchema(
+            id: id,
+            keyspace: database,
+            name: name,
+            columns: columns + extra,
+            nextColumnID: 4,
+            options: options,
+            collection: definition
+        )
+    }
+}

@@ -1,0 +1,106 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import BSON
+internal import Bytes
+internal import Model
+internal import Storage
+
+/// The row of a document, a claim or a receipt, as it was read.
+struct DocumentRow: Sendable {
+    /// The most bytes of an encoded `_id`, which is a partition key.
+    static let idSizeMax = 32_768
+
+    /// Nil if there is none, or it was deleted.
+    private(set) var document: Document?
+    /// The timestamp of the document or of its deletion; 0 if there is neither.
+    private(set) var version: Int64 = 0
+    /// The retryable insert that wrote the document, and its timestamp.
+    private(set) var origin: (attempt: [UInt8], timestamp: Int64)?
+
+    private init(_ fragment: ByteView) throws(DocumentError) {
+        do throws(MalformedBytes) {
+            var row = try RowFragment(fragment)
+            version = row.deletion?.timestamp ?? 0
+            while let cell = try row.nextCell() {
+                guard row.deletion?.covers(cell.timestamp) != true else { continue }
+                version = max(version, cell.timestamp)
+                guard cell.flags.hasValue else { continue }
+                if cell.column == CollectionTables.documentColumn {
+                    document = Document(trusted: cell.value)
+                } else {
+                    origin = (cell.value.array, cell.timestamp)
+                }
+            }
+        } catch {
+            throw DocumentError(.internalError, "a stored row is damaged: \(error); run 'tholos admin scrub'")
+        }
+    }
+
+    init(_ fragment: [UInt8]?) throws(DocumentError) {
+        guard let fragment else { return }
+        self = try fragment.withView { (view) throws(DocumentError) in try DocumentRow(view) }
+    }
+
+    /// The document's bytes within a merged row fragment; nil if there is none.
+    static func bytes(in fragment: ByteView) -> ByteView? {
+        guard var row = try? RowFragment(fragment), let cell = try? row.nextCell(),
+            cell.column == CollectionTables.documentColumn, cell.flags.hasValue, row.deletion?.covers(cell.timestamp) != true
+        else { return nil }
+        return cell.value
+    }
+
+    /// The partition key of a document.
+    static func id(of document: Document) -> [UInt8] { OrderedKey.encode(document["_id"] ?? .null) }
+
+    /// The whole key of a row; `statement` is the clustering column of receipts.
+    static func key(_ id: [UInt8], statement: [UInt8]? = nil) -> [UInt8] {
+        var key = ByteWriter(capacity: id.count * 2 + 64)
+        id.withView { Key.appendPartition($0, to: &key) }
+        key.append(Key.clustered)
+        statement?.withView { Key.appendComponent($0, type: .blob, descending: false, to: &key) }
+        key.append(Key.endRow)
+        return key.array
+    }
+}
+
+/// Builds the mutation of one conditional write.
+struct RowMutation: ~Copyable {
+    private var mutation = MutationWriter()
+    private var row = ByteWriter(capacity: 256)
+    private let timestamp: Int64
+    private var now: Int64 { timestamp / 1_000_000 }
+
+    init(timestamp: Int64) { self.timestamp = timestamp }
+
+    var bytes: [UInt8] { mutation.bytes.array }
+
+    /// - Parameter lifetime: in seconds; 0 keeps the row.
+    mutating func put(_ document: Document, origin: [UInt8]? = nil, at key: [UInt8], in table: TableSchema, lifetime: UInt32 = 0) {
+        let (timestamp, expiry) = (timestamp, lifetime == 0 ? 0 : now + Int64(lifetime))
+        RowEncoder.begin(liveness: Liveness(timestamp: timestamp, ttl: lifetime, expiry: expiry), to: &row)
+        let cell = Cell(
+            column: CollectionTables.documentColumn,
+            flags: lifetime == 0 ? [] : .expiring,
+            timestamp: timestamp,
+            ttl: lifetime,
+            localTime: expiry,
+            value: document.bytes
+        )
+        RowEncoder.append(cell, base: timestamp, to: &row)
+        extendLifetime(document)
+        origin?.withView { RowEncoder.append($0, of: CollectionTables.originColumn, to: &row) }
+        add(key, table)
+    }
+
+    mutating func delete(at key: [UInt8], in table: TableSchema) {
+        RowEncoder.begin(liveness: nil, deletion: Deletion(timestamp: timestamp, localTime: now), to: &row)
+        add(key, table)
+    }
+
+    private mutating func add(_ key: [UInt8], _ table: TableSchema) {
+        mutation.begin(table: table.storageID)
+        let value = row.view
+        key.withView { mutation.add(key: $0, value: value) }
+        row.removeAll()
+    }
+}

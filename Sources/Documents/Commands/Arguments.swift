@@ -1,0 +1,69 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import BSON
+
+/// Typed access to the fields of a command, or of a document within it, with MongoDB's errors.
+///
+/// A field that is null counts as absent.
+struct Arguments: Sendable {
+    let body: Document
+    /// Names the document in errors, such as `update.updates`.
+    let owner: String
+
+    init(_ body: Document, of owner: String) {
+        self.body = body
+        self.owner = owner
+    }
+
+    /// Refuses a field that is not among `names`.
+    func allow(only names: Set<String>) throws(DocumentError) {
+        for field in body where !names.contains(field.name) { throw unknown(field.name) }
+    }
+
+    func value(_ name: String) -> Value? { body[name].flatMap { $0.isNullish ? nil : $0 } }
+
+    func document(_ name: String) throws(DocumentError) -> Document? { try read(name, "object", \.asDocument) }
+    func array(_ name: String) throws(DocumentError) -> [Value]? { try read(name, "array", \.asArray) }
+    func string(_ name: String) throws(DocumentError) -> String? { try read(name, "string", \.asString) }
+    func bool(_ name: String) throws(DocumentError) -> Bool? { try read(name, "bool", \.asBool) }
+
+    /// A boolean, or a number that stands for one.
+    func flag(_ name: String) throws(DocumentError) -> Bool? {
+        try read(name, "bool") { $0.type == .bool || $0.isNumber ? $0.isTruthy : nil }
+    }
+
+    /// A number of any type, without its fraction.
+    func integer(_ name: String) throws(DocumentError) -> Int? { try read(name, "number") { $0.asClampedInt64.map(Int.init) } }
+
+    /// An integer that is not negative.
+    func count(_ name: String) throws(DocumentError) -> Int? {
+        guard let number = try integer(name) else { return nil }
+        guard number >= 0 else { throw DocumentError(.badValue, "\(owner).\(name) must be 0 or more, got \(number)") }
+        return number
+    }
+
+    func documents(_ name: String) throws(DocumentError) -> [Document]? {
+        try array(name)?.map { (element) throws(DocumentError) in
+            guard let document = element.asDocument else { throw wrongType("\(name) element", element, expected: "object") }
+            return document
+        }
+    }
+
+    /// The result of an accessor, which must not be absent.
+    func require<T>(_ name: String, _ value: T?) throws(DocumentError) -> T {
+        guard let value else { throw DocumentError(.missingField, "\(owner).\(name) is required but missing") }
+        return value
+    }
+
+    func unknown(_ name: String) -> DocumentError { DocumentError(.unknownField, "\(owner) has no field named '\(name)'") }
+
+    func wrongType(_ name: String, _ value: Value, expected: String) -> DocumentError {
+        DocumentError(.typeMismatch, "\(owner).\(name): expected type \(expected), got \(value.type.name)")
+    }
+
+    private func read<T>(_ name: String, _ expected: String, _ convert: (Value) -> T?) throws(DocumentError) -> T? {
+        guard let value = value(name) else { return nil }
+        guard let converted = convert(value) else { throw wrongType(name, value, expected: expected) }
+        return converted
+    }
+}

@@ -1,0 +1,45 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import BSON
+
+/// A command that clients can send.
+///
+/// To add one, define it and list it in its group.
+struct Command: Sendable {
+    /// The name, then its aliases.
+    let names: [String]
+    /// The fields that it takes besides its name and the generic ones; nil if it ignores unknown fields.
+    let fields: Set<String>?
+    /// Whether it must be sent to the database `admin`.
+    let isAdminOnly: Bool
+    /// Whether it changes data or the catalog, and so takes a write concern.
+    let isWrite: Bool
+    /// Returns the reply without `ok`.
+    let run: @Sendable (Invocation) async throws(DocumentError) -> Document
+
+    init(
+        _ names: String...,
+        fields: Set<String>? = nil,
+        isAdminOnly: Bool = false,
+        isWrite: Bool = false,
+        run: @escaping @Sendable (Invocation) async throws(DocumentError) -> Document
+    ) {
+        self.names = names
+        self.fields = fields
+        self.isAdminOnly = isAdminOnly
+        self.isWrite = isWrite
+        self.run = run
+    }
+
+    private static let groups: [[Command]] = [
+        ReadCommands.all,
+
+        WriteCommands.all,
+    ]
+
+    static let all: [Command] = groups.flatMap { $0 }
+
+    static let byName: [String: Command] = all.reduce(into: [:]) { table, command in
+        for name in command.names { table[name] = command }
+    }
+}

@@ -1,0 +1,68 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import BSON
+internal import Model
+
+/// A command's `writeConcern` as a consistency level.
+///
+/// A majority decides each write, so no `w` asks for less than a quorum.
+struct WriteConcern: Sendable {
+    private(set) var level = Consistency.quorum
+    private(set) var isDurable = false
+    /// What the reply reports as `writeConcernError`; the write is done all the same, as in MongoDB.
+    private(set) var unsatisfiable: DocumentError?
+
+    init(_ generic: Arguments, isWrite: Bool, replicas: @autoclosure () -> Int) throws(DocumentError) {
+        guard let document = try generic.document("writeConcern") else { return }
+        guard isWrite || generic.owner == "aggregate" else {
+            throw DocumentError(.invalidOptions, "\(generic.owner) does not write and takes no writeConcern")
+        }
+        let concern = Arguments(document, of: "writeConcern")
+        try concern.allow(only: Self.fields)
+        isDurable = try [concern.flag("j"), concern.flag("fsync"), document["w"] == "majority"].contains(true)
+        switch document["w"] {
+        case nil, .string("majority")?: break
+        case let w? where w.isNumber:
+            guard let count = w.asClampedInt64, (0...50).contains(count), !w.isNaN else {
+                throw DocumentError(.failedToParse, "writeConcern.w must be between 0 and 50")
+            }
+            guard count > 1 else { return }
+            let replicas = replicas()
+            if count > replicas {
+                unsatisfiable = DocumentError(
+                    .unsatisfiableWriteConcern,
+                    "w is \(count), but the database has \(replicas) replicas"
+                )
+            } else if count > replicas / 2 + 1 {
+                level = .all
+            }
+        case .string?, .document?:
+            unsatisfiable = DocumentError(.unknownReplWriteConcern, "tags are not supported; use a number or \"majority\" for w")
+        case let w?: throw DocumentError(.failedToParse, "writeConcern.w must be a number or \"majority\", got \(w.type.name)")
+        }
+    }
+
+    private static let fields: Set<String> = ["w", "j", "wtimeout", "fsync", "provenance", "getLastError"]
+}
+
+/// A command's `readConcern` and `$readPreference` as a consistency level.
+enum ReadConcern {
+    static func level(_ generic: Arguments) throws(DocumentError) -> (level: Consistency, isDurable: Bool) {
+        let mode = try generic.document("$readPreference")?["mode"]?.asString ?? "primary"
+        guard ["primary", "primaryPreferred", "secondary", "secondaryPreferred", "nearest"].contains(mode) else {
+            throw DocumentError(.failedToParse, "unknown read preference '\(mode)'")
+        }
+        let preferred: Consistency = mode.hasPrefix("primary") ? .quorum : .one
+        guard let document = try generic.document("readConcern") else { return (preferred, false) }
+        let concern = Arguments(document, of: "readConcern")
+        try concern.allow(only: ["level", "afterClusterTime", "atClusterTime", "afterOpTime", "provenance"])
+        switch try concern.string("level") ?? "local" {
+        case "local", "available": return (concern.value("afterClusterTime") == nil ? preferred : .quorum, false)
+        case "majority": return (.quorum, true)
+        case "linearizable": return (.serial, true)
+        case "snapshot": throw DocumentError(.invalidOptions, "read concern 'snapshot' is not supported; use 'majority'")
+        case let level:
+            throw DocumentError(.badValue, "unknown read concern '\(level)'; use local, available, majority or linearizable")
+        }
+    }
+}

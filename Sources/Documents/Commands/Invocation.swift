@@ -1,0 +1,152 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import BSON
+internal import Bytes
+internal import DocumentQuery
+internal import Model
+
+/// One run of a command: its checked generic arguments, and access to its own.
+final class Invocation: Sendable {
+    let service: DocumentService
+    let connection: ConnectionState
+    let command: Command
+    let arguments: Arguments
+    let database: String
+    /// The id of the client's session.
+    let session: UUID?
+    let writeConcern: WriteConcern
+    let operation: Operation
+    private let sequences: [(name: String, documents: [Document])]
+
+    private static let genericFields: Set<String> = [
+        "$db", "lsid", "txnNumber", "autocommit", "startTransaction", "readConcern", "writeConcern", "$readPreference",
+        "$clusterTime", "apiVersion", "apiStrict", "apiDeprecationErrors", "maxTimeMS", "comment", "$audit", "$client",
+        "$queryOptions",
+    ]
+    private static let retryable: Set<String> = ["insert", "update", "delete", "findAndModify", "bulkWrite"]
+
+    init(_ request: CommandRequest, connection: ConnectionState, service: DocumentService) throws(DocumentError) {
+        let name = request.body.first?.name ?? ""
+        guard let command = Command.byName[name] else { throw DocumentError(.commandNotFound, "no such command: '\(name)'") }
+        let arguments = Arguments(request.body, of: command.names[0])
+        let generic = try Self.genericArguments(of: request, command, arguments)
+        guard let database = try generic.string("$db") else { throw DocumentError(40571, "a command needs the field $db") }
+        try Namespace.validate(database: database)
+        guard !command.isAdminOnly || database == "admin" else {
+            throw DocumentError(.unauthorized, "\(name) may only be run against the admin database")
+        }
+        try Self.checkAPIVersion(generic)
+        self.service = service
+        self.connection = connection
+        self.command = command
+        self.arguments = arguments
+        self.database = database
+        sequences = request.sequences
+        session = try generic.document("lsid").map(Self.sessionID)
+        writeConcern = try WriteConcern(generic, isWrite: command.isWrite, replicas: service.catalog.replicas(of: database))
+        let read = try ReadConcern.level(generic)
+        operation = Operation(
+            service,
+            timeLimit: try Self.timeLimit(generic),
+            readLevel: read.level,
+            commitLevel: writeConcern.level,
+            isDurable: writeConcern.isDurable || read.isDurable,
+            retry: try Self.retry(generic, session: session),
+            isWrite: command.isWrite
+        )
+    }
+
+    /// The value of the command's first field.
+    var subject: Value { arguments.body.first?.value ?? .null }
+
+    /// The collection that the command's first field names.
+    func namespace() throws(DocumentError) -> Namespace {
+        guard let name = subject.asString else {
+            throw DocumentError(.invalidNamespace, "\(arguments.owner): a collection name is a string, got \(subject.type.name)")
+        }
+        return try Namespace(database: database, collection: name)
+    }
+
+    /// An array of documents, whether it was sent in the body or beside it.
+    func documents(_ name: String) throws(DocumentError) -> [Document]? {
+        guard let sequence = sequences.first(where: { $0.name == name }) else { return try arguments.documents(name) }
+        guard arguments.body.field(name) == nil else { throw DocumentError(.duplicateField, "\(name) was sent twice") }
+        return sequence.documents
+    }
+
+    /// The context of the command's filters and expressions, with its `let`.
+    ///
+    /// - Parameter statement: where `collation` stands, if not in the command itself.
+    func context(for statement: Arguments? = nil) throws(DocumentError) -> QueryContext {
+        var context = operation.context
+        if let collation = try (statement ?? arguments).document("collation"), !collation.isEmpty {
+            guard collation["locale"] == "simple" else {
+                throw DocumentError(.notImplemented, "collations other than {locale: 'simple'} are not supported")
+            }
+        }
+        if let variables = try arguments.document("let") { try context.bind(let: variables) }
+        return context
+    }
+
+    /// Refuses unknown fields, and gathers the generic ones so that looking them up doesn't walk the whole command.
+    private static func genericArguments(
+        of request: CommandRequest,
+        _ command: Command,
+        _ arguments: Arguments
+    ) throws(DocumentError) -> Arguments {
+        var generic = DocumentBuilder()
+        for field in request.body.dropFirst() {
+            let name = field.name
+            if genericFields.contains(name) {
+                generic.append(field)
+            } else if command.fields?.contains(name) == false {
+                throw arguments.unknown(name)
+            }
+        }
+        for (name, _) in request.sequences where command.fields?.contains(name) == false { throw arguments.unknown(name) }
+        return Arguments(generic.finish(), of: arguments.owner)
+    }
+
+    static func sessionID(_ lsid: Document) throws(DocumentError) -> UUID {
+        let id = try Arguments(lsid, of: "lsid").require("id", lsid.field("id"))
+        guard id.type == .binary, id.payload.count == 21, id.payload[4] == 4, let uuid = UUID(id.payload.dropFirst(5)) else {
+            throw DocumentError(.typeMismatch, "lsid.id must be a UUID")
+        }
+        return uuid
+    }
+
+    private static func checkAPIVersion(_ generic: Arguments) throws(DocumentError) {
+        let isStrict = try generic.bool("apiStrict") != nil || generic.value("apiDeprecationErrors") != nil
+        guard let version = try generic.string("apiVersion") else {
+            if isStrict { throw DocumentError(4_886_600, "apiStrict and apiDeprecationErrors need apiVersion") }
+            return
+        }
+        guard version == "1" else { throw DocumentError(.apiVersionError, "apiVersion must be \"1\", got \"\(version)\"") }
+    }
+
+    /// In nanoseconds; nil for no limit.
+    private static func timeLimit(_ generic: Arguments) throws(DocumentError) -> UInt64? {
+        guard let value = generic.value("maxTimeMS") else { return nil }
+        guard value.isNumber else { throw generic.wrongType("maxTimeMS", value, expected: "number") }
+        guard let limit = value.asExactInt64 else { throw DocumentError(.failedToParse, "maxTimeMS must be a whole number") }
+        guard (0...Int64(Int32.max)).contains(limit) else {
+            throw DocumentError(.badValue, "maxTimeMS must be between 0 and \(Int32.max), got \(limit)")
+        }
+        return limit == 0 ? nil : UInt64(limit) * 1_000_000
+    }
+
+    private static func retry(_ generic: Arguments, session: UUID?) throws(DocumentError) -> RetryID? {
+        guard generic.value("autocommit") == nil, generic.value("startTransaction") == nil else {
+            throw DocumentError(
+                .illegalOperation,
+                "multi-document transactions are not supported; each document is written atomically"
+            )
+        }
+        guard let number = try generic.count("txnNumber") else { return nil }
+        guard let session else { throw DocumentError(.invalidOptions, "txnNumber needs a session: add lsid") }
+        guard retryable.contains(generic.owner) else {
+            throw DocumentError(50768, "\(generic.owner) is not a retryable write and takes no txnNumber")
+        }
+        return RetryID(session: session, number: Int64(number))
+    }
+}

@@ -1,0 +1,109 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import BSON
+internal import Bytes
+internal import DocumentQuery
+
+/// `find`, `count` and `distinct`, and the commands for cursors.
+enum ReadCommands {
+    static let all: [Command] = [
+        Command("find", fields: findFields, run: find),
+        Command("getMore", fields: ["collection", "batchSize"], run: getMore),
+        Command("killCursors", fields: ["cursors"], run: killCursors),
+        Command("count", fields: ["query", "limit", "skip", "hint", "collation", "fields"], run: count),
+        Command("distinct", fields: ["key", "query", "hint", "collation"], run: Distinct.run),
+        Aggregate.command,
+        Explain.command,
+    ]
+
+    private static let findFields: Set<String> = [
+        "filter", "sort", "projection", "hint", "skip", "limit", "batchSize", "singleBatch", "min", "max", "returnKey",
+        "showRecordId",
+        "tailable", "awaitData", "oplogReplay", "noCursorTimeout", "allowPartialResults", "allowDiskUse", "collation", "let",
+    ]
+
+    static func findQuery(_ invocation: Invocation) throws(DocumentError) -> Query {
+        let arguments = invocation.arguments
+        var query = try Query(
+            filter: arguments.document("filter"),
+            sort: arguments.document("sort"),
+            hint: arguments.value("hint"),
+            context: try invocation.context()
+        )
+        query.skip = try arguments.count("skip") ?? 0
+        query.limit = try arguments.count("limit").flatMap { $0 == 0 ? nil : $0 }
+        // Walking the command once is cheaper than looking for each of the rare fields.
+        for field in arguments.body where field.type == .bool || field.nameBytes.count == 3 {
+            switch field.name {
+            case "min": query.min = try arguments.document("min")
+            case "max": query.max = try arguments.document("max")
+            case "tailable" where field.value.isTruthy, "awaitData" where field.value.isTruthy:
+                throw DocumentError(.badValue, "tailable cursors need a capped collection, and those are not supported")
+            case "returnKey" where field.value.isTruthy, "showRecordId" where field.value.isTruthy:
+                throw DocumentError(.notImplemented, "\(field.name) is not supported")
+            default: break
+            }
+        }
+        return query
+    }
+
+    private static func find(_ invocation: Invocation) async throws(DocumentError) -> Document {
+        let (namespace, arguments, query) = (try invocation.namespace(), invocation.arguments, try findQuery(invocation))
+        var stream: any DocumentStream = QueryStream(
+            query,
+            on: try invocation.service.catalog.source(namespace),
+            invocation.operation
+        )
+        if let projection = try query.projection(arguments.document("projection")) { stream = ProjectedStream(stream, projection) }
+        let cursor = Cursor(stream, namespace: namespace.description, limit: query.limit ?? .max, invocation)
+        cursor.timesOut = try arguments.bool("noCursorTimeout") != true
+        let (batchSize, isSingleBatch) = try (arguments.count("batchSize"), arguments.bool("singleBatch") ?? false)
+        return try await invocation.service.cursors.open(cursor, batchSize: batchSize, isSingleBatch: isSingleBatch)
+    }
+
+    private static func getMore(_ invocation: Invocation) async throws(DocumentError) -> Document {
+        let arguments = invocation.arguments
+        guard case .int64(let id) = invocation.subject else {
+            throw arguments.wrongType("getMore", invocation.subject, expected: "long")
+        }
+        let namespace = try Namespace(
+            database: invocation.database,
+            collection: arguments.require("collection", arguments.string("collection"))
+        )
+        let batchSize = try arguments.count("batchSize").flatMap { $0 == 0 ? nil : $0 }
+        return try await invocation.service.cursors.next(
+            id,
+            namespace: namespace.description,
+            session: invocation.session,
+            batchSize: batchSize
+        )
+    }
+
+    private static func killCursors(_ invocation: Invocation) throws(DocumentError) -> Document {
+        let arguments = invocation.arguments
+        _ = try invocation.namespace()
+        var (killed, notFound): ([Value], [Value]) = ([], [])
+        for value in try arguments.require("cursors", arguments.array("cursors")) {
+            guard case .int64(let id) = value else { throw arguments.wrongType("cursors element", value, expected: "long") }
+            if invocation.service.cursors.close(id) { killed.append(value) } else { notFound.append(value) }
+        }
+        return ["cursorsKilled": .array(killed), "cursorsNotFound": .array(notFound), "cursorsAlive": [], "cursorsUnknown": []]
+    }
+
+    static func countQuery(_ invocation: Invocation) throws(DocumentError) -> Query {
+        let arguments = invocation.arguments
+        var query = try Query(filter: arguments.document("query"), hint: arguments.value("hint"), context: try invocation.context())
+        query.skip = try arguments.count("skip") ?? 0
+        query.limit = try arguments.integer("limit").flatMap { $0 == 0 ? nil : Int(clamping: $0.magnitude) }
+        query.needsOrder = false
+        return query
+    }
+
+    private static func count(_ invocation: Invocation) async throws(DocumentError) -> Document {
+        let source = try invocation.service.catalog.source(try invocation.namespace())
+        let stream = QueryStream(try countQuery(invocation), on: source, invocation.operation)
+        var count = 0
+        while let batch = try await stream.next(wanted: .max) { count += batch.count }
+        return ["n": .integer(count)]
+    }
+}

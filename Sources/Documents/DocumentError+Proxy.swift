@@ -1,0 +1,31 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import BSON
+internal import Node
+
+extension DocumentError {
+    /// Timeouts and missing replicas get codes on which drivers retry.
+    init(_ error: ProxyError) {
+        let code: ErrorCode =
+            switch error.kind {
+            case .overloaded, .staleSchema: .temporarilyUnavailable
+            case .unavailable: .hostUnreachable
+            case .timeout: .exceededTimeLimit
+            case .tooLarge: .objectTooLarge
+            case .diskFull: .outOfDiskSpace
+            case .tableDropped: .queryPlanKilled
+            case .shuttingDown: .shutdownInProgress
+            case .failure: error.mayHaveWritten ? .hostUnreachable : .operationFailed
+            }
+        self.init(code, error.description)
+    }
+
+    /// Calls the proxy and translates its error.
+    static func translating<T>(_ body: () async throws(ProxyError) -> T) async throws(DocumentError) -> T {
+        do {
+            return try await body()
+        } catch {
+            throw DocumentError(error)
+        }
+    }
+}

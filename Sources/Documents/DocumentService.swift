@@ -1,0 +1,105 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import BSON
+internal import Environment
+package import Node
+internal import Synchronization
+
+/// What an operator can set for documents.
+package struct DocumentSettings: Sendable {
+    /// The most replicas that a new database gets in each data center.
+    package var replicasMax = 3
+    /// A cursor that is not used for this many nanoseconds is closed.
+    package var cursorTimeout: UInt64 = 600_000_000_000
+    package var timeZoneFolder = "/usr/share/zoneinfo"
+
+    package init() {}
+}
+
+/// What the commands of one client connection share.
+package final class ConnectionState: Sendable {
+    package let id: Int
+    /// The client's address and port.
+    package let client: String
+
+    package init(id: Int = 0, client: String = "embedded") {
+        self.id = id
+        self.client = client
+    }
+}
+
+/// Runs MongoDB's commands on a node.
+///
+/// One for each node; safe to use from any thread.
+package final class DocumentService: Sendable {
+    package let node: Node
+    package let settings: DocumentSettings
+    let catalog: Catalog
+    let cursors: CursorRegistry
+    private let nextID: Atomic<UInt64>
+
+    package init(node: Node, settings: DocumentSettings = DocumentSettings()) {
+        self.node = node
+        self.settings = settings
+        catalog = Catalog(node: node, replicasMax: settings.replicasMax)
+        cursors = CursorRegistry(node.environment, timeout: settings.cursorTimeout)
+        nextID = Atomic(node.environment.random.next() >> 1)
+    }
+
+    /// Runs a command and returns its reply, which has `ok: 0` for an error.
+    ///
+    /// Call it in a task that prefers a shard's executor: work for that shard then needs no thread hop.
+    package func run(_ request: CommandRequest, connection: ConnectionState) async -> Document {
+        var invocation: Invocation?
+        do throws(DocumentError) {
+            let started = try Invocation(request, connection: connection, service: self)
+            invocation = started
+            let result = try await started.command.run(started)
+            var reply = DocumentBuilder(capacity: result.size + 16)
+            reply.append(contentsOf: result)
+            if let error = started.writeConcern.unsatisfiable ?? started.operation.writeConcernError {
+                reply.append("writeConcernError", .document(error.fields))
+            }
+            reply.append("ok", 1.0)
+            return reply.finish()
+        } catch {
+            return error.reply(isRetryableWrite: invocation?.operation.retry != nil)
+        }
+    }
+
+    /// The first of `count` consecutive new ObjectIds.
+    ///
+    /// Those of one node ascend.
+    func newObjectID(count: Int = 1) -> ObjectID {
+        let seconds = UInt32(truncatingIfNeeded: node.environment.clock.secondsSinceEpoch())
+        return ObjectID(seconds: seconds, rest: nextID.wrappingAdd(UInt64(count), ordering: .relaxed).oldValue)
+    }
+}
+
+extension DocumentError {
+    /// The reply of a command that failed.
+    package func reply(isRetryableWrite: Bool = false) -> Document {
+        var reply = DocumentBuilder()
+        reply.append("ok", 0.0)
+        reply.append(contentsOf: fields)
+        if isRetryableWrite && isTransient { reply.append("errorLabels", ["RetryableWriteError"]) }
+        return reply.finish()
+    }
+
+    var fields: Document {
+        var fields = DocumentBuilder()
+        fields.append("errmsg", .string(shortMessage))
+        fields.append("code", .int32(code.number))
+        fields.append("codeName", .string(code.name))
+        fields.append(contentsOf: details)
+        return fields.finish()
+    }
+
+    /// Messages quote users' values, which may be megabytes.
+    var shortMessage: String {
+        message.utf8.count <= 2048 ? message : String(decoding: message.utf8.prefix(2048), as: UTF8.self) + "…"
+    }
+
+    /// Whether the cluster failed and not the request, so that the same request may succeed later.
+    var isTransient: Bool { [.hostUnreachable, .exceededTimeLimit, .temporarilyUnavailable, .shutdownInProgress].contains(code) }
+}

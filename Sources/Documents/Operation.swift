@@ -1,0 +1,104 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import BSON
+internal import DocumentQuery
+internal import Environment
+internal import Model
+internal import Node
+internal import Synchronization
+
+/// Identifies a retryable write: the client's session and its `txnNumber`.
+struct RetryID: Equatable, Sendable {
+    let session: UUID
+    let number: Int64
+}
+
+/// What the reads and writes of one command or background job share: consistency levels and a time limit.
+final class Operation: Sendable {
+    let service: DocumentService
+    let readLevel: Consistency
+    let commitLevel: Consistency
+    /// Whether a lone node syncs its commit log before it answers, even if `commitlog_sync` is periodic.
+    let isDurable: Bool
+    let retry: RetryID?
+    /// A write goes on when its client is gone; a read stops.
+    private let isWrite: Bool
+    /// On the monotonic clock; `.max` for none.
+    private let deadline: Atomic<UInt64>
+    private let unconfirmed = Mutex<DocumentError?>(nil)
+
+    /// - Parameter timeLimit: in nanoseconds.
+    init(
+        _ service: DocumentService,
+        timeLimit: UInt64? = nil,
+        readLevel: Consistency = .quorum,
+        commitLevel: Consistency = .quorum,
+        isDurable: Bool = false,
+        retry: RetryID? = nil,
+        isWrite: Bool = false
+    ) {
+        self.service = service
+        self.readLevel = isWrite ? .quorum : readLevel
+        self.commitLevel = commitLevel
+        self.isDurable = isDurable
+        self.retry = retry
+        self.isWrite = isWrite
+        deadline = Atomic(timeLimit.map { service.node.environment.clock.monotonicNanoseconds() + $0 } ?? .max)
+    }
+
+    var environment: Environment { service.node.environment }
+    var proxy: StorageProxy { service.node.proxy }
+
+    /// In milliseconds since 1970.
+    var now: Int64 { environment.clock.microsecondsSinceEpoch() / 1000 }
+
+    var context: QueryContext {
+        let random = environment.random
+        var context = QueryContext(now: now) { random.next() }
+        context.checkDeadline = { [self] () throws(DocumentError) in try checkDeadline() }
+        context.timeZoneFile = { [self] in timeZoneFile($0) }
+        return context
+    }
+
+    /// Set if a write was applied, but too few replicas confirmed it in time.
+    var writeConcernError: DocumentError? { isWrite ? unconfirmed.withLock { $0 } : nil }
+
+    func note(unconfirmed error: ProxyError) {
+        unconfirmed.withLock {
+            $0 = DocumentError(.writeConcernFailed, error.description, details: ["errInfo": ["wtimeout": true]])
+        }
+    }
+
+    func checkDeadline() throws(DocumentError) {
+        if !isWrite, Task.isCancelled { throw DocumentError(.interrupted, "the operation was interrupted") }
+        let deadline = deadline.load(ordering: .relaxed)
+        guard deadline == .max || environment.clock.monotonicNanoseconds() < deadline else {
+            throw DocumentError(.maxTimeMSExpired, "operation exceeded time limit (maxTimeMS)")
+        }
+    }
+
+    /// Moves the deadline: the time that a cursor waits for its client does not count.
+    func extendDeadline(by nanoseconds: UInt64) {
+        if deadline.load(ordering: .relaxed) != .max { deadline.wrappingAdd(nanoseconds, ordering: .relaxed) }
+    }
+
+    /// Waits a random time that grows with the number of failed attempts, up to 0.1 s.
+    func backOff(attempt: Int) async throws(DocumentError) {
+        await pause(environment.random.next() % min(UInt64(1_000_000) << UInt64(min(attempt, 7)), 100_000_000))
+        try checkDeadline()
+    }
+
+    func pause(_ nanoseconds: UInt64) async {
+        await withCheckedContinuation { continuation in
+            service.node.shards[0].executor.schedule(after: nanoseconds) { continuation.resume() }
+        }
+    }
+
+    private func timeZoneFile(_ name: String) -> [UInt8]? {
+        let isName = name.split(separator: "/", omittingEmptySubsequences: false).allSatisfy { part in
+            !part.isEmpty && part.allSatisfy { $0.isASCII && ($0.isLetter || $0.isNumber || "_+-".contains($0)) }
+        }
+        let file = SmallFile(path: "\(service.settings.timeZoneFolder)/\(name)", fileSystem: environment.fileSystem)
+        return isName ? try? file.read() : nil
+    }
+}

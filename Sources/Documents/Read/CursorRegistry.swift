@@ -1,0 +1,182 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import BSON
+internal import DocumentQuery
+internal import Environment
+internal import Model
+internal import Synchronization
+
+/// The rest of a result, between `getMore` commands.
+final class Cursor: @unchecked Sendable {  // Owner: the task that took it from the registry.
+    /// As replies show it.
+    let namespace: String
+    let session: UUID?
+    let operation: Operation
+    var timesOut = true
+    private var stream: (any DocumentStream)?
+    private var buffer: ArraySlice<Document> = []
+    /// How many more documents a limit allows.
+    private var remaining: Int
+
+    init(_ stream: any DocumentStream, namespace: String, limit: Int = .max, _ invocation: Invocation) {
+        self.stream = stream
+        self.namespace = namespace
+        remaining = limit
+        session = invocation.session
+        operation = invocation.operation
+    }
+
+    var isExhausted: Bool { remaining == 0 || (stream == nil && buffer.isEmpty) }
+
+    /// Appends up to `count` documents, and up to 16 MiB, as the elements of an array.
+    func fill(_ reply: inout DocumentBuilder, count: Int) async throws(DocumentError) {
+        var added = 0
+        while added < count, remaining > 0 {
+            guard let document = buffer.first else {
+                try operation.checkDeadline()
+                guard let batch = try await stream?.next(wanted: min(count - added, remaining)) else { return stream = nil }
+                buffer = batch[...]
+                continue
+            }
+            guard document.size <= Document.sizeMax else {
+                throw DocumentError(
+                    .objectTooLarge,
+                    "a result document has \(document.size) bytes; the limit is \(Document.sizeMax)"
+                )
+            }
+            guard added == 0 || reply.size + document.size <= Document.sizeMax else { return }
+            reply.append(String(added), .document(document))
+            buffer.removeFirst()
+            added += 1
+            remaining -= 1
+        }
+    }
+}
+
+/// The open cursors of a node.
+///
+/// A cursor lives on the node that opened it.
+final class CursorRegistry: Sendable {
+    static let countMax = 10_000
+
+    private struct Entry {
+        let cursor: Cursor
+        /// On the monotonic clock; nil while a command uses the cursor.
+        var idleSince: UInt64?
+    }
+
+    private let environment: Environment
+    private let timeout: UInt64
+    private let state = Mutex<(entries: [Int64: Entry], isSweepScheduled: Bool)>(([:], false))
+
+    init(_ environment: Environment, timeout: UInt64) {
+        self.environment = environment
+        self.timeout = timeout
+    }
+
+    var count: Int { state.withLock { $0.entries.count } }
+
+    /// The reply that opens a cursor, with its first batch.
+    ///
+    /// - Parameter isSingleBatch: whether the cursor is closed after it.
+    func open(_ cursor: Cursor, batchSize: Int? = nil, isSingleBatch: Bool = false) async throws(DocumentError) -> Document {
+        try await reply(cursor, "firstBatch", count: batchSize ?? 101) { () throws(DocumentError) in
+            cursor.isExhausted || isSingleBatch ? 0 : try add(cursor)
+        }
+    }
+
+    /// The reply with the next batch.
+    func next(_ id: Int64, namespace: String, session: UUID?, batchSize: Int?) async throws(DocumentError) -> Document {
+        let cursor = try take(id, namespace: namespace, session: session)
+        do throws(DocumentError) {
+            return try await reply(cursor, "nextBatch", count: batchSize ?? .max) {
+                let now = environment.clock.monotonicNanoseconds()
+                state.withLock { if cursor.isExhausted { $0.entries[id] = nil } else { $0.entries[id]?.idleSince = now } }
+                return cursor.isExhausted ? 0 : id
+            }
+        } catch {
+            state.withLock { $0.entries[id] = nil }
+            throw error
+        }
+    }
+
+    /// Whether there was such a cursor.
+    func close(_ id: Int64) -> Bool { state.withLock { $0.entries.removeValue(forKey: id) } != nil }
+
+    /// Closes the cursors of sessions that have ended; nil stands for all sessions.
+    func close(sessions: Set<UUID>?) {
+        state.withLock { state in
+            state.entries = state.entries.filter { $0.value.cursor.session.map { sessions?.contains($0) == false } ?? true }
+        }
+    }
+
+    private func reply(
+        _ cursor: Cursor,
+        _ batchName: String,
+        count: Int,
+        id: () throws(DocumentError) -> Int64
+    ) async throws(DocumentError) -> Document {
+        var reply = DocumentBuilder(capacity: 1024)
+        let outer = reply.begin("cursor")
+        let batch = reply.begin(batchName, isArray: true)
+        try await cursor.fill(&reply, count: count)
+        try cursor.operation.checkDeadline()
+        reply.end(batch)
+        reply.append("id", .int64(try id()))
+        reply.append("ns", .string(cursor.namespace))
+        reply.end(outer)
+        return reply.finish()
+    }
+
+    private func add(_ cursor: Cursor) throws(DocumentError) -> Int64 {
+        let (id, now) = (Int64(environment.random.next() >> 1 | 1), environment.clock.monotonicNanoseconds())
+        let needsSweep = try state.withLock { (state) throws(DocumentError) in
+            guard state.entries.count < Self.countMax else {
+                throw DocumentError(.temporarilyUnavailable, "this node has \(Self.countMax) open cursors, its limit; close some")
+            }
+            state.entries[id] = Entry(cursor: cursor, idleSince: now)
+            defer { state.isSweepScheduled = true }
+            return !state.isSweepScheduled
+        }
+        if needsSweep { scheduleSweep() }
+        return id
+    }
+
+    private func take(_ id: Int64, namespace: String, session: UUID?) throws(DocumentError) -> Cursor {
+        let now = environment.clock.monotonicNanoseconds()
+        return try state.withLock { (state) throws(DocumentError) in
+            guard let entry = state.entries[id] else {
+                throw DocumentError(.cursorNotFound, "cursor id \(id) not found: it was closed, timed out or is on another node")
+            }
+            guard entry.cursor.namespace == namespace else {
+                throw DocumentError(.unauthorized, "cursor \(id) belongs to \(entry.cursor.namespace), not to \(namespace)")
+            }
+            guard entry.cursor.session == session else {
+                let code: ErrorCode = entry.cursor.session == nil ? 50736 : session == nil ? 50737 : 50738
+                throw DocumentError(code, "cursor \(id) must be read in the session that opened it")
+            }
+            guard let idleSince = entry.idleSince else { throw DocumentError(143, "cursor \(id) is in use by another command") }
+            entry.cursor.operation.extendDeadline(by: now - min(now, idleSince))
+            state.entries[id]?.idleSince = nil
+            return entry.cursor
+        }
+    }
+
+    /// Closes idle cursors as long as any are open.
+    ///
+    /// Those without a timeout end with their session's, three times as long.
+    private func scheduleSweep() {
+        environment.background.schedule(after: timeout / 10) { [weak self] in
+            guard let self else { return }
+            let now = environment.clock.monotonicNanoseconds()
+            let hasCursors = state.withLock { state in
+                state.entries = state.entries.filter { _, entry in
+                    entry.idleSince.map { $0 + (entry.cursor.timesOut ? timeout : timeout * 3) > now } ?? true
+                }
+                state.isSweepScheduled = !state.entries.isEmpty
+                return state.isSweepScheduled
+            }
+            if hasCursors { scheduleSweep() }
+        }
+    }
+}

@@ -1,0 +1,52 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import BSON
+internal import DocumentQuery
+internal import Synchronization
+
+/// Which documents a command wants, and in which order.
+struct Query: Sendable {
+    let filter: Filter
+    let context: QueryContext
+    var sort: SortOrder?
+    var hint: Value?
+    /// The `min` and `max` of `find`: bounds in the hinted index.
+    var min: Document?
+    var max: Document?
+    var skip = 0
+    var limit: Int?
+    /// False if order cannot show in the result, so that an unsorted read may take the cheapest.
+    var needsOrder = true
+
+    init(_ filter: Filter, context: QueryContext) {
+        self.filter = filter
+        self.context = context
+    }
+
+    init(filter: Document?, sort: Document? = nil, hint: Value? = nil, context: QueryContext) throws(DocumentError) {
+        self.init(try Filter(filter ?? Document(), context: context), context: context)
+        if let sort, !sort.isEmpty { self.sort = try SortOrder(sort, context: context) }
+        guard let hint else { return }
+        guard hint.type == .string || hint.type == .document else {
+            throw DocumentError(.failedToParse, "hint: expected an index name or key pattern, got \(hint.type.name)")
+        }
+        self.hint = hint
+    }
+
+    /// How many documents must be found, those that are skipped included.
+    var end: Int? { limit.map { Swift.min($0, .max - skip) + skip } }
+
+    /// Nil if the specification leaves documents as they are.
+    func projection(_ specification: Document?) throws(DocumentError) -> Projection? {
+        guard let specification, !specification.isEmpty else { return nil }
+        return try Projection(find: specification, filter: filter, context: context)
+    }
+
+    func plan(with indexes: [Collection.Index]) throws(DocumentError) -> QueryPlan {
+        let usable = indexes.map {
+            PlannerIndex(definition: $0.definition, multikeyFields: $0.multikeyFields.load(ordering: .relaxed))
+        }
+        return try QueryPlanner(filter: filter, sort: sort, hint: hint, min: min, max: max, hasLimit: limit != nil, indexes: usable)
+            .plan()
+    }
+}

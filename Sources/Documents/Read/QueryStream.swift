@@ -1,0 +1,119 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import BSON
+internal import DocumentQuery
+internal import Model
+internal import Node
+internal import Storage
+internal import Synchronization
+
+/// The result of a query: plans it on the first read, then scans, sorts, skips and limits.
+final class QueryStream: DocumentStream {
+    let query: Query
+    let source: Catalog.Source?
+    private let operation: Operation
+    private var input: (any DocumentStream)?
+    /// The documents that have come from `input`.
+    private var position = 0
+
+    /// Set by the first read of a collection.
+    private(set) var plan: QueryPlan?
+    private(set) var scan: ScanContext?
+
+    /// - Parameter source: nil for a collection that does not exist, which is empty.
+    init(_ query: Query, on source: Catalog.Source?, _ operation: Operation) {
+        self.query = query
+        self.source = source
+        self.operation = operation
+    }
+
+    /// Whether a document that is updated meanwhile can come again.
+    var mayRevisit: Bool { if case .index(let scan) = plan?.access { !scan.index.isID } else { false } }
+
+    func next(wanted: Int) async throws(DocumentError) -> [Document]? {
+        let left = (query.end ?? .max) - position
+        guard left > 0 else { return nil }
+        let skip = max(query.skip - position, 0)
+        let wanted = min(left, min(wanted, .max - skip) + skip)
+        if input == nil { try await open(wanted: wanted) }
+        guard let batch = try await input?.next(wanted: wanted) else { return nil }
+        position += batch.count
+        return skip == 0 && batch.count <= left ? batch : Array(batch.prefix(left).dropFirst(skip))
+    }
+
+    func first() async throws(DocumentError) -> Document? {
+        while let batch = try await next(wanted: 1) {
+            if let first = batch.first { return first }
+        }
+        return nil
+    }
+
+    /// Plans the query and starts its scan.
+    ///
+    /// `next` does that by itself.
+    func open(wanted: Int) async throws(DocumentError) {
+        switch source {
+        case .collection(let collection): input = try await open(collection, wanted: wanted)
+        case .table(let table):
+            throw DocumentError(.notImplemented, "\(table.keyspace).\(table.name) is a CQL table; read it with CQL")
+        case nil: input = ArrayStream([])
+        }
+    }
+
+    /// Plans again when an index turns out to be multikey, or not built.
+    private func open(_ collection: Collection, wanted: Int) async throws(DocumentError) -> any DocumentStream {
+        let scan = ScanContext(collection.table, filter: query.filter, operation)
+        self.scan = scan
+        var indexes = collection.indexes
+        while true {
+            let plan = try query.plan(with: indexes)
+            self.plan = plan
+            let order = plan.isSorted ? nil : query.sort
+            switch plan.access {
+            case .ids(let ids): return sorted(IDLookup(ids, scan), by: order)
+            case .collection:
+                guard order == nil, query.needsOrder else { return sorted(TokenScan(scan), by: order) }
+                let stream = IndexStream(OrderedScan(index: collection.indexes[0].schema.id), scan)
+                guard try await stream.start(wanted: wanted) == nil else { return try sortedByID(scan) }
+                return IDOrderScan(stream, scan)
+            case .index(let access):
+                guard let index = collection.index(named: access.index.name) else { return try sortedByID(scan) }
+                let ranges = access.ranges.map { KeyBounds(lower: $0.lower, upper: $0.upper) }
+                var request = OrderedScan(index: index.schema.id, ranges: ranges, isReversed: access.isReversed)
+                request.singleKeyFields = access.singleValuedFields
+                let stream = IndexStream(request, scan)
+                switch try await stream.start(wanted: order == nil ? wanted : .max) {
+                case .multikey(let fields): index.multikeyFields.bitwiseOr(fields, ordering: .relaxed)
+                case .notBuilt where access.index.isID: return try sortedByID(scan)
+                case .notBuilt: indexes.removeAll { $0 === index }
+                case nil: return sorted(stream, by: order)
+                }
+            }
+        }
+    }
+
+    /// Stands in for the index `_id_` while it is being rebuilt.
+    private func sortedByID(_ scan: ScanContext) throws(DocumentError) -> any DocumentStream {
+        let byID = try SortOrder(["_id": .integer(query.sort?.natural ?? 1)], context: query.context)
+        return sorted(TokenScan(scan), by: query.sort?.natural == nil ? query.sort ?? byID : byID)
+    }
+
+    private func sorted(_ input: any DocumentStream, by order: SortOrder?) -> any DocumentStream {
+        order.map { SortStream(input, order: $0, limit: query.end, context: query.context) } ?? input
+    }
+}
+
+/// The documents of another stream, projected.
+final class ProjectedStream: DocumentStream {
+    private let input: any DocumentStream
+    private let projection: Projection
+
+    init(_ input: any DocumentStream, _ projection: Projection) {
+        self.input = input
+        self.projection = projection
+    }
+
+    func next(wanted: Int) async throws(DocumentError) -> [Document]? {
+        try await input.next(wanted: wanted)?.map { (document) throws(DocumentError) in try projection.apply(to: document) }
+    }
+}

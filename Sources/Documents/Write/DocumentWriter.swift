@@ -1,0 +1,181 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import BSON
+internal import Environment
+internal import Model
+internal import Node
+
+/// Applies changes to the documents of one collection, as many together as do not depend on each other.
+///
+/// Each change is one compare-and-set, after claims if it gains terms of unique indexes.
+final class DocumentWriter {
+    enum Outcome: Sendable {
+        case done(WriteResult)
+        case failed(DocumentError)
+        /// Another attempt of the same statement has taken over.
+        case stopped
+    }
+
+    private(set) var collection: Collection
+    private let operation: Operation
+    private static let batchMax = 1024
+
+    init(_ collection: Collection, _ operation: Operation) {
+        self.collection = collection
+        self.operation = operation
+    }
+
+    /// Returns the outcomes in order.
+    ///
+    /// If `isOrdered`, they end with the batch in which a change fails.
+    ///
+    /// Throws if the node or the cluster fails, and then any of the changes may have been applied.
+    func apply(_ changes: [DocumentChange], isOrdered: Bool) async throws(DocumentError) -> [Outcome] {
+        let changes = identified(changes)
+        var outcomes: [Outcome] = []
+        var size = Self.batchMax
+        while outcomes.count < changes.count {
+            try operation.checkDeadline()
+            let batch = try await applyBatch(changes[outcomes.count...].prefix(size), isOrdered: isOrdered)
+            outcomes += batch
+            if isOrdered, batch.contains(where: { if case .failed = $0 { true } else { false } }) { break }
+            // What is cut off a batch is planned again, so short batches are followed by short ones.
+            size = min(Self.batchMax, batch.count * 2 + 8)
+        }
+        return outcomes
+    }
+
+    /// Paxos may leave an outcome open.
+    ///
+    /// A receipt settles it, so in a cluster every change gets an attempt.
+    private func identified(_ changes: [DocumentChange]) -> [DocumentChange] {
+        guard operation.service.node.coordinator?.view.isAlone == false else { return changes }
+        let random = operation.environment.random
+        let id = RetryID(session: UUID(random: random.next(), random.next()), number: Attempt.internalNumber)
+        return changes.enumerated().map { position, change in
+            var change = change
+            change.attempt = change.attempt ?? Attempt(id, statement: position)
+            return change
+        }
+    }
+
+    /// Applies at least the first change, and returns the outcomes of those that it took.
+    private func applyBatch(_ changes: ArraySlice<DocumentChange>, isOrdered: Bool) async throws(DocumentError) -> [Outcome] {
+        var ids: Set<[UInt8]> = []
+        var updates = changes.prefix { changes.count == 1 || ids.insert($0.id).inserted }.map { ChangeUpdate($0, in: collection) }
+        let isUnique = !collection.uniqueIndexes.isEmpty
+        if updates.count > 1 ? isOrdered || isUnique : isUnique && updates[0].change.isInsert {
+            try await plan(&updates, isOrdered: isOrdered)
+        }
+        var outcomes = [Outcome?](repeating: nil, count: updates.count)
+        var failures = 0
+        for round in 0... {
+            if !collection.uniqueIndexes.isEmpty { try await claim(&updates, &outcomes, isOrdered: isOrdered) }
+            guard let error = try await write(&updates, &outcomes) else {
+                if !outcomes.contains(where: { $0 == nil }) { break }
+                if round > 0 { try await operation.backOff(attempt: round) }
+                continue
+            }
+            failures += 1
+            if error.kind == .staleSchema || error.kind == .tableDropped {
+                try await refresh(failures: failures, after: error)
+                updates = updates.map { ChangeUpdate($0.change, in: collection) }
+            } else {
+                guard error.isWorthRepeating(failures: failures) else { throw DocumentError(error) }
+                try await operation.backOff(attempt: failures)
+            }
+        }
+        return outcomes.compactMap { $0 }
+    }
+
+    /// Decides the changes on a plain read, and cuts the batch where later ones depend on earlier ones.
+    ///
+    /// It only predicts: each outcome comes from the compare-and-set.
+    private func plan(_ updates: inout [ChangeUpdate], isOrdered: Bool) async throws(DocumentError) {
+        let (keys, table, proxy) = (updates.map(\.key), collection.table, operation.proxy)
+        let fragments = try await DocumentError.translating { () throws(ProxyError) in
+            try await proxy.read(keys, of: table, at: .quorum)
+        }
+        var terms: Set<Claim> = []
+        for index in updates.indices {
+            switch try? updates[index].evaluate(DocumentRow(fragments[index]), receipt: nil) {
+            case .decided(let plan), .needsClaims(let plan):
+                guard terms.isDisjoint(with: plan.gained) else { return updates.removeSubrange(index...) }
+                terms.formUnion(plan.gained + plan.lost)
+                updates[index].plan = plan
+            case nil where isOrdered: return updates.removeSubrange((index + 1)...)
+            default: break
+            }
+        }
+    }
+
+    /// Takes the claims that planned changes need.
+    private func claim(_ updates: inout [ChangeUpdate], _ outcomes: inout [Outcome?], isOrdered: Bool) async throws(DocumentError) {
+        var requests: [Claims.Request] = []
+        var owners: [Int] = []
+        var terms: Set<Claim> = []
+        for (index, update) in updates.enumerated() where outcomes[index] == nil {
+            // Of two that want one term, the second waits for the next round.
+            guard let plan = update.plan, plan.needsClaims, terms.isDisjoint(with: plan.gained) else { continue }
+            terms.formUnion(plan.gained)
+            requests += plan.gained.map { Claims.Request(claim: $0, owner: update.change.id, version: plan.version) }
+            owners += repeatElement(index, count: plan.gained.count)
+        }
+        let errors = try await Claims(collection: collection, operation: operation).take(requests)
+        for index in owners { updates[index].plan?.isClaimed = true }
+        for case (let index, let error?) in zip(owners, errors) where index < updates.count && updates[index].duplicate == nil {
+            updates[index].duplicate = error
+            // Changes that were sent already must keep their place.
+            guard isOrdered, !updates[index].wasSent else { continue }
+            updates.removeSubrange((index + 1)...)
+            outcomes.removeSubrange((index + 1)...)
+        }
+    }
+
+    /// Runs the compare-and-sets that have no outcome yet.
+    ///
+    /// Returns the failure of one that may be repeated.
+    private func write(_ updates: inout [ChangeUpdate], _ outcomes: inout [Outcome?]) async throws(DocumentError) -> ProxyError? {
+        let open = updates.indices.filter { outcomes[$0] == nil }
+        var options = UpdateOptions()
+        options.commit = operation.commitLevel
+        options.durable = operation.isDurable
+        options.fencesIndexes = true
+        var failure: ProxyError?
+        var lost: [Claims.Request] = []
+        defer { if !lost.isEmpty { Claims(collection: collection, operation: operation).release(lost) } }
+        for (index, result) in zip(
+            open,
+            await operation.proxy.compareAndSet(open.map { updates[$0].compareAndSet }, options: options)
+        ) {
+            updates[index].wasSent = true
+            switch result {
+            case .failure(let error):
+                guard !error.mayHaveWritten || updates[index].change.attempt != nil else { throw DocumentError(error) }
+                failure = error
+            case .success(let update):
+                if let error = update.unconfirmed { operation.note(unconfirmed: error) }
+                switch update.value {
+                case .decided(let plan):
+                    outcomes[index] = .done(plan.result)
+                    lost += plan.lost.map { Claims.Request(claim: $0, owner: updates[index].change.id, version: plan.version) }
+                case .repeated(let result): outcomes[index] = .done(result)
+                case .needsClaims(let plan): (updates[index].plan, updates[index].duplicate) = (plan, nil)
+                case .stopped: outcomes[index] = .stopped
+                case .failed(let error): outcomes[index] = .failed(error)
+                }
+            }
+        }
+        return failure
+    }
+
+    /// Waits for the collection's new definition, which other nodes may have before this one.
+    private func refresh(failures: Int, after error: ProxyError) async throws(DocumentError) {
+        guard failures < 50 else { throw DocumentError(error) }
+        try await operation.backOff(attempt: failures - 1)
+        guard let current = try operation.service.catalog.collection(collection.namespace) else {
+            throw DocumentError(.queryPlanKilled, "\(collection.namespace) was dropped or renamed during the write")
+        }
+        collection = current
+    }
+}

@@ -1,0 +1,107 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import BSON
+internal import Model
+internal import Node
+
+/// Makes a retryable statement that does not name `_id` apply to one document, however often it is sent.
+///
+/// The statement records the document that it chose under its session before it writes. An attempt that finds such a pin
+/// looks for the receipt in that document's partition. If there is none, it leaves one that stops the earlier attempt, and
+/// only then pins its own choice.
+struct Pins {
+    enum Outcome: Sendable {
+        /// Go on with this attempt.
+        case pinned(Attempt)
+        /// An earlier attempt was applied.
+        case repeated(WriteResult)
+        /// An earlier attempt was stopped; choose again.
+        case cleared
+    }
+
+    private enum Found: Sendable {
+        case own(generation: Int, version: Int64)
+        case earlier(id: [UInt8], generation: Int, version: Int64)
+    }
+
+    private let attempt: Attempt
+    private let operation: Operation
+    /// The version of the pin whose attempt is known not to be applied, ever.
+    private var settled: Int64?
+
+    init(_ attempt: Attempt, _ operation: Operation) {
+        self.attempt = attempt
+        self.operation = operation
+    }
+
+    /// Pins the document `id`; with nil it only settles an earlier pin.
+    ///
+    /// Call it again only when the attempt that it returned has certainly not been applied.
+    mutating func pin(_ id: [UInt8]?, in collection: Collection) async throws(DocumentError) -> Outcome {
+        let (attempt, settled) = (attempt, settled)
+        let update = RowUpdate<Found>(row: Self.row(attempt, collection), lifetime: attempt.lifetime) {
+            (row, version) throws(DocumentError) in
+            var generation = 0
+            if let pin = row.document, try attempt.isSame(as: pin["txn"]?.asExactInt64 ?? 0) {
+                generation = Int(pin["generation"]?.asExactInt64 ?? 0)
+                if row.version != settled, case .binary(_, let earlier)? = pin["id"] {
+                    return (.keep, .earlier(id: earlier, generation: generation, version: row.version))
+                }
+            }
+            guard let id else { return (.keep, .own(generation: generation, version: row.version)) }
+            let pin: Document = [
+                "txn": .int64(attempt.id.number), "generation": .integer(generation + 1), "id": .binary(subtype: 0, id),
+            ]
+            return (.put(pin), .own(generation: generation + 1, version: version))
+        }
+        switch try await operation.perform(update) {
+        case .own(let generation, let version):
+            self.settled = version
+            var pinned = attempt
+            pinned.generation = generation
+            return .pinned(pinned)
+        case .earlier(let id, let generation, let version):
+            if let result = try await stop(generation, at: id, in: collection) { return .repeated(result) }
+            self.settled = version
+            return .cleared
+        }
+    }
+
+    /// The ObjectId from which an insert's documents without `_id` count up: `proposed`, unless an earlier attempt chose one.
+    func firstID(proposing proposed: ObjectID, in collection: Collection) async throws(DocumentError) -> ObjectID {
+        let attempt = attempt
+        return try await operation.perform(
+            RowUpdate<ObjectID>(row: Self.row(attempt, collection), lifetime: attempt.lifetime) { (row, _) throws(DocumentError) in
+                if let pin = row.document, try attempt.isSame(as: pin["txn"]?.asExactInt64 ?? 0),
+                    case .objectID(let id)? = pin["id"]
+                {
+                    return (.keep, id)
+                }
+                return (.put(["txn": .int64(attempt.id.number), "id": .objectID(proposed)]), proposed)
+            }
+        )
+    }
+
+    /// Returns the result if the attempt was applied to the document; otherwise it never will be.
+    private func stop(_ generation: Int, at id: [UInt8], in collection: Collection) async throws(DocumentError) -> WriteResult? {
+        let attempt = attempt
+        let update = RowUpdate<WriteResult?>(
+            row: RowKey(collection.receipts, attempt.receiptKey(id)),
+            orderedBy: RowKey(collection.table, DocumentRow.key(id)),
+            lifetime: attempt.lifetime
+        ) { (row, _) throws(DocumentError) in
+            if let receipt = row.document.map(Receipt.init), try attempt.isSame(as: receipt.number),
+                receipt.result != nil || receipt.stoppedGeneration >= generation
+            {
+                return (.keep, receipt.result)
+            }
+            return (.put(Receipt(number: attempt.id.number, result: nil, stoppedGeneration: generation).document), nil)
+        }
+        return try await operation.perform(update)
+    }
+
+    /// No encoded `_id` starts with 0xFF.
+    private static func row(_ attempt: Attempt, _ collection: Collection) -> RowKey {
+        RowKey(collection.receipts, attempt.receiptKey([0xFF] + attempt.id.session.bytes))
+    }
+}

@@ -1,0 +1,98 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import BSON
+internal import Bytes
+internal import Model
+
+/// Identifies one statement of a write that may be sent again, so that it is applied once.
+struct Attempt: Sendable {
+    /// The `txnNumber` of a write that only this node repeats, when Paxos leaves its outcome open.
+    static let internalNumber: Int64 = -1
+
+    let id: RetryID
+    /// The statement's position in its command.
+    let statement: UInt32
+    /// Counts the documents that a statement without `_id` has chosen (`Pins`).
+    var generation = 0
+
+    init(_ id: RetryID, statement: Int) {
+        self.id = id
+        self.statement = UInt32(truncatingIfNeeded: statement)
+    }
+
+    init?(origin: [UInt8]) {
+        guard origin.count == 28, let session = origin.withView({ UUID($0.prefix(16)) }) else { return nil }
+        id = RetryID(session: session, number: origin.withView { $0.loadBigEndian(20, as: Int64.self) })
+        statement = origin.withView { $0.loadBigEndian(16, as: UInt32.self) }
+    }
+
+    /// How long its receipt is kept, in seconds.
+    ///
+    /// For clients that is the session timeout.
+    var lifetime: UInt32 { id.number == Self.internalNumber ? 300 : 1800 }
+
+    /// The value of the column `origin`: session, statement, `txnNumber`.
+    var origin: [UInt8] {
+        var bytes = ByteWriter(capacity: 28)
+        bytes.appendUUID(id.session)
+        bytes.appendBigEndian(statement)
+        bytes.appendBigEndian(id.number)
+        return bytes.array
+    }
+
+    /// The key leaves out `txnNumber`, so a session's next write to a document replaces the receipt of its last.
+    func receiptKey(_ id: [UInt8], isInsert: Bool = false) -> [UInt8] {
+        DocumentRow.key(id, statement: origin.prefix(20) + [isInsert ? 1 : 0])
+    }
+
+    /// Whether a record of this session with `number` is about this write.
+    ///
+    /// Throws if the session has moved on.
+    func isSame(as number: Int64) throws(DocumentError) -> Bool {
+        guard number <= id.number else {
+            throw DocumentError(
+                .transactionTooOld,
+                "txnNumber \(id.number) cannot be retried: the session has used \(number) since"
+            )
+        }
+        return number == id.number
+    }
+}
+
+/// The record, in a document's partition, that an attempt was applied to it or must not be any more.
+struct Receipt: Sendable {
+    let number: Int64
+    /// Nil if the attempt was stopped.
+    let result: WriteResult?
+    /// Attempts up to this generation must not be applied.
+    let stoppedGeneration: Int
+
+    init(number: Int64, result: WriteResult?, stoppedGeneration: Int = 0) {
+        self.number = number
+        self.result = result
+        self.stoppedGeneration = stoppedGeneration
+    }
+
+    init(_ document: Document) {
+        let integer = { (name: String) -> Int? in document[name]?.asExactInt64.map(Int.init) }
+        number = document["txn"]?.asExactInt64 ?? 0
+        stoppedGeneration = integer("stopped") ?? 0
+        result = integer("n").map {
+            WriteResult(count: $0, modified: integer("m") ?? 0, upsertedID: document["id"], image: document["image"]?.asDocument)
+        }
+    }
+
+    var document: Document {
+        var builder = DocumentBuilder()
+        builder.append("txn", .int64(number))
+        if let result {
+            builder.append("n", .integer(result.count))
+            builder.append("m", .integer(result.modified))
+            if let id = result.upsertedID { builder.append("id", id) }
+            if let image = result.image { builder.append("image", .document(image)) }
+        } else {
+            builder.append("stopped", .integer(stoppedGeneration))
+        }
+        return builder.finish()
+    }
+}

@@ -1,0 +1,206 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import BSON
+internal import DocumentQuery
+internal import Model
+
+/// Runs the statements of one write command on one collection.
+///
+/// Results come in the order of the statements. Those of an ordered command end at the first failure, or with its batch.
+/// A failure of the node or the cluster is thrown, since the command as a whole can be retried.
+struct StatementRunner {
+    typealias Outcome = Result<WriteResult, DocumentError>
+
+    let namespace: Namespace
+    let operation: Operation
+    var isOrdered = true
+    /// The position of the first statement in its command.
+    var firstPosition = 0
+
+    private var catalog: Catalog { operation.service.catalog }
+
+    func insert(_ documents: [Document], keepsEmptyTimestamps: Bool = false) async throws(DocumentError) -> [Outcome] {
+        let collection = try await catalog.ensure(namespace)
+        var first = operation.service.newObjectID(count: documents.count)
+        // A retry must give its documents the same ids.
+        if let attempt = attempt(0), documents.contains(where: { $0.field("_id") == nil }) {
+            first = try await Pins(attempt, operation).firstID(proposing: first, in: collection)
+        }
+        let now = keepsEmptyTimestamps ? nil : operation.now
+        var batch = Batch(runner: self, collection: collection)
+        for (position, document) in documents.enumerated() {
+            do throws(DocumentError) {
+                let id = ObjectID(seconds: first.seconds, rest: first.rest &+ UInt64(position))
+                let stored = try StoredDocument.prepare(document, now: now) { id }
+                batch.add(DocumentChange(inserting: stored, in: namespace, attempt: attempt(position)))
+            } catch {
+                batch.add(error)
+                if isOrdered { break }
+            }
+        }
+        return try await batch.run()
+    }
+
+    /// - Parameter statements: each with its error if it could not be parsed.
+    func run(_ statements: [Result<WriteStatement, DocumentError>]) async throws(DocumentError) -> [Outcome] {
+        var outcomes: [Outcome] = []
+        while outcomes.count < statements.count {
+            let next = try await run(statements[outcomes.count...])
+            outcomes += next
+            if isOrdered, next.contains(where: \.isFailure) { break }
+        }
+        return outcomes
+    }
+
+    /// Runs the leading statements that name their `_id` together, or else the first one alone.
+    private func run(_ statements: ArraySlice<Result<WriteStatement, DocumentError>>) async throws(DocumentError) -> [Outcome] {
+        let first: WriteStatement
+        switch statements[statements.startIndex] {
+        case .success(let statement): first = statement
+        case .failure(let error): return [.failure(error)]
+        }
+        guard let collection = first.upsert == nil ? try catalog.collection(namespace) : try await catalog.ensure(namespace) else {
+            return [.success(WriteResult())]
+        }
+        var batch = Batch(runner: self, collection: collection)
+        for (position, parsed) in zip(statements.indices, statements) {
+            guard let statement = try? parsed.get(), var change = direct(statement) else { break }
+            change.attempt = attempt(position)
+            batch.add(change)
+        }
+        guard batch.isEmpty else { return try await batch.run() }
+        do throws(DocumentError) {
+            let writer = DocumentWriter(collection, operation)
+            if first.isMulti, case let result = try await runOnAll(first, writer), result.count > 0 || first.upsert == nil {
+                return [.success(result)]
+            }
+            return [.success(try await runOnFirst(first, attempt(statements.startIndex), writer))]
+        } catch {
+            guard !error.endsCommand else { throw error }
+            return [.failure(error)]
+        }
+    }
+
+    /// The change of a statement whose filter names one `_id`.
+    private func direct(_ statement: WriteStatement) -> DocumentChange? {
+        let filter = statement.query.filter
+        guard statement.query.hint == nil, let id = filter.idKey, id.count <= DocumentRow.idSizeMax else { return nil }
+        guard let update = statement.upsert else { return statement.change(id, in: namespace) }
+        let service = operation.service
+        return statement.change(id, in: namespace) { () throws(DocumentError) in
+            try update.upserted(from: filter) { service.newObjectID() }
+        }
+    }
+
+    private func runOnAll(_ statement: WriteStatement, _ writer: DocumentWriter) async throws(DocumentError) -> WriteResult {
+        let matches = QueryStream(statement.selection, on: .collection(writer.collection), operation)
+        // An update may move a document ahead of the scan of an index.
+        var seen: Set<[UInt8]> = []
+        var total = WriteResult()
+        while let documents = try await matches.next(wanted: .max) {
+            var ids = documents.map(DocumentRow.id)
+            if matches.mayRevisit { ids = ids.filter { seen.insert($0).inserted } }
+            for outcome in try await writer.apply(ids.map { statement.change($0, in: namespace) }, isOrdered: true) {
+                let result = try outcome.result.get()
+                total.count += result.count
+                total.modified += result.modified
+            }
+        }
+        return total
+    }
+
+    /// Chooses the first match, or the document to insert, and again as long as other writers get there first.
+    private func runOnFirst(
+        _ statement: WriteStatement,
+        _ attempt: Attempt?,
+        _ writer: DocumentWriter
+    ) async throws(DocumentError) -> WriteResult {
+        var pins = attempt.map { Pins($0, operation) }
+        let query = statement.selection
+        var duplicate: DocumentError?
+        var rounds = 0
+        while true {
+            if rounds > 2 { try await operation.backOff(attempt: min(rounds - 3, 3)) }
+            rounds += 1
+            let match = try await QueryStream(query, on: .collection(writer.collection), operation).first()
+            var change = match.map { statement.change(DocumentRow.id(of: $0), in: namespace) }
+            if match == nil, duplicate == nil, let update = statement.upsert {
+                let new = try update.upserted(from: query.filter) { operation.service.newObjectID() }
+                change = statement.change(DocumentRow.id(of: new), in: namespace) { new }
+            }
+            switch try await pins?.pin(change?.id, in: writer.collection) {
+            case .repeated(let result): return result
+            case .cleared: continue
+            case .pinned(let pinned): change?.attempt = pinned
+            case nil: break
+            }
+            guard let change else {
+                if let duplicate { throw duplicate }
+                return WriteResult()
+            }
+            switch try await writer.apply([change], isOrdered: true).first {
+            case .done(let result) where result.count > 0: return result
+            // An upsert that loses a race on a unique index may match the winner's document.
+            case .failed(let error) where error.code == .duplicateKey && match == nil: duplicate = error
+            case .failed(let error): throw error
+            default: duplicate = nil
+            }
+        }
+    }
+
+    private func attempt(_ position: Int) -> Attempt? { operation.retry.map { Attempt($0, statement: firstPosition + position) } }
+
+    /// Changes that are applied together, and the errors of the statements between them.
+    private struct Batch {
+        let runner: StatementRunner
+        let collection: Collection
+        private var changes: [DocumentChange] = []
+        private var errors: [DocumentError?] = []
+
+        init(runner: StatementRunner, collection: Collection) {
+            self.runner = runner
+            self.collection = collection
+        }
+
+        var isEmpty: Bool { errors.isEmpty }
+
+        mutating func add(_ change: DocumentChange) {
+            changes.append(change)
+            errors.append(nil)
+        }
+
+        mutating func add(_ error: DocumentError) { errors.append(error) }
+
+        func run() async throws(DocumentError) -> [Outcome] {
+            var applied = try await DocumentWriter(collection, runner.operation).apply(changes, isOrdered: runner.isOrdered)[...]
+            var outcomes: [Outcome] = []
+            for error in errors {
+                if error != nil, runner.isOrdered, outcomes.contains(where: \.isFailure) { break }
+                guard let outcome = error.map(Outcome.failure) ?? applied.popFirst()?.result else { break }
+                if case .failure(let error) = outcome, error.endsCommand { throw error }
+                outcomes.append(outcome)
+            }
+            return outcomes
+        }
+    }
+}
+
+extension DocumentWriter.Outcome {
+    /// Only pinned attempts are ever stopped.
+    fileprivate var result: StatementRunner.Outcome {
+        switch self {
+        case .done(let result): .success(result)
+        case .failed(let error): .failure(error)
+        case .stopped: .failure(DocumentError(.transactionTooOld, "this txnNumber was used for another statement"))
+        }
+    }
+}
+
+extension Result {
+    var isFailure: Bool { if case .failure = self { true } else { false } }
+}
+
+extension DocumentError {
+    /// Whether it is no fault of one statement.
+    fileprivate var endsCommand: Bool { isTransient || [.maxTimeMSExpired, .transactionTooOld].contains(code) }
+}

@@ -1,0 +1,78 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import BSON
+internal import DocumentQuery
+
+/// One statement of an update, delete or findAndModify.
+struct WriteStatement: Sendable {
+    enum Action: Sendable {
+        case update(Update, isUpsert: Bool)
+        case delete
+    }
+
+    /// Which state of the document the result has.
+    enum Image: Sendable {
+        case before, after
+    }
+
+    let query: Query
+    let action: Action
+    /// Whether it applies to all matches, or to the first.
+    var isMulti = false
+    var image: Image?
+    var projection: Projection?
+
+    /// The query for the documents that it applies to.
+    var selection: Query {
+        var selection = query
+        if isMulti { selection.needsOrder = false } else { selection.limit = 1 }
+        return selection
+    }
+
+    /// The update, if the statement inserts a document when none matches.
+    var upsert: Update? { if case .update(let update, isUpsert: true) = action { update } else { nil } }
+
+    /// The change of the document `id`, which does nothing if the document does not match by then.
+    ///
+    /// - Parameter inserting: makes the document of an upsert; nil if this change inserts none.
+    func change(
+        _ id: [UInt8],
+        in namespace: Namespace,
+        inserting: (@Sendable () throws(DocumentError) -> Document)? = nil
+    ) -> DocumentChange {
+        DocumentChange(id: id) { (current) throws(DocumentError) in
+            if let current, try query.filter.matches(current) { return try apply(to: current) }
+            guard let new = try inserting?() else { return (.keep, WriteResult()) }
+            guard current == nil else { throw .duplicateID(of: new, in: namespace) }
+            return (.put(new), WriteResult(count: 1, upsertedID: new["_id"], image: image == .after ? try project(new) : nil))
+        }
+    }
+
+    private func apply(to current: Document) throws(DocumentError) -> (DocumentChange.Effect, WriteResult) {
+        guard case .update(let update, _) = action else {
+            return (.delete, WriteResult(count: 1, image: image == nil ? nil : try project(current)))
+        }
+        let new = try update.apply(to: current, matchedBy: query.filter)
+        let shown = try image.map { (image) throws(DocumentError) in try project(image == .before ? current : new) }
+        return new == current
+            ? (.keep, WriteResult(count: 1, image: shown)) : (.put(new), WriteResult(count: 1, modified: 1, image: shown))
+    }
+
+    private func project(_ document: Document) throws(DocumentError) -> Document { try projection?.apply(to: document) ?? document }
+}
+
+extension DocumentChange {
+    /// Inserts a document that is ready to store.
+    init(inserting document: Document, in namespace: Namespace, attempt: Attempt?) {
+        self.init(id: DocumentRow.id(of: document), attempt: attempt, isInsert: true) { (current) throws(DocumentError) in
+            guard current == nil else { throw .duplicateID(of: document, in: namespace) }
+            return (.put(document), WriteResult(count: 1))
+        }
+    }
+}
+
+extension DocumentError {
+    fileprivate static func duplicateID(of document: Document, in namespace: Namespace) -> DocumentError {
+        .duplicateKey(["_id": document["_id"] ?? .null], .id, namespace)
+    }
+}
