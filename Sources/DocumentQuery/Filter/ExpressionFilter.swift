@@ -7,7 +7,11 @@ internal import Bytes
 enum ExpressionFilter {
     static func parse(_ parser: FilterParser, _ operand: Field) throws(DocumentError) -> FilterNode {
         try parser.require(.expressions, for: operand)
-        throw DocumentError(.notImplemented, "$expr is not supported")
+        let expression = try Expression(operand.value, context: parser.context)
+        let test = DocumentTest(source: operand, implied: equalities(in: operand.value, parser.context)) {
+            document throws(DocumentError) in try expression.evaluate(document)?.isTruthy ?? false
+        }
+        return .document(test)
     }
 
     static func parseSampleRate(_ parser: FilterParser, _ operand: Field) throws(DocumentError) -> FilterNode {
@@ -25,22 +29,12 @@ enum ExpressionFilter {
         guard call.name == "$eq", arguments.count == 2 else { return [] }
         for (reference, other) in [(arguments[0], arguments[1]), (arguments[1], arguments[0])] {
             guard let text = reference.asString?.utf8, text.starts(with: "$".utf8), !text.starts(with: "$$".utf8),
-                let value = constant(other, context), value.type != .array, !value.isNullish
+                let value = (try? Expression(other, context: context))?.constant, value.type != .array, !value.isNullish
             else { continue }
             let operand = Field.wrapping(value)
             guard let condition = try? ComparisonCondition(.equal, operand, collator: context.collator) else { continue }
             return [.field(FieldTest(Array(text.dropFirst()).withView(QueryPath.init), condition, "$eq", operand))]
         }
         return []
-    }
-
-    private static func constant(_ expression: Value, _ context: QueryContext) -> Value? {
-        switch expression {
-        case .document(let call): call["$literal"]
-        case .string(let text) where text.utf8.starts(with: "$$".utf8):
-            context.variables[String(decoding: text.utf8.dropFirst(2), as: UTF8.self)]
-        case .string(let text) where text.utf8.starts(with: "$".utf8): nil
-        default: expression
-        }
     }
 }
