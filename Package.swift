@@ -137,7 +137,7 @@ let package = Package(
         .testTarget(
             name: "TransportTests",
             dependencies: [
-                "Bytes", "CQLProtocol", "Cluster", "Environment", "Model", "Transport",
+                "BSON", "Bytes", "CQLProtocol", "Cluster", "Environment", "Model", "MongoProtocol", "Transport",
                 .product(name: "NIOCore", package: "swift-nio"),
                 .product(name: "NIOEmbedded", package: "swift-nio"),
                 .product(name: "NIOPosix", package: "swift-nio"),
@@ -190,7 +190,7 @@ let package = Package(
         // Assembly: a node put together with its query languages.
         .target(
             name: "Assembly",
-            dependencies: ["CQL", "CQLProtocol", "Environment", "Model", "Node", "Storage"],
+            dependencies: ["CQL", "CQLProtocol", "Documents", "Environment", "Model", "Node", "Storage"],
             swiftSettings: settings
         ),
 
@@ -198,7 +198,7 @@ let package = Package(
         .target(
             name: "Server",
             dependencies: [
-                "Assembly",
+                "Assembly", "BSON", "Documents",
                 "AdminProtocol", "Bytes", "CQL", "CQLProtocol", "Environment", "Model", "Node", "Storage",
                 "Transport",
                 .product(name: "ArgumentParser", package: "swift-argument-parser"),

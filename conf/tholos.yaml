@@ -151,6 +151,20 @@
 # Takes a size from 1MiB to 1024GiB, such as 32MiB (units: B, KiB, MiB, GiB), or auto.
 # native_transport_max_request_data_in_flight: auto
 
+## Document clients
+
+# The address on which MongoDB drivers and tools are served. There is no authentication: any other
+# than a loopback address is open to whoever reaches it. loopback is rpc_address if that is one,
+# and else 127.0.0.1.
+# Takes a text, or loopback.
+# document_address: loopback
+
+# The port of MongoDB's wire protocol; 0 for none. If the default is taken, the node runs without
+# it; if a port that was set is taken, the node doesn't start. The limits on CQL's connections and
+# request data apply to this port separately.
+# Takes a whole number from 0 to 65535.
+# document_port: 27017
+
 ## Administration
 
 # The address on which tholos admin is answered, without asking who it is: another than a loopback

@@ -36,7 +36,7 @@ extension AdminCommand {
     struct DisableBinary: AdminSubcommand {
         static let configuration = CommandConfiguration(
             commandName: "disablebinary",
-            abstract: "Serve no CQL clients: their ports close, and their connections end.",
+            abstract: "Serve no clients: the CQL and document ports close, and connections end.",
             discussion: """
                 Drivers turn to the other nodes. For these the node goes on as before: as a replica it takes writes \
                 and answers reads. enablebinary ends it, and so does a start.

@@ -2,6 +2,7 @@
 
 package import CQL
 package import CQLProtocol
+package import Documents
 package import Environment
 internal import Model
 package import Node
@@ -16,6 +17,7 @@ package final class Database: Sendable {
     /// The defaults are those of an embedded database.
     package struct Settings {
         package var queryLimits = QueryLimits()
+        package var documents = DocumentSettings()
         /// What CQL's system tables say about the node.
         package var system: (Node) throws -> SystemContext = { SystemContext(hostID: $0.hostID) }
         /// Called for each schema change that CQL makes through this node.
@@ -29,6 +31,7 @@ package final class Database: Sendable {
     package let node: Node
     package let system: SystemContext
     package let cql: QueryProcessor
+    package let documents: DocumentService
     package let batches: BatchReplayer
 
     /// Opens the data folder, as `Node.open` does.
@@ -36,6 +39,8 @@ package final class Database: Sendable {
     /// - Parameter executors: one for each shard.
     package init(environment: Environment, options: NodeOptions, executors: [any Executor], settings: Settings = Settings()) throws
     {
+        var options = options
+        options.store.termExtractors = CollectionTables.extractors
         node = try Node.open(
             environment: environment,
             options: options,
@@ -46,6 +51,7 @@ package final class Database: Sendable {
         if options.isEmbedded { _ = StandardOutput.write(node.orphanWarnings.flatMap { "Warning: \($0)\n".utf8 }, to: 2) }
         system = try settings.system(node)
         cql = QueryProcessor(node: node, system: system, limits: settings.queryLimits, onSchemaChange: settings.onSchemaChange)
+        documents = DocumentService(node: node, settings: settings.documents)
         batches = BatchReplayer(node, notice: settings.notice)
     }
 

@@ -12,6 +12,7 @@ package struct DocumentSettings: Sendable {
     /// A cursor that is not used for this many nanoseconds is closed.
     package var cursorTimeout: UInt64 = 600_000_000_000
     package var timeZoneFolder = "/usr/share/zoneinfo"
+    package var process = ServerProcess()
 
     package init() {}
 }
@@ -34,6 +35,7 @@ package final class ConnectionState: Sendable {
 package final class DocumentService: Sendable {
     package let node: Node
     package let settings: DocumentSettings
+    package let activity: Activity
     let catalog: Catalog
     let cursors: CursorRegistry
     private let nextID: Atomic<UInt64>
@@ -41,6 +43,7 @@ package final class DocumentService: Sendable {
     package init(node: Node, settings: DocumentSettings = DocumentSettings()) {
         self.node = node
         self.settings = settings
+        activity = Activity(start: node.environment.clock.monotonicNanoseconds())
         catalog = Catalog(node: node, replicasMax: settings.replicasMax)
         cursors = CursorRegistry(node.environment, timeout: settings.cursorTimeout)
         nextID = Atomic(node.environment.random.next() >> 1)

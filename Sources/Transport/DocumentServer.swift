@@ -63,7 +63,7 @@ package final class DocumentServer: Sendable {
     }
 
     /// Stops listening, lets running commands finish, and closes all connections: after `gracePeriod` nanoseconds at the latest.
-    package func shutdown(gracePeriod: UInt64 = 5_000_000_000) async {
+    package func shutdown(gracePeriod: UInt64) async {
         await listener.shutdown(ports: [channel], gracePeriod: gracePeriod)
     }
 }

@@ -56,7 +56,7 @@ class Node:
         )
         command = [BINARY, "serve", "--data", str(self.data), "--host", "127.0.0.1"]
         command += ["--cql-port", str(self.port), "--shards", str(self.shards)]
-        command += ["--config", str(config), "--admin-port", str(self.admin_port)]
+        command += ["--config", str(config), "--admin-port", str(self.admin_port), "--document-port", "0"]
         self.log_start = self.log.stat().st_size if self.log.exists() else 0
         begin = time.monotonic()
         with self.log.open("ab") as log:

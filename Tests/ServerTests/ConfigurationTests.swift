@@ -65,6 +65,13 @@ import Testing
         #expect(Configuration().advice == nil)
     }
 
+    @Test func documentsStayOnLoopbackUnlessAnAddressIsSet() throws {
+        let files = ["rpc_address: 0.0.0.0", "rpc_address: 127.0.0.2", "document_address: 10.0.0.7"]
+        #expect(try files.map { try load($0).documentHost } == ["127.0.0.1", "127.0.0.2", "10.0.0.7"])
+        #expect(try ["admin_port: 27017", "document_port: 27017"].map { try load($0).documentPort.isExplicit } == [false, true])
+        #expect(problem("document_port: 9042").contains("is the same as native_transport_port"))
+    }
+
     @Test func wordsForAbsentValuesAreRead() throws {
         let configuration = try load("num_shards: auto\nbroadcast_rpc_address: rpc_address\n")
         #expect(configuration == Configuration())

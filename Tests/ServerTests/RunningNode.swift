@@ -33,6 +33,7 @@ struct RunningNode {
         configuration.shardCount = 2
         configuration.nativeTransportPort = 0
         configuration.nativeTransportPortShardAware = 0
+        configuration.documentPort.number = 0
         configuration.choosesAdminPort = true
         configuration.memtableSpace = 16 << 20
         configuration.blockCacheSize = 16 << 20

@@ -46,7 +46,7 @@ enum ImportRule {
         (
             "Server",
             [
-                "Assembly",
+                "Assembly", "BSON", "Documents",
                 "AdminProtocol", "ArgumentParser", "Bytes", "CQL", "CQLProtocol", "Cluster",
                 "Environment", "Foundation", "Model", "Node", "Storage", "Synchronization", "Transport", "Yams",
             ]

@@ -32,6 +32,9 @@ struct Command: Sendable {
     }
 
     private static let groups: [[Command]] = [
+        ServerCommands.all, SessionCommands.all, DiagnosticCommands.all, UnsupportedCommands.all,
+        CatalogCommands.all, StatisticsCommands.all,
+
         ReadCommands.all,
 
         WriteCommands.all,

@@ -13,13 +13,13 @@ extension NodeCommand {
         },
         NodeCommand(
             "disablebinary",
-            "Close the ports for CQL clients and end all connections, until enablebinary or the next start.",
+            "Close the ports for CQL and document clients and end all connections, until enablebinary or the next start.",
             [.init("force", .flag, "Cut off the requests that are in work, too.")]
         ) { (arguments, context) throws(AdminFailure) in
             let isForced = arguments.flag("force", default: false)
             return try serve(context, false, await context.clients.close(isForced: isForced))
         },
-        NodeCommand("enablebinary", "Open the ports for CQL clients again.") { (_, context) throws(AdminFailure) in
+        NodeCommand("enablebinary", "Open the ports for CQL and document clients again.") { (_, context) throws(AdminFailure) in
             try serve(context, true, await context.clients.open())
         },
         NodeCommand("clientstats", "The connections of CQL clients.") { (_, context) throws(AdminFailure) in

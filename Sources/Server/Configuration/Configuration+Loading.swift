@@ -135,6 +135,15 @@ extension Configuration {
         }
         let isAdminBeside = seeds != nil && (listenAddress ?? rpcAddress) == adminHost
         try require(!isAdminBeside || adminPort != storagePort, "admin_port", "is the same as", "storage_port")
+        guard documentPort.isExplicit, documentPort.number > 0 else { return }
+        for (name, host, port) in [
+            ("native_transport_port", rpcAddress, nativeTransportPort),
+            ("native_transport_port_shard_aware", rpcAddress, nativeTransportPortShardAware),
+            ("admin_port", adminHost, adminPort),
+            ("storage_port", listenAddress ?? rpcAddress, seeds == nil ? 0 : storagePort),
+        ] {
+            try require(host != documentHost || port != documentPort.number, "document_port", "is the same as", name)
+        }
     }
 
     private static func pairs(

@@ -56,6 +56,10 @@ package struct Configuration: Sendable, Equatable {
     /// Nil to have it follow from the machine's memory.
     package var nativeTransportRequestSpace: Int?
 
+    /// Where MongoDB clients are served; nil as for `adminAddress`.
+    package var documentAddress: String?
+    package var documentPort = DocumentPort()
+
     /// Where operators' requests are taken.
     /// Nil for `rpcAddress` if that is a loopback address, and for 127.0.0.1 if not.
     package var adminAddress: String?
@@ -125,8 +129,12 @@ extension Configuration {
     }
 
     /// Where `tholos admin` is answered.
-    package var adminHost: String {
-        if let adminAddress { return adminAddress }
-        return rpcAddress.hasPrefix("127.") || rpcAddress == "::1" ? rpcAddress : "127.0.0.1"
+    package var adminHost: String { adminAddress ?? loopbackHost }
+
+    /// Where MongoDB clients are served.
+    package var documentHost: String { documentAddress ?? loopbackHost }
+
+    private var loopbackHost: String {
+        rpcAddress.hasPrefix("127.") || rpcAddress == "::1" ? rpcAddress : "127.0.0.1"
     }
 }

@@ -237,6 +237,27 @@ extension Setting {
             ]
         ),
         Section(
+            title: "Document clients",
+            settings: [
+                .text(
+                    "document_address",
+                    \.documentAddress,
+                    absent: "loopback",
+                    "The address on which MongoDB drivers and tools are served. There is no authentication: any other than a"
+                        + " loopback address is open to whoever reaches it. loopback is rpc_address if that is one, and else"
+                        + " 127.0.0.1."
+                ),
+                .number(
+                    "document_port",
+                    \.documentPort.number,
+                    0...65535,
+                    "The port of MongoDB's wire protocol; 0 for none. If the default is taken, the node runs without it; if a"
+                        + " port that was set is taken, the node doesn't start. The limits on CQL's connections and request data"
+                        + " apply to this port separately."
+                ),
+            ]
+        ),
+        Section(
             title: "Administration",
             settings: [
                 .text(

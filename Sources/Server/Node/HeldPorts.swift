@@ -16,6 +16,15 @@ struct HeldPorts {
         var clients = [try HeldPort(host: host, port: configuration.nativeTransportPort, for: "CQL")]
         let shardAware = configuration.nativeTransportPortShardAware
         if shardAware > 0 { clients.append(try HeldPort(host: host, port: shardAware, for: "CQL")) }
+        // The default port is optional, and is tried last: another of this node's listeners may be configured to have it.
+        if configuration.documentPort.isExplicit, configuration.documentPort.number > 0 {
+            do throws(TransportError) {
+                let port = configuration.documentPort.number
+                clients.append(try HeldPort(host: configuration.documentHost, port: port, for: "documents"))
+            } catch {
+                throw TransportError("\(error); \(DocumentListener.advice)")
+            }
+        }
         self.clients = clients
         guard let port = configuration.wantedAdminPort else {
             admin = nil

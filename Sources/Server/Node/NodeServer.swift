@@ -3,6 +3,7 @@
 internal import Assembly
 import CQL
 import CQLProtocol
+internal import Documents
 internal import Environment
 import Model
 package import Node
@@ -42,6 +43,9 @@ package final class NodeServer: Sendable {
         shardAwarePort = cql.shardAwarePort
     }
 
+    /// The port for MongoDB clients; nil while there is none.
+    package var documentPort: Int? { clients.documentPort }
+
     /// The port on which `tholos admin` is answered; nil if there is none.
     package var adminPort: Int? { admin?.port }
 
@@ -64,7 +68,13 @@ package final class NodeServer: Sendable {
         let loops = ShardLoops(count: shardCount)
         let (environment, pools) = environment(configuration, shardCount: shardCount, processorCount: processorCount)
         let clients = ServedClients()
+        let process = ServerProcess(configuration, processorCount: processorCount)
+        let notice: @Sendable (String) -> Void = { line in
+            process.log.append(line, clock: environment.clock)
+            notice(line)
+        }
         var languages = Database.Settings()
+        languages.documents.process = process
         languages.queryLimits = QueryLimits(configuration)
         languages.system = { try SystemContext(configuration, $0) }
         languages.onSchemaChange = { clients.tell($0) }
@@ -104,7 +114,8 @@ package final class NodeServer: Sendable {
         let cql: CQLServer
         do {
             let handler = RequestHandler(database.cql, context.latencies)
-            cql = try await clients.begin(settings, on: loops, handler: handler)
+            let documents = DocumentListener(configuration, database.documents, notice: notice)
+            cql = try await clients.begin(settings, on: loops, handler: handler, documents: documents)
         } catch {
             await admin?.shutdown()
             throw error

@@ -32,6 +32,9 @@ package struct ServeCommand: AsyncParsableCommand {
     @Option(name: .long, help: "The port on which a driver's own port chooses the shard; 0 for none. (default: 19042)")
     var shardAwarePort: Int?
 
+    @Option(name: .long, help: "The port for MongoDB drivers and tools; 0 for none. (default: 27017)")
+    var documentPort: Int?
+
     @Option(name: .long, help: "The port on which tholos admin is answered; 0 for none. (default: 7780)")
     var adminPort: Int?
 
@@ -105,6 +108,7 @@ package struct ServeCommand: AsyncParsableCommand {
                 "native_transport_port_shard_aware", "--shard-aware-port",
                 shardAwarePort.map { String($0) }
             ),
+            ("document_port", "--document-port", documentPort.map { String($0) }),
             ("admin_port", "--admin-port", adminPort.map { String($0) }),
             ("num_shards", "--shards", shards.map { String($0) }),
             ("seeds", "--seeds", seeds), ("listen_address", "--listen", listen),
@@ -124,6 +128,10 @@ package struct ServeCommand: AsyncParsableCommand {
         if let advice = settings.advice { line(advice) }
         if let port = server.shardAwarePort {
             line("CQL, shard-aware, on \(settings.rpcAddress):\(port)")
+        }
+        if let port = server.documentPort {
+            let host = settings.documentHost.contains(":") ? "[\(settings.documentHost)]" : settings.documentHost
+            line("Documents on mongodb://\(host):\(port)")
         }
         if let port = server.adminPort { line("tholos admin on \(settings.adminHost):\(port)") }
         line("Ready in \(milliseconds) ms")

@@ -14,6 +14,7 @@ final class ServedClients: Sendable {
         let settings: CQLServerSettings
         let loops: ShardLoops
         let handler: any CQLRequestHandler
+        let documents: DocumentListener?
     }
 
     private struct State {
@@ -22,6 +23,7 @@ final class ServedClients: Sendable {
         var hasEnded = false
         /// Nil while the ports are closed.
         var server: CQLServer?
+        var documentServer: DocumentServer?
         /// How many requests had come when the ports were closed, by shard.
         var requestCounts: [Int] = []
         /// Opens or closes the ports; the next one waits for it.
@@ -35,6 +37,9 @@ final class ServedClients: Sendable {
 
     /// What they do, by shard; empty while none are served.
     func facts() async -> [CQLShardFacts] { await server?.facts() ?? [] }
+
+    /// The port for MongoDB clients; nil while it is closed.
+    var documentPort: Int? { state.withLock { $0.documentServer?.port } }
 
     private var server: CQLServer? { state.withLock { $0.hasEnded ? nil : $0.server } }
 
@@ -51,19 +56,36 @@ final class ServedClients: Sendable {
     func begin(
         _ settings: CQLServerSettings,
         on loops: ShardLoops,
-        handler: any CQLRequestHandler
+        handler: any CQLRequestHandler,
+        documents: DocumentListener? = nil
     ) async throws -> CQLServer {
-        let server = try await CQLServer.start(settings, on: loops, handler: handler)
+        let server = try await listen(Listening(settings: settings, loops: loops, handler: handler, documents: documents))
         // If the system has chosen them, clients know them all the same.
         var again = settings
         again.port = server.port
         again.shardAwarePort = server.shardAwarePort
-        let listening = Listening(settings: again, loops: loops, handler: handler)
-        state.withLock { state in
-            state.listening = listening
-            state.server = server
-        }
+        let listening = Listening(settings: again, loops: loops, handler: handler, documents: documents)
+        state.withLock { $0.listening = listening }
         return server
+    }
+
+    /// Opens the ports of both protocols, or none.
+    @discardableResult
+    private func listen(_ listening: Listening) async throws -> CQLServer {
+        let server = try await CQLServer.start(
+            listening.settings,
+            on: listening.loops,
+            handler: listening.handler,
+            requestCounts: state.withLock { $0.requestCounts }
+        )
+        do {
+            let documentServer = try await listening.documents?.open(on: listening.loops)
+            state.withLock { ($0.server, $0.documentServer) = (server, documentServer) }
+            return server
+        } catch {
+            await server.shutdown(gracePeriod: 0)
+            throw error
+        }
     }
 
     /// Opens the ports again if they are closed.
@@ -72,16 +94,10 @@ final class ServedClients: Sendable {
     func open() async -> (any Error)? {
         let opening = change { [self] in
             if let refusal { return refusal }
-            let (listening, isOpen, requestCounts) = state.withLock { ($0.listening, $0.server != nil, $0.requestCounts) }
+            let (listening, isOpen) = state.withLock { ($0.listening, $0.server != nil) }
             guard let listening, !isOpen else { return nil }
             do {
-                let server = try await CQLServer.start(
-                    listening.settings,
-                    on: listening.loops,
-                    handler: listening.handler,
-                    requestCounts: requestCounts
-                )
-                state.withLock { $0.server = server }
+                try await listen(listening)
                 return nil
             } catch {
                 return error
@@ -129,7 +145,11 @@ final class ServedClients: Sendable {
 
     private func shutDown(isForced: Bool) async {
         guard let server = state.withLock({ $0.server.take() }) else { return }
-        if isForced { await server.shutdown(gracePeriod: 0) } else { await server.shutdown() }
+        let documentServer = state.withLock { $0.documentServer.take() }
+        let gracePeriod: UInt64 = isForced ? 0 : 5_000_000_000
+        async let documentsClosed: Void? = documentServer?.shutdown(gracePeriod: gracePeriod)
+        await server.shutdown(gracePeriod: gracePeriod)
+        await documentsClosed
         let requestCounts = await server.facts().map(\.requestCount)
         state.withLock { $0.requestCounts = requestCounts }
     }

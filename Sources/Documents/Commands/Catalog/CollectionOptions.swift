@@ -1,0 +1,81 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import BSON
+internal import DocumentQuery
+
+/// Checks the options of `create` and `collMod`.
+///
+/// An option whose effect Tholos doesn't have is refused, never ignored.
+enum CollectionOptions {
+    private static let sharedFields: Set<String> = [
+        "validator", "validationLevel", "validationAction", "viewOn", "pipeline", "timeseries", "expireAfterSeconds",
+        "changeStreamPreAndPostImages",
+    ]
+    static let createFields = sharedFields.union([
+        "capped", "size", "max", "idIndex", "storageEngine", "indexOptionDefaults", "collation", "clusteredIndex",
+        "encryptedFields", "flags",
+    ])
+    static let changeFields = sharedFields.union(["index", "cappedSize", "cappedMax"])
+
+    /// The options that the collection keeps and `listCollections` shows.
+    static func parse(_ arguments: Arguments) throws(DocumentError) -> Document {
+        try refuseUnsupported(arguments)
+        for (name, needs) in [("size", "capped"), ("max", "capped"), ("cappedSize", "capped"), ("cappedMax", "capped")]
+            + [("expireAfterSeconds", "time series or clustered")] where try arguments.integer(name) != nil
+        {
+            throw DocumentError(.invalidOptions, "\(name) applies to \(needs) collections only, which are not supported")
+        }
+        guard try arguments.array("pipeline") == nil else { throw DocumentError(.invalidOptions, "pipeline needs viewOn") }
+        if let index = try arguments.document("idIndex") { try checkIDIndex(index) }
+        // Dumps of old servers have it, and MongoDB gives it no meaning any more.
+        _ = try arguments.integer("flags")
+        var kept = DocumentBuilder()
+        // These are addressed to storage engines by name. They are kept so that a dump restores to MongoDB as it was.
+        for name in ["storageEngine", "indexOptionDefaults"] {
+            if let options = try arguments.document(name), !options.isEmpty { kept.append(name, .document(options)) }
+        }
+        for (name, choices) in [("validationLevel", ["off", "strict", "moderate"]), ("validationAction", ["error", "warn"])] {
+            guard let choice = try arguments.string(name) else { continue }
+            guard choices.contains(choice) else {
+                throw DocumentError(.badValue, "\(name): expected one of \(choices.joined(separator: ", ")), got '\(choice)'")
+            }
+            kept.append(name, .string(choice))
+        }
+        return kept.finish()
+    }
+
+    private static func refuseUnsupported(_ arguments: Arguments) throws(DocumentError) {
+        func member(_ field: String, of name: String) throws(DocumentError) -> Value? {
+            guard let options = try arguments.document(name) else { return nil }
+            return try arguments.require("\(name).\(field)", options[field])
+        }
+        let isClustered = arguments.value("clusteredIndex")?.isTruthy == true
+        let asked: [(isAsked: Bool, feature: String)] = [
+            (try arguments.flag("capped") == true, "capped collections"),
+            (try member("timeField", of: "timeseries") != nil, "time series collections"),
+            (try arguments.string("viewOn") != nil, "views"),
+            (try arguments.document("validator")?.isEmpty == false, "validators"),
+            (try member("locale", of: "collation") ?? "simple" != "simple", "collations other than {locale: 'simple'}"),
+            (isClustered, "clustered collections"),
+            (try member("enabled", of: "changeStreamPreAndPostImages")?.isTruthy == true, "change streams"),
+            (try arguments.document("encryptedFields") != nil, "encrypted fields"),
+            (try arguments.document("index") != nil, "changes of an index"),
+        ]
+        if let feature = asked.first(where: \.isAsked)?.feature {
+            throw DocumentError(.notImplemented, "\(arguments.owner): \(feature) are not supported")
+        }
+    }
+
+    /// Restores name the index that every collection has.
+    private static func checkIDIndex(_ index: Document) throws(DocumentError) {
+        guard let key = index["key"]?.asDocument, index["name"]?.asString != nil else {
+            throw DocumentError(.failedToParse, "idIndex needs the fields key and name")
+        }
+        guard IndexDefinition.id.hasKeyPattern(key) else { throw DocumentError(.badValue, "idIndex.key must be {_id: 1}") }
+        for field in index where !["key", "name", "v", "ns"].contains(field.name) {
+            guard field.name == "collation", field.container?["locale"] == "simple" else {
+                throw DocumentError(.invalidIndexSpecificationOption, "idIndex does not take the option '\(field.name)'")
+            }
+        }
+    }
+}

@@ -1,0 +1,57 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Environment
+internal import Model
+internal import Node
+internal import Storage
+
+/// What tables take on this node: their SSTables, and the memtables that will become some.
+struct DiskUsage: Sendable {
+    private struct Table: Sendable {
+        /// By file number, since shards may share a file.
+        var readers: [UInt64: SSTableReader] = [:]
+        var memtableBytes = 0
+    }
+
+    /// By storage id.
+    private let tables: [UUID: Table]
+    private let environment: Environment
+
+    init(of node: Node) async {
+        let found = Collected<[UUID: Table]>([:])
+        await withCheckedContinuation { (done: CheckedContinuation<Void, Never>) in
+            node.onEachShard(
+                { shard, finish in
+                    for table in shard.store.allTables {
+                        let (id, memtableBytes) = (table.schema.storageID, shard.store.measures(table).memtableBytes)
+                        found.change { tables in
+                            tables[id, default: Table()].memtableBytes += memtableBytes
+                            for file in table.sstables { tables[id]?.readers[file.number] = file.reader }
+                        }
+                    }
+                    finish(nil)
+                },
+                done: { _ in done.resume() }
+            )
+        }
+        tables = found.value
+        environment = node.environment
+    }
+
+    /// In bytes, indexes included.
+    func size(of table: TableSchema) -> Int {
+        tables[table.storageID].map { $0.readers.values.reduce($0.memtableBytes) { $0 + $1.count } } ?? 0
+    }
+
+    /// The bytes of each index in a table's SSTables, by index id.
+    func indexSizes(of table: TableSchema) async -> [UInt32: Int] {
+        guard let readers = tables[table.storageID]?.readers.values.map(\.self), !readers.isEmpty else { return [:] }
+        return await withCheckedContinuation { done in
+            // It reads from the disk, for which a shard must not wait.
+            environment.reading.execute {
+                let sizes = readers.compactMap { try? $0.storedPostingCounts() }
+                done.resume(returning: sizes.reduce([:]) { $0.merging($1, uniquingKeysWith: +) })
+            }
+        }
+    }
+}

@@ -1,0 +1,108 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import BSON
+internal import DocumentQuery
+internal import Environment
+internal import Model
+
+/// `renameCollection`: one schema change within a database, and a copy between two.
+struct Rename: Sendable {
+    private let invocation: Invocation
+    private let source: Namespace
+    private let target: Namespace
+    private let dropsTarget: Bool
+    private var catalog: Catalog { invocation.service.catalog }
+
+    init(_ invocation: Invocation) throws(DocumentError) {
+        let arguments = invocation.arguments
+        self.invocation = invocation
+        source = try Namespace(arguments.require("renameCollection", arguments.string("renameCollection")))
+        target = try Namespace(arguments.require("to", arguments.string("to")))
+        dropsTarget = try arguments.bool("dropTarget") == true
+        _ = try arguments.bool("stayTemp")
+        guard !source.description.utf8.elementsEqual(target.description.utf8) else {
+            throw DocumentError(.illegalOperation, "\(source) cannot be renamed to itself")
+        }
+        do throws(DocumentError) {
+            try target.checkCreatable()
+        } catch {
+            throw DocumentError(.illegalOperation, error.message)
+        }
+    }
+
+    func run() async throws(DocumentError) -> Document {
+        guard source.database.utf8.elementsEqual(target.database.utf8) else { return try await runAcrossDatabases() }
+        try await catalog.change { (schema) throws(DocumentError) in
+            try Self.renaming(source, to: target, dropsTarget: dropsTarget, in: schema)
+        }
+        return Document()
+    }
+
+    private static func renaming(
+        _ from: Namespace,
+        to: Namespace,
+        dropsTarget: Bool,
+        in schema: Schema
+    ) throws(DocumentError) -> [SchemaEdit] {
+        let table = try Catalog.existing(from, in: schema).table
+        return try clearing(to, dropsTarget: dropsTarget, in: schema)
+            + [.dropTable(keyspace: table.keyspace, name: table.name), .putTable(table.changing(name: to.collection))]
+    }
+
+    /// The edits that free a name.
+    private static func clearing(_ name: Namespace, dropsTarget: Bool, in schema: Schema) throws(DocumentError) -> [SchemaEdit] {
+        guard schema.table(name.database, name.collection) != nil else { return [] }
+        guard dropsTarget, Catalog.table(name, in: schema) != nil else {
+            throw DocumentError(.namespaceExists, "\(name) exists; drop it, or pass dropTarget: true")
+        }
+        return Catalog.dropping(try Catalog.existing(name, in: schema).table, in: schema)
+    }
+
+    /// Databases are replicated separately, so the documents are copied.
+    ///
+    /// The source gets a temporary name first: writes that arrive during the copy must not go to what is dropped after it.
+    private func runAcrossDatabases() async throws(DocumentError) -> Document {
+        let name = "tmp\(String(invocation.operation.environment.random.next(), radix: 36)).renameCollection"
+        let aside = try Namespace(database: source.database, collection: name)
+        let copy = try Namespace(database: target.database, collection: name)
+        let schema = try await catalog.change { (schema) throws(DocumentError) in
+            let options = try Catalog.existing(source, in: schema).options
+            _ = try Self.clearing(target, dropsTarget: dropsTarget, in: schema)
+            return try Self.renaming(source, to: aside, dropsTarget: false, in: schema)
+                + catalog.creating(copy, options: options, in: schema).edits
+        }
+        do throws(DocumentError) {
+            try await fill(copy, from: Catalog.existing(aside, in: schema))
+            try await catalog.change { (schema) throws(DocumentError) in
+                try Self.renaming(copy, to: target, dropsTarget: dropsTarget, in: schema)
+                    + Self.clearing(aside, dropsTarget: true, in: schema)
+            }
+            return Document()
+        } catch {
+            let undone = try? await catalog.change { (schema) throws(DocumentError) in
+                try Self.renaming(aside, to: source, dropsTarget: false, in: schema)
+                    + Self.clearing(copy, dropsTarget: true, in: schema)
+            }
+            throw undone == nil ? DocumentError(error.code, "\(error.message); the documents are in \(aside) or \(target)") : error
+        }
+    }
+
+    private func fill(_ copy: Namespace, from collection: Collection) async throws(DocumentError) {
+        let (name, database) = (Value.string(copy.collection), Value.string(copy.database))
+        let scan = TokenScan(try ScanContext(everythingIn: collection.table, invocation.operation))
+        while let documents = try await scan.next(wanted: 1000) {
+            if documents.isEmpty { continue }
+            try await run(
+                CommandRequest(body: ["insert": name, "ordered": false, "$db": database], sequences: [("documents", documents)])
+            )
+        }
+        let indexes = collection.indexes.map { Value.document($0.definition.specification) }
+        try await run(CommandRequest(body: ["createIndexes": name, "indexes": .array(indexes), "$db": database]))
+    }
+
+    private func run(_ request: CommandRequest) async throws(DocumentError) {
+        let reply = await invocation.service.run(request, connection: invocation.connection)
+        let failure = reply["writeErrors"]?.asArray?.first?.asDocument ?? reply["writeConcernError"]?.asDocument ?? reply
+        if let message = failure["errmsg"]?.asString { throw DocumentError(.operationFailed, "cannot copy \(source): \(message)") }
+    }
+}

@@ -1,0 +1,111 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import BSON
+internal import DocumentQuery
+internal import Environment
+internal import Model
+internal import Node
+
+/// Sizes of databases and collections.
+///
+/// The engine keeps no exact counts, so documents are counted by a scan of the cluster. Sizes on disk are those of this node.
+enum StatisticsCommands {
+    static let all: [Command] = [
+        Command("dbStats", "dbstats", fields: ["scale", "freeStorage"], run: dbStats),
+        Command("collStats", "collstats", fields: ["scale"], run: collStats),
+        Command("dataSize", "datasize", fields: ["keyPattern", "min", "max", "estimate"], run: dataSize),
+        Command("validate") { (invocation) throws(DocumentError) in try await Validation.run(invocation) },
+    ]
+
+    private struct Sizes {
+        var count = 0
+        var data = 0
+        /// On disk, without indexes.
+        var storage = 0
+        var indexes: [(name: String, size: Int)] = []
+
+        var indexTotal: Int { indexes.reduce(0) { $0 + $1.size } }
+
+        /// Adds a collection or a CQL table; its size on disk only if `disk` is given.
+        mutating func add(_ namespace: Namespace, disk: DiskUsage?, _ invocation: Invocation) async throws(DocumentError) {
+            guard let source = try invocation.service.catalog.source(namespace) else { return }
+            var query = try Query(filter: nil, context: invocation.operation.context)
+            query.needsOrder = false
+            let stream = QueryStream(query, on: source, invocation.operation)
+            while let documents = try await stream.next(wanted: .max) {
+                count += documents.count
+                data += documents.reduce(0) { $0 + $1.size }
+            }
+            guard let disk else { return }
+            switch source {
+            case .table(let table): storage += disk.size(of: table)
+            case .collection(let collection):
+                let postings = await disk.indexSizes(of: collection.table)
+                storage += disk.size(of: collection.table) - postings.values.reduce(0, +)
+                indexes += collection.indexes.map { index in
+                    (index.definition.name, postings[index.schema.id, default: 0] + (index.claims.map(disk.size) ?? 0))
+                }
+            }
+        }
+    }
+
+    private static func scale(_ arguments: Arguments) throws(DocumentError) -> Int {
+        let scale = try arguments.integer("scale") ?? 1
+        guard scale >= 1 else { throw DocumentError(.badValue, "\(arguments.owner).scale must be 1 or more, got \(scale)") }
+        return scale
+    }
+
+    private static func dbStats(_ invocation: Invocation) async throws(DocumentError) -> Document {
+        let scale = try scale(invocation.arguments)
+        let wantsFreeStorage = try invocation.arguments.flag("freeStorage") == true
+        let tables = invocation.service.catalog.tables(of: invocation.database)
+        let disk = await DiskUsage(of: invocation.service.node)
+        var sizes = Sizes()
+        for table in tables {
+            try await sizes.add(Namespace(database: table.keyspace, collection: table.name), disk: disk, invocation)
+        }
+        func scaled(_ bytes: Int) -> Value { .double(Double(bytes) / Double(scale)) }
+        var reply = DocumentBuilder()
+        reply.append(contentsOf: [
+            "db": .string(invocation.database), "collections": .long(tables.count), "views": .long(0),
+            "objects": .long(sizes.count),
+            "avgObjSize": .double(Double(sizes.data) / Double(max(sizes.count, 1))), "dataSize": scaled(sizes.data),
+            "storageSize": scaled(sizes.storage), "indexes": .long(sizes.indexes.count), "indexSize": scaled(sizes.indexTotal),
+            "totalSize": scaled(sizes.storage + sizes.indexTotal), "scaleFactor": .long(scale),
+        ])
+        // SSTables are immutable and have no room that later writes could use.
+        if wantsFreeStorage {
+            reply.append(contentsOf: ["freeStorageSize": 0.0, "indexFreeStorageSize": 0.0, "totalFreeStorageSize": 0.0])
+        }
+        return reply.finish()
+    }
+
+    private static func collStats(_ invocation: Invocation) async throws(DocumentError) -> Document {
+        let (namespace, scale) = (try invocation.namespace(), try scale(invocation.arguments))
+        var sizes = Sizes()
+        try await sizes.add(namespace, disk: await DiskUsage(of: invocation.service.node), invocation)
+        return [
+            "ns": .string(namespace.description), "size": .integer(sizes.data / scale), "count": .integer(sizes.count),
+            "avgObjSize": .integer(sizes.data / max(sizes.count, 1)), "storageSize": .integer(sizes.storage / scale),
+            "capped": false, "sharded": false, "nindexes": .integer(sizes.indexes.count),
+            "totalIndexSize": .integer(sizes.indexTotal / scale),
+            "indexSizes": .document(Document(sizes.indexes.map { ($0.name, .integer($0.size / scale)) })),
+            "totalSize": .integer((sizes.storage + sizes.indexTotal) / scale), "scaleFactor": .integer(scale),
+        ]
+    }
+
+    private static func dataSize(_ invocation: Invocation) async throws(DocumentError) -> Document {
+        let arguments = invocation.arguments
+        let namespace = try Namespace(arguments.require("dataSize", arguments.string("dataSize")))
+        _ = try (arguments.document("keyPattern"), arguments.flag("estimate"))
+        guard try arguments.document("min") == nil, try arguments.document("max") == nil else {
+            throw DocumentError(.notImplemented, "dataSize: min and max are not supported; sum $bsonSize in an aggregation")
+        }
+        let clock = invocation.operation.environment.clock
+        let start = clock.monotonicNanoseconds()
+        var sizes = Sizes()
+        try await sizes.add(namespace, disk: nil, invocation)
+        let milliseconds = Int((clock.monotonicNanoseconds() - start) / 1_000_000)
+        return ["size": .long(sizes.data), "numObjects": .long(sizes.count), "millis": .long(milliseconds), "estimate": false]
+    }
+}

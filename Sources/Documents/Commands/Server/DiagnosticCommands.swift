@@ -1,0 +1,107 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import BSON
+internal import Environment
+internal import Model
+internal import Node
+internal import Storage
+
+/// What monitoring tools ask.
+///
+/// Each answer is about the node that is asked, not about the cluster.
+enum DiagnosticCommands {
+    static let all: [Command] = [
+        Command("serverStatus") { serverStatus($0) },
+        Command("hostInfo", fields: []) { hostInfo($0) },
+        Command("getCmdLineOpts", fields: [], isAdminOnly: true) { invocation in
+            let process = invocation.service.settings.process
+            return ["argv": .array(process.arguments.map(Value.string)), "parsed": .document(process.options)]
+        },
+        Command("getLog", fields: [], isAdminOnly: true, run: getLog),
+        Command("top", isAdminOnly: true) { await top($0) },
+    ]
+
+    private static func serverStatus(_ invocation: Invocation) -> Document {
+        let service = invocation.service
+        let process = service.settings.process
+        let uptime = Int((invocation.operation.environment.clock.monotonicNanoseconds() - service.activity.start) / 1_000_000)
+        var sections = DocumentBuilder()
+        sections.append(contentsOf: service.activity.sections(connectionLimit: process.connectionLimit))
+        if let (resident, virtual) = process.memory() {
+            sections.append(
+                "mem",
+                ["bits": 64, "resident": .integer(resident >> 20), "virtual": .integer(virtual >> 20), "supported": true]
+            )
+        }
+        sections.append("storageEngine", ["name": "tholos", "persistent": true, "readOnly": false])
+        sections.append("metrics", ["cursor": ["open": ["total": .long(service.cursors.count)]]])
+        var reply = DocumentBuilder()
+        reply.append(contentsOf: [
+            // Tools choose their columns by `process`.
+            "host": .string(process.host), "version": .string(ServerCommands.versionText), "process": "mongos",
+            "pid": .long(process.id), "uptime": .double(Double(uptime / 1000)), "uptimeMillis": .long(uptime),
+            "uptimeEstimate": .long(uptime / 1000), "localTime": invocation.currentDate,
+        ])
+        for section in sections.finish() where invocation.arguments.body[section.name]?.isTruthy != false { reply.append(section) }
+        return reply.finish()
+    }
+
+    private static func hostInfo(_ invocation: Invocation) -> Document {
+        let process = invocation.service.settings.process
+        var system = DocumentBuilder()
+        system.append(contentsOf: ["currentTime": invocation.currentDate, "hostname": .string(process.host)])
+        system.append(contentsOf: process.machine)
+        return ["system": .document(system.finish()), "os": .document(process.operatingSystem), "extra": [:]]
+    }
+
+    private static func getLog(_ invocation: Invocation) throws(DocumentError) -> Document {
+        let process = invocation.service.settings.process
+        let (lines, total) = process.log.contents
+        // Shells parse each line as an entry of MongoDB's structured log.
+        func entry(_ text: String, _ severity: Value, at time: Value) -> Value {
+            .string(
+                ExtendedJSON.text(
+                    ["t": time, "s": severity, "c": "CONTROL", "id": 0, "ctx": "node", "msg": .string(text)],
+                    .relaxed
+                )
+            )
+        }
+        switch try invocation.arguments.require("getLog", invocation.arguments.string("getLog")) {
+        case "*": return ["names": ["global", "startupWarnings"]]
+        case "global":
+            return [
+                "totalLinesWritten": .integer(total), "log": .array(lines.map { entry($0.text, "I", at: .date($0.milliseconds)) }),
+            ]
+        case "startupWarnings":
+            let warnings = process.startupWarnings.map { entry($0, "W", at: invocation.currentDate) }
+            return ["totalLinesWritten": .integer(warnings.count), "log": .array(warnings)]
+        case let name: throw DocumentError(.operationFailed, "no log is named '\(name)'; there are global and startupWarnings")
+        }
+    }
+
+    /// The storage engine's reads and writes of each collection.
+    ///
+    /// Times are estimated from the mean of the last minutes.
+    private static func top(_ invocation: Invocation) async -> Document {
+        let catalog = invocation.service.catalog
+        let times = await withCheckedContinuation { done in invocation.service.node.measureTimes { done.resume(returning: $0) } }
+        var totals = DocumentBuilder()
+        totals.append("note", "all times in microseconds")
+        for table in catalog.databases.flatMap(catalog.tables) {
+            let measured = times[table.storageID] ?? TableTimes()
+            let (reads, writes) = (measured.readCount, measured.writeCount)
+            let (readTime, writeTime) = (measured.reads.mean * Double(reads) / 1000, measured.writes.mean * Double(writes) / 1000)
+            func usage(_ time: Double, _ count: Int) -> Value {
+                ["time": .int64(Value.double(time).asClampedInt64 ?? 0), "count": .long(count)]
+            }
+            totals.append(
+                "\(table.keyspace).\(table.name)",
+                [
+                    "total": usage(readTime + writeTime, reads + writes), "readLock": usage(readTime, reads),
+                    "writeLock": usage(writeTime, writes),
+                ]
+            )
+        }
+        return ["totals": .document(totals.finish())]
+    }
+}

@@ -1,0 +1,108 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import BSON
+internal import Environment
+internal import Model
+internal import Node
+
+/// The commands that drivers, shells and tools send on connecting.
+enum ServerCommands {
+    /// The version of MongoDB whose behaviour a node presents.
+    static let version = [8, 0, 0]
+    static let versionText = version.map(String.init).joined(separator: ".")
+    private static let wireVersion = 25
+    private static let compressors: [Value] = ["snappy", "zstd", "zlib"]
+
+    static let all: [Command] = [
+        Command("hello") { (invocation) throws(DocumentError) in try hello(invocation, role: "isWritablePrimary") },
+        Command("isMaster", "ismaster") { (invocation) throws(DocumentError) in try hello(invocation, role: "ismaster") },
+        Command("isdbgrid") { ["isdbgrid": 1, "hostname": .string($0.service.settings.process.host)] },
+        Command("ping") { _ in Document() },
+        Command("buildInfo", "buildinfo") { _ in buildInfo },
+        Command("whatsmyuri") { ["you": .string($0.connection.client)] },
+        Command("connectionStatus", fields: ["showPrivileges"], run: connectionStatus),
+        Command("logout", fields: []) { _ in Document() },
+        Command("getParameter", isAdminOnly: true, run: getParameter),
+        Command("getDefaultRWConcern", fields: ["inMemory"], isAdminOnly: true) { _ in defaultConcerns },
+        Command("listCommands") { _ in listCommands() },
+    ]
+
+    /// A node presents itself as a router, so drivers send any request to any node and wait for no election.
+    ///
+    /// The reply has no `topologyVersion`, so drivers poll instead of waiting for changes.
+    private static func hello(_ invocation: Invocation, role: String) throws(DocumentError) -> Document {
+        let arguments = invocation.arguments
+        guard try (arguments.count("maxAwaitTimeMS") == nil) == (arguments.document("topologyVersion") == nil) else {
+            throw DocumentError(31368, "maxAwaitTimeMS and topologyVersion must be sent together")
+        }
+        var reply = DocumentBuilder(capacity: 320)
+        if try arguments.flag("helloOk") == true { reply.append("helloOk", true) }
+        reply.append(role, true)
+        reply.append("msg", "isdbgrid")
+        reply.append("maxBsonObjectSize", .integer(Document.sizeMax))
+        reply.append("maxMessageSizeBytes", 48_000_000)
+        reply.append("maxWriteBatchSize", 100_000)
+        reply.append("localTime", invocation.currentDate)
+        reply.append("logicalSessionTimeoutMinutes", SessionCommands.timeoutMinutes)
+        reply.append("connectionId", .integer(invocation.connection.id))
+        reply.append("minWireVersion", 0)
+        reply.append("maxWireVersion", .integer(wireVersion))
+        reply.append("readOnly", false)
+        let agreed = try arguments.array("compression")?.filter(compressors.contains) ?? []
+        if !agreed.isEmpty { reply.append("compression", .array(agreed)) }
+        return reply.finish()
+    }
+
+    private static let buildInfo: Document = [
+        "version": .string(versionText), "versionArray": .array((version + [0]).map(Value.integer)),
+        "gitVersion": "nogitversion", "modules": [], "javascriptEngine": "none", "bits": 64, "debug": false,
+        "maxBsonObjectSize": .integer(Document.sizeMax), "storageEngines": ["tholos"],
+        "tholos": ["version": .string(ProductVersion.text)],
+    ]
+
+    private static let defaultConcerns: Document = [
+        "defaultReadConcern": ["level": "local"], "defaultWriteConcern": ["w": "majority", "wtimeout": 0],
+        "defaultWriteConcernSource": "implicit", "defaultReadConcernSource": "implicit",
+    ]
+
+    private static func connectionStatus(_ invocation: Invocation) throws(DocumentError) -> Document {
+        var lists = ["authenticatedUsers", "authenticatedUserRoles"]
+        if try invocation.arguments.flag("showPrivileges") == true { lists.append("authenticatedUserPrivileges") }
+        return ["authInfo": .document(Document(lists.map { ($0, []) }))]
+    }
+
+    private static func getParameter(_ invocation: Invocation) throws(DocumentError) -> Document {
+        let parameters: Document = [
+            "authenticationMechanisms": [],
+            "cursorTimeoutMillis": .int64(Int64(invocation.service.settings.cursorTimeout / 1_000_000)),
+            "enableTestCommands": false,
+            "featureCompatibilityVersion": ["version": "\(version[0]).\(version[1])"],
+            "localLogicalSessionTimeoutMinutes": SessionCommands.timeoutMinutes,
+            "logLevel": 0,
+            "maxBSONDepth": .integer(Validator.depthMax),
+            "quiet": false,
+            "requireApiVersion": false,
+        ]
+        let options = Arguments(invocation.subject.asDocument ?? Document(), of: "getParameter")
+        let wantsAll = try options.bool("allParameters") == true || invocation.subject == "*"
+        let wanted = parameters.filter { wantsAll || invocation.arguments.body.field($0.name) != nil }
+        guard !wanted.isEmpty else {
+            throw DocumentError(.invalidOptions, "no such parameter; {getParameter: '*'} lists those that exist")
+        }
+        guard try options.bool("showDetails") == true else { return Document(wanted.map { ($0.name, $0.value) }) }
+        return Document(wanted.map { ($0.name, ["value": $0.value, "settableAtRuntime": false, "settableAtStartup": false]) })
+    }
+
+    private static func listCommands() -> Document {
+        let commands = Command.all.filter { !UnsupportedCommands.names.contains($0.names[0]) }.sorted { $0.names[0] < $1.names[0] }
+        let described = commands.map { command -> (String, Value) in
+            (command.names[0], ["help": "", "requiresAuth": false, "secondaryOk": true, "adminOnly": .bool(command.isAdminOnly)])
+        }
+        return ["commands": .document(Document(described))]
+    }
+}
+
+extension Invocation {
+    /// The node's wall clock.
+    var currentDate: Value { .date(operation.environment.clock.microsecondsSinceEpoch() / 1000) }
+}

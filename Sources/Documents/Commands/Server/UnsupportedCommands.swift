@@ -1,0 +1,51 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import BSON
+
+/// Commands of features that Tholos doesn't have.
+///
+/// They are refused by name, which says more than "no such command".
+enum UnsupportedCommands {
+    private static let refusals: [(names: [String], error: DocumentError)] = [
+        (
+            ["commitTransaction", "abortTransaction"],
+            DocumentError(.illegalOperation, "multi-document transactions are not supported; each document is written atomically")
+        ),
+        (
+            ["convertToCapped", "cloneCollectionAsCapped"],
+            DocumentError(.commandNotSupported, "capped collections are not supported; use a TTL index")
+        ),
+        (
+            ["mapReduce", "mapreduce"],
+            DocumentError(.commandNotSupported, "JavaScript is not supported; use aggregate instead of mapReduce")
+        ),
+        (
+            ["saslStart", "saslContinue", "authenticate"],
+            DocumentError(.authenticationFailed, "authentication is not supported; connect without a user name and password")
+        ),
+        (
+            ["createUser", "updateUser", "dropUser", "createRole", "updateRole", "dropRole"],
+            DocumentError(.commandNotSupported, "users and roles are not supported")
+        ),
+        (
+            ["enableSharding", "shardCollection", "reshardCollection"],
+            DocumentError(.commandNotSupported, "shard keys are not supported; every collection is spread over the nodes by _id")
+        ),
+        (
+            // The mongo shell shows `info` in its prompt.
+            ["replSetGetStatus", "replSetGetConfig", "replSetInitiate"],
+            DocumentError(
+                .commandNotFound,
+                "a node is no replica set member; see 'tholos admin status'",
+                details: ["info": "mongos"]
+            )
+        ),
+    ]
+
+    static let names = Set(refusals.flatMap(\.names))
+
+    static let all: [Command] = refusals.flatMap { names, error in
+        // As writes, so that a write concern is not refused first.
+        names.map { name in Command(name, isWrite: true) { (_) throws(DocumentError) in throw error } }
+    }
+}

@@ -1,0 +1,62 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import BSON
+internal import Documents
+internal import Node
+import Transport
+
+/// Opens the port for MongoDB clients, and connects them to the node's `DocumentService`.
+struct DocumentListener: Sendable {
+    static let advice = "--document-port names another port, or 0 for none"
+
+    private var settings = DocumentServerSettings()
+    private let isRequired: Bool
+    private let service: DocumentService
+
+    /// Nil if the port is switched off.
+    init?(_ configuration: Configuration, _ service: DocumentService, notice: @escaping @Sendable (String) -> Void) {
+        guard configuration.documentPort.number > 0 else { return nil }
+        self.service = service
+        isRequired = configuration.documentPort.isExplicit
+        settings.host = configuration.documentHost
+        settings.port = configuration.documentPort.number
+        settings.connectionLimit = configuration.nativeTransportConnectionsMax
+        settings.requestSpaceMax = configuration.nativeTransportRequestSpace ?? .max
+        settings.answerSpace = service.node.answerSpace
+        settings.notice = notice
+    }
+
+    /// Starts to listen.
+    ///
+    /// Returns nil, after a line in the log, if the port is the default and can't be bound.
+    func open(on loops: ShardLoops) async throws -> DocumentServer? {
+        do {
+            return try await DocumentServer(settings, on: loops) { [service] in DocumentConnection($0, service) }
+        } catch {
+            guard !isRequired else { throw TransportError("\(error); \(Self.advice)") }
+            settings.notice("Running without documents: \(error); \(Self.advice)")
+            return nil
+        }
+    }
+}
+
+private final class DocumentConnection: DocumentRequestHandler {
+    private let service: DocumentService
+    private let state: ConnectionState
+
+    init(_ client: AcceptedClient, _ service: DocumentService) {
+        self.service = service
+        state = ConnectionState(id: Int(client.id), client: client.remoteAddress)
+        service.activity.connectionOpened()
+    }
+
+    func run(_ request: CommandRequest) async -> Document {
+        let reply = await service.run(request, connection: state)
+        service.activity.record(request, reply: reply)
+        return reply
+    }
+
+    func reply(to error: DocumentError) -> Document { error.reply() }
+
+    func close() { service.activity.connectionClosed() }
+}
