@@ -1,0 +1,66 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Fixtures: a node that all tests share, nodes of a test's own, and a cluster of three."""
+
+import itertools
+
+import pytest
+from nodes import Node, wait_for
+
+DATABASE_NUMBERS = itertools.count()
+
+
+@pytest.fixture(scope="session")
+def node(tmp_path_factory):
+    """The shared node. It must still run after the last test, and stop in order."""
+    shared = Node(tmp_path_factory.mktemp("node"))
+    try:
+        yield shared.start()
+        assert shared.terminate() == 0, shared.read_log()
+    finally:
+        shared.kill()
+
+
+@pytest.fixture(scope="session")
+def client(node):
+    with node.connect() as connected:
+        yield connected
+
+
+@pytest.fixture
+def db(client):
+    """An empty database on the shared node."""
+    name = f"test{next(DATABASE_NUMBERS)}"
+    yield client[name]
+    client.drop_database(name)
+
+
+@pytest.fixture
+def new_node(tmp_path):
+    """Makes nodes, not yet started, that the test may restart or kill: `new_node(**settings).start()`."""
+    made = []
+
+    def make(**settings):
+        made.append(Node(tmp_path / f"node{len(made)}", **settings))
+        return made[-1]
+
+    yield make
+    for each in made:
+        each.kill()
+
+
+@pytest.fixture(scope="session")
+def cluster(tmp_path_factory):
+    """Three nodes that all tests share. A test that stops one starts it again."""
+    # A debug build on a busy machine needs longer than the defaults allow.
+    patient = {"read_request_timeout": "20s", "write_request_timeout": "10s", "cas_contention_timeout": "10s"}
+    nodes = [Node(tmp_path_factory.mktemp("cluster"), num_tokens=4, **patient) for _ in range(3)]
+    try:
+        for each in nodes:
+            each.settings["seeds"] = f"127.0.0.1:{nodes[0].storage_port}"
+            each.start()
+        for each in nodes:
+            wait_for(lambda each=each: each.admin("status").count("\nUN ") == 3, "three nodes that are up")
+        yield nodes
+    finally:
+        for each in nodes:
+            each.kill()
