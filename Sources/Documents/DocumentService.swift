@@ -38,6 +38,7 @@ package final class DocumentService: Sendable {
     package let activity: Activity
     let catalog: Catalog
     let cursors: CursorRegistry
+    package let indexMaintenance = IndexMaintenance()
     private let nextID: Atomic<UInt64>
 
     package init(node: Node, settings: DocumentSettings = DocumentSettings()) {

@@ -65,7 +65,9 @@ extension Node {
         of contents: SnapshotContents,
         done: @escaping @Sendable (Result<TableSchema, RestoreError>) -> Void
     ) {
-        let old = contents.table
+        // A collection may have been renamed since.
+        let renamed = contents.table.collection == nil ? nil : schema.table(id: contents.table.id)
+        let old = renamed.map { contents.table.changing(name: $0.name) } ?? contents.table
         let random = environment.random
         let name = "\(old.keyspace).\(old.name)"
         guard old.view == nil else { return done(.failure(.ofView(name))) }
@@ -135,7 +137,7 @@ extension Node {
         of table: TableSchema,
         in keyspace: KeyspaceSchema
     ) throws(RestoreError) {
-        for index in table.indexes {
+        for index in table.indexes where index.definition == nil {
             guard let other = keyspace.tables.values.first(where: { $0.index(index.name) != nil }) else { continue }
             throw .refused(
                 "\(table.keyspace).\(table.name) had an index \(index.name), which is the name of one of"
@@ -222,6 +224,7 @@ extension TableSchema {
             index.id >= old.nextIndexID
                 || old.indexes.contains {
                     $0.id == index.id && $0.column == index.column && $0.part == index.part && $0.options == index.options
+                        && $0.definition == index.definition
                 }
         }
         return areSameKeys && areSameColumns && areSameIndexes

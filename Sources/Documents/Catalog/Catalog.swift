@@ -179,7 +179,7 @@ final class Catalog: Sendable {
             .map { .dropTable(keyspace: $0.keyspace, name: $0.name) }
     }
 
-    private func newID() -> UUID { UUID(random: node.environment.random.next(), node.environment.random.next()) }
+    func newID() -> UUID { UUID(random: node.environment.random.next(), node.environment.random.next()) }
 
     /// Up to `replicasMax` replicas in each data center.
     private var newReplication: [String: String] {

@@ -38,6 +38,7 @@ struct Command: Sendable {
         ReadCommands.all,
 
         WriteCommands.all,
+        IndexCommands.all,
     ]
 
     static let all: [Command] = groups.flatMap { $0 }

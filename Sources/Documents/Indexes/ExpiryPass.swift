@@ -1,0 +1,71 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import BSON
+internal import Bytes
+internal import Cluster
+internal import DocumentQuery
+internal import Environment
+internal import Model
+internal import Node
+internal import Storage
+
+/// Deletes the documents that a TTL index says have expired.
+///
+/// Each node deletes those whose first live replica it is. If two nodes disagree about that, one of them finds nothing to delete.
+struct ExpiryPass {
+    let collection: Collection
+    let operation: Operation
+
+    func run(_ index: Collection.Index) async throws(DocumentError) {
+        let definition = index.definition
+        guard let seconds = definition.expireAfterSeconds, let field = definition.keyPattern.first else { return }
+        let cutoff = Value.date(operation.environment.clock.microsecondsSinceEpoch() / 1000 - Int64(seconds) * 1000)
+        let expired = try Filter([field.name: ["$lte": cutoff]], context: operation.context)
+        var scan = OrderedScan(index: index.schema.id, ranges: [Self.dates(upTo: cutoff, isDescending: field.value.compare(0) < 0)])
+        scan.rowsMax = 256
+        scan.predicate = ownership
+        let (writer, node, id) = (DocumentWriter(collection, operation), operation.service.node, collection.table.id)
+        while true {
+            try operation.checkDeadline()
+            let result = try await DocumentError.translating { () throws(ProxyError) in
+                try await operation.proxy.scanIndex(scan, of: collection.table, at: .one)
+            }
+            guard case .page(let page) = result else { return }
+            let changes = page.rows.compactMap { ScanContext.document(in: $0.fragment) }.map { document in
+                // The scan's copy may be out of date, so the write decides again.
+                DocumentChange(id: DocumentRow.id(of: document)) { (current) throws(DocumentError) in
+                    // After a drop the writer goes on with whatever collection has the name.
+                    guard node.schema.table(id: id) != nil, let current, try expired.matches(current),
+                        try definition.partialFilter?.matches(current) ?? true
+                    else {
+                        return (.keep, WriteResult())
+                    }
+                    return (.delete, WriteResult(count: 1))
+                }
+            }
+            _ = try await writer.apply(changes, isOrdered: false)
+            guard let next = page.next else { return }
+            scan.after = next
+        }
+    }
+
+    /// The terms of all dates up to `cutoff`.
+    ///
+    /// The `_id` that ends a term never starts with 0xFF.
+    private static func dates(upTo cutoff: Value, isDescending: Bool) -> KeyBounds {
+        var (oldest, newest) = ([UInt8](), [UInt8]())
+        OrderedKey.append(.date(.min), descending: isDescending, to: &oldest)
+        OrderedKey.append(cutoff, descending: isDescending, to: &newest)
+        return KeyBounds(lower: isDescending ? newest : oldest, upper: (isDescending ? oldest : newest) + [0xFF])
+    }
+
+    /// Accepts the rows that this node is to delete; nil if that is all of them.
+    private var ownership: OrderedScan.Predicate? {
+        guard let coordinator = operation.service.node.coordinator,
+            let placement = coordinator.view.placement(of: collection.table.keyspace)
+        else { return nil }
+        return { key, _ in
+            placement.map.replicas(of: Key.token(of: key)).natural.first(where: coordinator.isAlive) == coordinator.local
+        }
+    }
+}

@@ -1,0 +1,82 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import BSON
+internal import Bytes
+internal import DocumentQuery
+internal import Environment
+internal import Model
+internal import Node
+internal import Storage
+
+/// Completes indexes that are in the schema: checks the existing documents against them, and waits for their postings.
+///
+/// Storage builds the postings by itself, also after a restart.
+struct IndexBuild {
+    let collection: Collection
+    let operation: Operation
+
+    /// Returns when a quorum of replicas can scan the indexes.
+    ///
+    /// - Parameter new: the ids of those that the caller has added. They are removed again if the build fails.
+    func finish(_ indexes: [Collection.Index], new: [UInt32]) async throws(DocumentError) {
+        do throws(DocumentError) {
+            try await checkDocuments(indexes.filter { new.contains($0.schema.id) }.map(\.definition))
+            for index in indexes { try await UniqueIndexBuild(index: index, collection: collection, operation: operation).run() }
+            for index in indexes { try await waitForPostings(of: index) }
+        } catch {
+            // If this fails too, `IndexMaintenance` checks a unique index again, and any other is complete in time.
+            try? await remove(new)
+            throw error.code == .queryPlanKilled ? Self.aborted(collection.namespace) : error
+        }
+    }
+
+    /// Removes indexes by their ids.
+    func remove(_ ids: [UInt32]) async throws(DocumentError) {
+        guard !ids.isEmpty else { return }
+        let id = collection.table.id
+        try await operation.service.catalog.change { schema in
+            guard let table = schema.table(id: id) else { return [] }
+            let indexes = table.indexes.filter { ids.contains($0.id) }
+            return indexes.isEmpty ? [] : Catalog.removing(indexes, from: table, in: schema)
+        }
+    }
+
+    static func aborted(_ namespace: Namespace) -> DocumentError {
+        DocumentError(.indexBuildAborted, "the index build was aborted: \(namespace) or the index was dropped")
+    }
+
+    /// Throws if a document cannot be indexed, as one with parallel arrays.
+    private func checkDocuments(_ definitions: [IndexDefinition]) async throws(DocumentError) {
+        guard !definitions.isEmpty else { return }
+        let failure = Collected<DocumentError?>(nil)
+        var request = ScanRequest(collection.table, at: .quorum) { _, fragment in
+            guard let bytes = DocumentRow.bytes(in: fragment) else { return false }
+            do throws(DocumentError) {
+                for definition in definitions { _ = try definition.terms(of: Document(borrowing: bytes)) }
+            } catch {
+                failure.change { $0 = DocumentError(error.code, error.message) }
+            }
+            return false
+        }
+        while true {
+            try operation.checkDeadline()
+            let page = try await DocumentError.translating { () throws(ProxyError) in try await operation.proxy.scan(request) }
+            if let error = failure.value { throw error }
+            guard let remaining = page.remaining else { return }
+            request.bounds = remaining
+        }
+    }
+
+    private func waitForPostings(of index: Collection.Index) async throws(DocumentError) {
+        let (node, probe) = (operation.service.node, OrderedScan(index: index.schema.id, ranges: []))
+        for attempt in 0... {
+            guard let table = node.schema.table(id: collection.table.id), table.indexes.contains(where: { $0.id == probe.index })
+            else { throw Self.aborted(collection.namespace) }
+            let result = try await DocumentError.translating { () throws(ProxyError) in
+                try await operation.proxy.scanIndex(probe, of: table, at: .quorum)
+            }
+            if case .page = result, node.proxy.isBuilt(index.schema, of: table) { return }
+            try await operation.backOff(attempt: attempt)
+        }
+    }
+}

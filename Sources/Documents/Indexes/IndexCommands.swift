@@ -1,0 +1,125 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import BSON
+internal import DocumentQuery
+internal import Environment
+internal import Model
+
+/// `createIndexes`, `listIndexes` and `dropIndexes`.
+enum IndexCommands {
+    static let all = [
+        Command(
+            "createIndexes",
+            fields: ["indexes", "v", "commitQuorum", "ignoreUnknownIndexOptions"],
+            isWrite: true,
+            run: create
+        ),
+        Command("listIndexes", fields: ["cursor", "includeBuildUUIDs", "includeIndexBuildInfo"], run: list),
+        Command("dropIndexes", "deleteIndexes", fields: ["index"], isWrite: true, run: drop),
+    ]
+
+    private static func create(_ invocation: Invocation) async throws(DocumentError) -> Document {
+        let (namespace, catalog) = (try invocation.namespace(), invocation.service.catalog)
+        let request = try IndexRequest(invocation)
+        let outcome = Collected<(before: Int, added: [UInt32], isNew: Bool)>((0, [], false))
+        let schema = try await catalog.change { (schema) throws(DocumentError) in
+            let existing = Catalog.table(namespace, in: schema)
+            if let existing, existing.collection == nil { throw Catalog.readOnly(namespace) }
+            let (edits, table) = if let existing { ([SchemaEdit](), existing) } else { try catalog.creating(namespace, in: schema) }
+            let new = try request.missing(from: table)
+            outcome.change { $0 = (table.indexes.count, zip(new, table.nextIndexID...).map(\.1), existing == nil) }
+            return new.isEmpty ? edits : edits.dropLast() + catalog.adding(new, to: table)
+        }
+        let (before, added, isNew) = outcome.value
+        guard let table = Catalog.table(namespace, in: schema) else { throw IndexBuild.aborted(namespace) }
+        let collection = try Collection(table, in: schema)
+        // Also those that another client is building: when the command returns, all that it names are ready.
+        let named = collection.indexes.filter { index in request.definitions.contains { $0.hasSameName(as: index.definition) } }
+        try await IndexBuild(collection: collection, operation: invocation.operation).finish(named, new: added)
+        var reply = DocumentBuilder()
+        reply.append("numIndexesBefore", .integer(before))
+        reply.append("numIndexesAfter", .integer(before + added.count))
+        if isNew || !added.isEmpty { reply.append("createdCollectionAutomatically", .bool(isNew)) }
+        if added.count < request.definitions.count {
+            reply.append("note", added.isEmpty ? "all indexes already exist" : "index already exists")
+        }
+        return reply.finish()
+    }
+
+    private static func list(_ invocation: Invocation) async throws(DocumentError) -> Document {
+        let namespace = try invocation.namespace()
+        let cursor = Arguments(try invocation.arguments.document("cursor") ?? Document(), of: "listIndexes.cursor")
+        try cursor.allow(only: ["batchSize"])
+        let batchSize = try cursor.count("batchSize")
+        let definitions: [IndexDefinition] =
+            switch try invocation.service.catalog.source(namespace) {
+            case .collection(let collection): collection.indexes.map(\.definition)
+            case .table: [.id]
+            case nil: throw missing(namespace)
+            }
+        let stream = ArrayStream(definitions.map(\.specification))
+        return try await invocation.service.cursors.open(
+            Cursor(stream, namespace: namespace.description, invocation),
+            batchSize: batchSize
+        )
+    }
+
+    private static func drop(_ invocation: Invocation) async throws(DocumentError) -> Document {
+        let namespace = try invocation.namespace()
+        let selectors = try selectors(invocation.arguments)
+        let before = Collected(0)
+        try await invocation.service.catalog.change { (schema) throws(DocumentError) in
+            guard let table = Catalog.table(namespace, in: schema) else { throw missing(namespace) }
+            guard table.collection != nil else { throw Catalog.readOnly(namespace) }
+            let collection = try Collection(table, in: schema)
+            before.change { $0 = collection.indexes.count }
+            let dropped =
+                try selectors?.map { (selector) throws(DocumentError) in try selector.find(in: collection) }
+                ?? Array(collection.indexes.dropFirst())
+            guard !dropped.contains(where: \.definition.isID) else {
+                throw DocumentError(.invalidOptions, "the index _id_ cannot be dropped")
+            }
+            return dropped.isEmpty ? [] : Catalog.removing(dropped.map(\.schema), from: table, in: schema)
+        }
+        let count = Value.integer(before.value)
+        return selectors == nil ? ["nIndexesWas": count, "msg": "non-_id indexes dropped for collection"] : ["nIndexesWas": count]
+    }
+
+    /// The indexes that `dropIndexes` names; nil for all but `_id_`.
+    private static func selectors(_ arguments: Arguments) throws(DocumentError) -> [IndexSelector]? {
+        let value = try arguments.require("index", arguments.body["index"])
+        if value == "*" || value == ["*"] { return nil }
+        if let pattern = value.asDocument { return [.keyPattern(pattern)] }
+        return try (value.asArray ?? [value]).map { (name) throws(DocumentError) in
+            guard let text = name.asString else { throw arguments.wrongType("index", name, expected: "string") }
+            return .name(text)
+        }
+    }
+
+    private static func missing(_ namespace: Namespace) -> DocumentError {
+        // Drivers look for this wording.
+        DocumentError(.namespaceNotFound, "ns not found: \(namespace)")
+    }
+}
+
+/// How a command names an existing index.
+enum IndexSelector: Sendable {
+    case name(String)
+    case keyPattern(Document)
+
+    func find(in collection: Collection) throws(DocumentError) -> Collection.Index {
+        let (found, text): ([Collection.Index], String) =
+            switch self {
+            case .name(let name): (collection.index(named: name).map { [$0] } ?? [], "name \(ExtendedJSON.quoted(name))")
+            case .keyPattern(let key):
+                (collection.indexes.filter { $0.definition.hasKeyPattern(key) }, "key \(ExtendedJSON.excerpt(.document(key)))")
+            }
+        guard let index = found.first else {
+            throw DocumentError(.indexNotFound, "index not found with \(text) in \(collection.namespace)")
+        }
+        guard found.count == 1 else {
+            throw DocumentError(181, "\(found.count) indexes of \(collection.namespace) have \(text); give the index's name")
+        }
+        return index
+    }
+}

@@ -1,0 +1,83 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import BSON
+internal import DocumentQuery
+internal import Model
+
+/// The indexes that `createIndexes` asks for, and how they relate to those that a collection has.
+struct IndexRequest: Sendable {
+    /// With `_id_`.
+    private static let indexesMax = 64
+
+    let definitions: [IndexDefinition]
+
+    init(_ invocation: Invocation) throws(DocumentError) {
+        let arguments = invocation.arguments
+        let specifications = try arguments.require("indexes", invocation.documents("indexes"))
+        guard !specifications.isEmpty else { throw DocumentError(.badValue, "createIndexes.indexes needs at least one index") }
+        let isLenient = try arguments.flag("ignoreUnknownIndexOptions") ?? false
+        definitions = try specifications.map { (specification) throws(DocumentError) in
+            try IndexDefinition(specification: isLenient ? Self.withoutUnknownOptions(specification) : specification)
+        }
+    }
+
+    private static func withoutUnknownOptions(_ specification: Document) -> Document {
+        let known = specification.map { ($0.name, $0.value) }.filter { option in
+            do throws(DocumentError) {
+                _ = try IndexDefinition(
+                    specification: Document([("key", Value.document(["a": 1])), ("name", Value.string("a")), option])
+                )
+            } catch {
+                return error.code != .invalidIndexSpecificationOption
+            }
+            return true
+        }
+        return Document(known)
+    }
+
+    /// The definitions that a collection's table lacks.
+    ///
+    /// Throws if one conflicts with an index or with another definition.
+    func missing(from table: TableSchema) throws(DocumentError) -> [IndexDefinition] {
+        let existing = table.indexes.compactMap { $0.definition.flatMap(IndexDefinition.init(stored:)) }
+        var new: [IndexDefinition] = []
+        for definition in definitions {
+            if try Self.isAmong(definition, existing) { continue }
+            guard try !Self.isAmong(definition, new) else {
+                throw DocumentError(.indexAlreadyExists, "the index \(ExtendedJSON.quoted(definition.name)) is listed twice")
+            }
+            new.append(definition)
+            guard existing.count + new.count <= Self.indexesMax else {
+                throw DocumentError(.cannotCreateIndex, "a collection can have \(Self.indexesMax) indexes; drop one first")
+            }
+        }
+        return new
+    }
+
+    private static func isAmong(_ wanted: IndexDefinition, _ others: [IndexDefinition]) throws(DocumentError) -> Bool {
+        guard let other = others.first(where: wanted.hasSameName) ?? others.first(where: wanted.isEquivalent) else { return false }
+        let code: ErrorCode = wanted.isEquivalent(to: other) ? .indexOptionsConflict : .indexKeySpecsConflict
+        let hasSameOptions = wanted.isHidden == other.isHidden && wanted.expireAfterSeconds == other.expireAfterSeconds
+        if code == .indexOptionsConflict, wanted.hasSameName(as: other), hasSameOptions { return true }
+        let conflict = wanted.hasSameName(as: other) ? "with different options" : "with a different name"
+        let existing = ExtendedJSON.text(.document(other.specification), .relaxed)
+        throw DocumentError(
+            code,
+            "index \(ExtendedJSON.quoted(wanted.name)) already exists \(conflict): \(existing); drop it first"
+        )
+    }
+}
+
+extension IndexDefinition {
+    var isCompound: Bool { keyPattern.count { _ in true } > 1 }
+
+    func hasSameName(as other: IndexDefinition) -> Bool { name.utf8.elementsEqual(other.name.utf8) }
+
+    /// Whether both index the same documents in the same way.
+    ///
+    /// A collection can have only one of them.
+    fileprivate func isEquivalent(to other: IndexDefinition) -> Bool {
+        hasKeyPattern(other.keyPattern) && isUnique == other.isUnique && isSparse == other.isSparse
+            && (partialFilter?.source ?? Document()).compare(other.partialFilter?.source ?? Document()) == 0
+    }
+}
