@@ -2,11 +2,10 @@
 """A data folder with a damaged log, as an operator meets it: the refusal, set-aside files and `sstable recover`."""
 
 import json
-import socket
 import subprocess
 
 import pytest
-from node import BINARY
+from node import BINARY, free_ports
 
 SCHEMA = """
 CREATE KEYSPACE shop WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1};
@@ -89,8 +88,7 @@ def test_recover_refuses_a_running_node_and_other_folders(node, tmp_path):
 
 @pytest.mark.parametrize("is_recorded", [True, False])
 def test_a_shortened_cluster_log_deletes_no_table(fresh_node, is_recorded):
-    with socket.create_server(("127.0.0.1", 0)) as free:
-        settings = f"seeds: 127.0.0.1\nstorage_port: {free.getsockname()[1]}\nauto_snapshot: false\n"
+    settings = f"seeds: 127.0.0.1\nstorage_port: {free_ports(1)[0]}\nauto_snapshot: false\n"
     fresh_node.start(settings)
     (log,) = (fresh_node.data / "cluster").iterdir()
     before = log.read_bytes()

@@ -189,10 +189,11 @@ package struct FolderRecovery {
         var candidates: [Candidate] = []
         var orphanCount = 0
         for folder in try TableFolder.all(fileSystem, root: root) {
-            guard let storageID = folder.storageID, !dropped.contains(storageID) else { continue }
+            guard let storageID = folder.storageID else { continue }
             for name in try fileSystem.list(folder.path) {
                 let file = Candidate(folder: folder, storageID: storageID, name: name)
-                if let number = file.number, manifest?.retiredFiles[number] == storageID { continue }
+                // An orphan counts in any case: a node that follows a shortened cluster log records drops that nobody asked for.
+                if let number = file.number, dropped.contains(storageID) || manifest?.retiredFiles[number] == storageID { continue }
                 guard file.number != nil || name.hasSuffix(FolderSweep.orphanSuffix) else { continue }
                 let isOrphan = file.number.map { manifest != nil && !live.contains($0) } ?? true
                 if isOrphan, !adoptsOrphans { orphanCount += 1 } else { candidates.append(file) }
