@@ -323,7 +323,7 @@ let package = Package(
         .target(
             name: "SSTableTool",
             dependencies: [
-                "BSON", "Bytes", "CQL", "Environment", "Model", "Node", "Storage",
+                "BSON", "Bytes", "CQL", "Documents", "Environment", "Model", "Node", "Storage",
                 .product(name: "ArgumentParser", package: "swift-argument-parser"),
             ],
             swiftSettings: settings

@@ -2,6 +2,7 @@
 
 internal import ArgumentParser
 internal import CQL
+internal import Documents
 internal import Environment
 internal import Model
 internal import Node
@@ -49,7 +50,9 @@ struct RecoverCommand: ParsableCommand {
                 systemSchema: QueryProcessor.systemSchema,
                 adoptsOrphans: orphans,
                 isDryRun: dryRun
-            )
+            ) { schema in
+                CollectionTables.missingTables(in: schema) { UUID(random: environment.random.next(), environment.random.next()) }
+            }
         } catch {
             let errors = ReportOutput(descriptor: 2)
             errors.line("tholos sstable: \(error)")

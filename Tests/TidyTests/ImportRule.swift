@@ -80,7 +80,10 @@ enum ImportRule {
             ["BSON", "MongoProtocol", "Bytes", "CQL", "CQLProtocol", "Cluster", "Environment", "Import", "Model", "Shell", "Storage"]
         ),
         ("Fuzz", ["Bytes", "FuzzTargets", "Glibc"]),
-        ("SSTableTool", ["ArgumentParser", "BSON", "Bytes", "CQL", "Environment", "Glibc", "Model", "Node", "Storage"]),
+        (
+            "SSTableTool",
+            ["ArgumentParser", "BSON", "Bytes", "CQL", "Documents", "Environment", "Glibc", "Model", "Node", "Storage"]
+        ),
         (
             "Bench",
             [

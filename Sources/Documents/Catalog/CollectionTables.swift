@@ -30,6 +30,19 @@ package enum CollectionTables {
         }
     }
 
+    /// The hidden tables that the collections of a schema need and it lacks: a recovery finds none that had no SSTable.
+    package static func missingTables(in schema: Schema, newID: () -> UUID) -> [TableSchema] {
+        let collections = schema.tables.filter { $0.collection != nil && !isHidden($0) }
+        var needed = Set(collections.map(\.keyspace)).sorted().map { receipts(of: $0, id: newID()) }
+        for table in collections {
+            for index in table.indexes {
+                guard let definition = index.definition.flatMap(IndexDefinition.init(stored:)) else { continue }
+                if definition.isUnique, !definition.isID { needed.append(claims(of: table, index: index.id, id: newID())) }
+            }
+        }
+        return needed.filter { schema.table($0.keyspace, $0.name) == nil }
+    }
+
     static func isHidden(_ table: TableSchema) -> Bool { table.name.utf8.first == UInt8(ascii: "$") }
 
     static func definition(of table: TableSchema) -> Document {

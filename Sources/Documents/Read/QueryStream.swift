@@ -19,6 +19,8 @@ final class QueryStream: DocumentStream {
     /// Set by the first read of a collection.
     private(set) var plan: QueryPlan?
     private(set) var scan: ScanContext?
+    /// Whether a CQL table is read by its primary key.
+    private(set) var isTableLookup = false
 
     /// - Parameter source: nil for a collection that does not exist, which is empty.
     init(_ query: Query, on source: Catalog.Source?, _ operation: Operation) {
@@ -54,10 +56,16 @@ final class QueryStream: DocumentStream {
     func open(wanted: Int) async throws(DocumentError) {
         switch source {
         case .collection(let collection): input = try await open(collection, wanted: wanted)
-        case .table(let table):
-            throw DocumentError(.notImplemented, "\(table.keyspace).\(table.name) is a CQL table; read it with CQL")
+        case .table(let table): input = try open(table)
         case nil: input = ArrayStream([])
         }
+    }
+
+    private func open(_ table: TableSchema) throws(DocumentError) -> any DocumentStream {
+        let scan = ScanContext(table, filter: query.filter, operation)
+        let rows = try TableScan(query, scan)
+        (self.scan, isTableLookup) = (scan, rows.isByKey)
+        return sorted(rows, by: rows.order)
     }
 
     /// Plans again when an index turns out to be multikey, or not built.

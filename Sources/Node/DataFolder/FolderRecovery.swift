@@ -43,6 +43,7 @@ package struct FolderRecovery {
     private let systemSchema: Schema
     private let adoptsOrphans: Bool
     private let isDryRun: Bool
+    private let missingTables: (Schema) -> [TableSchema]
     private var report = Report()
     private var damagedKinds: [RecordLogFormat.Kind] = []
 
@@ -53,12 +54,14 @@ package struct FolderRecovery {
     /// - Parameters:
     ///   - systemSchema: the keyspaces that are always there and not stored.
     ///   - adoptsOrphans: whether files that an intact manifest does not name, or that a start has set aside, become live too.
+    ///   - missingTables: the empty tables to add to a recovered schema, because its other tables need them.
     package static func run(
         _ environment: Environment,
         root: String,
         systemSchema: Schema,
         adoptsOrphans: Bool = false,
-        isDryRun: Bool = false
+        isDryRun: Bool = false,
+        missingTables: @escaping (Schema) -> [TableSchema] = { _ in [] }
     ) throws -> Report {
         let fileSystem = environment.fileSystem
         guard
@@ -77,7 +80,8 @@ package struct FolderRecovery {
             root: root,
             systemSchema: systemSchema,
             adoptsOrphans: adoptsOrphans,
-            isDryRun: isDryRun
+            isDryRun: isDryRun,
+            missingTables: missingTables
         )
         try recovery.run()
         return recovery.report
@@ -102,6 +106,10 @@ package struct FolderRecovery {
             }
         } else {
             schema = try complete(schema, from: candidates)
+            for table in missingTables(schema) {
+                schema.apply(.putTable(table), version: schema.version)
+                report.changes.append("Created the internal table \(table.keyspace).\(table.name), which had no SSTable.")
+            }
         }
         try rebuildManifest(manifest, candidates, schema)
         if damagedKinds.contains(.metadata) || schema.epoch != stored.schema.epoch { try replaceMetadata(schema, stored.hostID) }

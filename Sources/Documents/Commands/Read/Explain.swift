@@ -33,7 +33,8 @@ enum Explain {
         let (stream, clock) = (try stream(of: invocation), invocation.operation.environment.clock)
         let start = clock.monotonicNanoseconds()
         try await stream.open(wanted: verbosity == "queryPlanner" ? 1 : stream.query.end ?? .max)
-        let winningPlan: Document = stream.plan?.winningPlan ?? ["stage": stream.source == nil ? "EOF" : "COLLSCAN"]
+        let stage: Value = stream.source == nil ? "EOF" : stream.isTableLookup ? "CLUSTERED_IXSCAN" : "COLLSCAN"
+        let winningPlan = stream.plan?.winningPlan ?? ["stage": stage]
         var reply = DocumentBuilder()
         reply.append("explainVersion", "1")
         let planner: Document = [

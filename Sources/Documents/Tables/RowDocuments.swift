@@ -1,0 +1,122 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import BSON
+internal import Bytes
+internal import Model
+
+/// Turns the rows of a CQL table, in key order, into documents: `_id`, then a field for each column that is not null.
+struct RowDocuments {
+    private let table: TableSchema
+    private let keys: KeyText
+    /// The static and regular columns by id.
+    private let cellColumns: [UInt32: ColumnSchema]
+    /// Seconds since 1970.
+    private let now: Int64
+    /// The static cells of the partition that is being read.
+    private var statics: (partition: [UInt8], key: [KeyText.Part], cells: [UInt32: Value], hasRows: Bool)?
+
+    init(_ table: TableSchema, now: Int64) {
+        self.table = table
+        self.now = now
+        keys = KeyText(table: table)
+        cellColumns = Dictionary((table.statics + table.regulars).map { ($0.id, $0) }) { first, _ in first }
+    }
+
+    /// The field of a column.
+    ///
+    /// Only the primary key can be `_id`.
+    static func fieldName(of column: ColumnSchema, in table: TableSchema) -> String {
+        guard column.name == "_id" else { return column.name }
+        var name = "_id_"
+        while table.column(name) != nil { name += "_" }
+        return name
+    }
+
+    /// Whether `_id` is the value of the only key column, and not a document of the key columns.
+    ///
+    /// An `_id` cannot be an array.
+    static func hasPlainID(_ table: TableSchema) -> Bool {
+        table.clustering.isEmpty && table.partitionKey.count == 1 && !table.partitionKey[0].type.isComposed
+    }
+
+    /// Appends the documents that are complete with this row.
+    mutating func add(key: ByteView, fragment: ByteView, to documents: inout [Document]) throws(MalformedBytes) {
+        if statics?.partition.withView({ Key.belongs(key, to: $0) }) == false { try endPartition(&documents) }
+        let decoded = try keys.decode(key)
+        guard let cells = try liveCells(fragment) else { return }
+        if decoded.kind == Key.staticRow {
+            statics = (Key.partition(of: key).array, decoded.partition, cells, false)
+        } else {
+            statics?.hasRows = true
+            documents.append(try document(decoded.partition + decoded.clustering, cells))
+        }
+    }
+
+    /// As in CQL, a partition with static cells and no rows counts as one row.
+    mutating func endPartition(_ documents: inout [Document]) throws(MalformedBytes) {
+        if let statics, !statics.hasRows { documents.append(try document(statics.key, [:])) }
+        statics = nil
+    }
+
+    private func document(_ key: [KeyText.Part], _ cells: [UInt32: Value]) throws(MalformedBytes) -> Document {
+        let keyValues = try key.map { (part) throws(MalformedBytes) in try part.value.withView(part.type.bson) }
+        var builder = DocumentBuilder()
+        let isPlain = Self.hasPlainID(table)
+        builder.append("_id", isPlain ? keyValues[0] : .document(Document(zip(key.map(\.name), keyValues))))
+        for (index, column) in table.columns.enumerated() where !(isPlain && index == 0 && column.name == "_id") {
+            guard let value = index < keyValues.count ? keyValues[index] : cells[column.id] ?? statics?.cells[column.id] else {
+                continue
+            }
+            builder.append(Self.fieldName(of: column, in: table), value)
+        }
+        return builder.finish()
+    }
+
+    /// The values of a row by column id; nil if the row does not exist.
+    private func liveCells(_ fragment: ByteView) throws(MalformedBytes) -> [UInt32: Value]? {
+        var row = try RowFragment(fragment)
+        var exists = row.liveness?.isLive(at: now) ?? false
+        var values: [UInt32: Value] = [:]
+        var elements: [UInt32: [Cell]] = [:]
+        while let cell = try row.nextCell() {
+            guard cell.isLive(at: now), let column = cellColumns[cell.column] else { continue }
+            if !row.isStrict { exists = true }
+            if cell.flags.contains(.path) {
+                elements[column.id, default: []].append(cell)
+            } else {
+                values[column.id] = try column.type.bson(cell.value)
+            }
+        }
+        for (id, cells) in elements { values[id] = try Self.assemble(cells, cellColumns[id]?.type ?? .blob) }
+        return exists ? values : nil
+    }
+
+    /// The value of a column that has a cell for each element, field or counting node.
+    private static func assemble(_ cells: [Cell], _ type: CQLType) throws(MalformedBytes) -> Value {
+        var values: [Value] = []
+        var fields: [(String, Value)] = []
+        for cell in cells {
+            switch type {
+            case .list(let element, _): values.append(try element.bson(cell.value))
+            case .set(let element, _): values.append(try decode(path: cell.path, element))
+            case .map(let key, let element, _): values += [try decode(path: cell.path, key), try element.bson(cell.value)]
+            case .userDefined(let definition, _):
+                guard let place = definition.place(ofPath: cell.path) else { continue }
+                fields.append((definition.fields[place].name, try definition.types[place].bson(cell.value)))
+            default: break
+            }
+        }
+        return switch type {
+        case .counter: .int64(cells.reduce(0) { $0 &+ (Int64(cql: $1.value) ?? 0) })
+        case .map: type.bson(entries: values)
+        case .userDefined: .document(Document(fields))
+        default: .array(values)
+        }
+    }
+
+    private static func decode(path: ByteView, _ type: CQLType) throws(MalformedBytes) -> Value {
+        var value = ByteWriter()
+        try OrderedEncoding.decodePath(path, type: type, into: &value)
+        return try value.array.withView(type.bson)
+    }
+}
