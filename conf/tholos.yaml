@@ -210,8 +210,8 @@
 # Takes a duration from 1ms to 1m, such as 100ms or 10s (units: ms, s, m, h, d).
 # commitlog_sync_period: 1s
 
-# The size at which a commit log goes on in a new file. A write may have half of that, and 16MiB at
-# most.
+# The size at which a commit log goes on in a new file. A CQL write may have half of that, and
+# 16MiB at most.
 # Takes a size from 1MiB to 1GiB, such as 32MiB (units: B, KiB, MiB, GiB).
 # commitlog_segment_size: 32MiB
 

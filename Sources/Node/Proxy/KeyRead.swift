@@ -20,7 +20,9 @@ struct KeyRead: Sendable {
     let level: Consistency
     let isDurable: Bool
 
-    /// Reads the keys that one shard owns. Call it on the shard's executor.
+    /// Reads the keys that one shard owns.
+    ///
+    /// Call it on the shard's executor.
     @Sendable func start(_ indices: [Int], on shard: Shard, _ batch: ShardedBatch<Row>) {
         guard let coordinator = proxy.coordinator(of: table.keyspace, on: shard) else {
             return readLocally(indices[...], on: shard, batch)
@@ -56,7 +58,9 @@ struct KeyRead: Sendable {
         }
     }
 
-    /// Reads rows up to the first that fails or has to wait for the disk. Throws only if that is the first of all.
+    /// Reads rows up to the first that fails or has to wait for the disk.
+    ///
+    /// Throws only if that is the first of all.
     private func readAvailable(_ indices: ArraySlice<Int>, from lookup: RowLookup) throws(StorageError) -> [[UInt8]?] {
         var rows: [[UInt8]?] = []
         for index in indices {
@@ -104,7 +108,9 @@ struct KeyRead: Sendable {
 }
 
 extension ProxyError {
-    /// The failure of a Paxos operation. Its `decide` must have given up only because the schema was stale.
+    /// The failure of a Paxos operation.
+    ///
+    /// Its `decide` must have given up only because the schema was stale.
     init(_ result: PaxosResult) {
         switch result {
         case .finished(let outcome, _): self = .paxos(outcome)

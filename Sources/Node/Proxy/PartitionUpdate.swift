@@ -21,7 +21,9 @@ package struct UpdateDecision<Value: Sendable>: Sendable {
     let mutation: [UInt8]
     let value: Value
 
-    /// Writes a mutation (`MutationWriter`). It may cover several tables of the keyspace, all under the update's partition key.
+    /// Writes a mutation (`MutationWriter`).
+    ///
+    /// It may cover several tables of the keyspace, all under the update's partition key.
     package static func write(_ mutation: [UInt8], _ value: Value) -> Self { Self(mutation: mutation, value: value) }
 
     /// Leaves the rows as they are.
@@ -57,7 +59,9 @@ package struct UpdateOptions: Sendable {
     package init() {}
 }
 
-/// An atomic read-modify-write of one partition. `CompareAndSet` is the usual one.
+/// An atomic read-modify-write of one partition.
+///
+/// `CompareAndSet` is the usual one.
 package protocol PartitionUpdate: Sendable {
     associatedtype Value: Sendable
     associatedtype Failure: Error

@@ -6,7 +6,9 @@ internal import Environment
 internal import Model
 internal import Storage
 
-/// The updates that a shard coordinates, by partition. One of each runs at a time, since they would only abort each other.
+/// The updates that a shard coordinates, by partition.
+///
+/// One of each runs at a time, since they would only abort each other.
 struct PaxosQueues {
     struct Partition: Hashable {
         let storageID: UUID
@@ -16,7 +18,9 @@ struct PaxosQueues {
     /// A partition has an entry while one of its updates runs.
     private var waiting: [Partition: ArraySlice<@Sendable () -> Void>] = [:]
 
-    /// Returns true if the caller may run now. Otherwise `leave` returns `start` when its turn has come.
+    /// Returns true if the caller may run now.
+    ///
+    /// Otherwise `leave` returns `start` when its turn has come.
     mutating func enter(_ partition: Partition, _ start: @escaping @Sendable () -> Void) -> Bool {
         guard waiting[partition]?.append(start) == nil else { return false }
         waiting[partition] = []

@@ -53,7 +53,9 @@ package enum ProxyError: Error, Sendable, CustomStringConvertible {
         }
     }
 
-    /// Whether the write may have been applied, or may still be. If false, it never will be.
+    /// Whether the write may have been applied, or may still be.
+    ///
+    /// If false, it never will be.
     package var mayHaveWritten: Bool {
         switch self {
         case .write(.commitLog(.tooLarge)): false

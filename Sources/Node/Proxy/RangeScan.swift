@@ -6,24 +6,32 @@ internal import Environment
 package import Model
 internal import Storage
 
-/// Asks for one page of a scan. To get the next, set `bounds` to the page's `remaining`.
+/// Asks for one page of a scan.
+///
+/// To get the next, set `bounds` to the page's `remaining`.
 package struct ScanRequest: Sendable {
     package typealias Filter = @Sendable (_ key: ByteView, _ fragment: ByteView) -> Bool
 
     package var table: TableSchema
     /// Must not be serial.
     package var level: Consistency
-    /// The keys still to be read; the lower bound starts with a token. The default is the whole table.
+    /// The keys still to be read; the lower bound starts with a token.
+    ///
+    /// The default is the whole table.
     package var bounds = KeyBounds(TokenRange(.min, .max))
     /// The page ends when it has this many rows.
     package var rowsMax = Int.max
     /// The page ends when its rows have this many bytes.
     package var bytesMax = 1 << 20
-    /// The page ends when about this many rows and tombstones were examined. A page is one turn of a shard.
+    /// The page ends when about this many rows and tombstones were examined.
+    ///
+    /// A page is one turn of a shard.
     package var examinedMax = 4096
     /// On a lone node, waits until what was read is durable.
     package var durable = false
-    /// Chooses the rows that are copied into the page. It runs on a shard's executor, once for each live row, in order.
+    /// Chooses the rows that are copied into the page.
+    ///
+    /// It runs on a shard's executor, once for each live row, in order.
     ///
     /// The views are valid during the call only. To fold rows without copying them, return false.
     package var filter: Filter?
@@ -36,9 +44,13 @@ package struct ScanRequest: Sendable {
     }
 }
 
-/// Some rows of a scan. A page may be short or empty before the scan ends.
+/// Some rows of a scan.
+///
+/// A page may be short or empty before the scan ends.
 package struct ScanPage: Sendable {
-    /// Live rows with their whole keys. A partition's static row comes first, as a row of its own.
+    /// Live rows with their whole keys.
+    ///
+    /// A partition's static row comes first, as a row of its own.
     package internal(set) var rows: [(key: [UInt8], fragment: [UInt8])] = []
     /// How many live rows were examined, those that the filter rejected included.
     package internal(set) var examinedCount = 0
@@ -128,7 +140,9 @@ final class RangeScan: @unchecked Sendable {  // Owner: the shard's executor.
         }
     }
 
-    /// Adds rows to the page until it is full or the cursor ends. After `.wouldBlock` a new cursor continues at `lower`.
+    /// Adds rows to the page until it is full or the cursor ends.
+    ///
+    /// After `.wouldBlock` a new cursor continues at `lower`.
     ///
     /// - Parameter end: where the cursor ends, if that is before the end of the scan.
     private func fill(from cursor: MergeCursor, upTo end: [UInt8]?, _ shard: Shard?) throws(StorageError) {

@@ -5,7 +5,9 @@ internal import Environment
 internal import Model
 internal import Storage
 
-/// Runs the updates of a batch that one shard owns. Used on that shard's executor.
+/// Runs the updates of a batch that one shard owns.
+///
+/// Used on that shard's executor.
 ///
 /// A lone node decides a chunk of updates and writes their mutations as one log record in the same turn, so no other write
 /// can come between. In a cluster each update goes through Paxos.
@@ -95,7 +97,9 @@ final class ShardUpdates<Update: PartitionUpdate>: Sendable {
         if !indices.isEmpty { shard.executor.execute { [self] in run(indices) } }
     }
 
-    /// Decides updates until one fails, waits for the disk, or depends on an earlier one. Throws only if that is the first.
+    /// Decides updates until one fails, waits for the disk, or depends on an earlier one.
+    ///
+    /// Throws only if that is the first.
     private func decide(_ indices: ArraySlice<Int>, timestamp: Int64) throws(Update.Failure) -> Chunk {
         let sizeMax = min(Self.bytesPerTurn, proxy.node.options.writeSizeMax)
         var chunk = Chunk()
@@ -158,7 +162,9 @@ final class ShardUpdates<Update: PartitionUpdate>: Sendable {
 }
 
 extension Shard {
-    /// Whether the shard's store knows an index of the table that `planned` does not have. Call it on the executor.
+    /// Whether the shard's store knows an index of the table that `planned` does not have.
+    ///
+    /// Call it on the executor.
     func hasNewerIndexes(than planned: TableSchema) -> Bool {
         store.table(storageID: planned.storageID).map { $0.schema.nextIndexID > planned.nextIndexID } ?? false
     }

@@ -7,7 +7,9 @@ import Synchronization
 
 /// Divides the items of a request among the shards that own their keys, and collects their results in order.
 final class ShardedBatch<Output: Sendable>: Sendable {
-    /// How many items of one shard may wait for replicas at once. Their messages and log syncs are shared.
+    /// How many items of one shard may wait for replicas at once.
+    ///
+    /// Their messages and log syncs are shared.
     private static var concurrencyMax: Int { 128 }
 
     private let count: Int
@@ -43,7 +45,9 @@ final class ShardedBatch<Output: Sendable>: Sendable {
         if let outputs { completion(outputs) }
     }
 
-    /// Starts `body` for each item in order, a bounded number at a time. Call it on the shard's executor.
+    /// Starts `body` for each item in order, a bounded number at a time.
+    ///
+    /// Call it on the shard's executor.
     func runConcurrently(
         _ indices: ArraySlice<Int>,
         on shard: Shard,

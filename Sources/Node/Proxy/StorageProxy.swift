@@ -13,7 +13,9 @@ internal import Storage
 package struct StorageProxy: Sendable {
     let node: Node
 
-    /// The coordinator for a keyspace; nil if this node's store alone has its rows. Call it on the shard's executor.
+    /// The coordinator for a keyspace; nil if this node's store alone has its rows.
+    ///
+    /// Call it on the shard's executor.
     func coordinator(of keyspace: String, on shard: Shard) -> Coordinator? {
         node.coordinator.flatMap { $0.placement(of: keyspace, owner: shard) == nil ? nil : $0 }
     }
@@ -45,12 +47,16 @@ package struct StorageProxy: Sendable {
         RangeScan(request, proxy: self, completion: completion).start()
     }
 
-    /// One key range for each run of tokens that a shard owns, in token order. Scans of them can run in parallel.
+    /// One key range for each run of tokens that a shard owns, in token order.
+    ///
+    /// Scans of them can run in parallel.
     package var shardRanges: [KeyBounds] {
         node.shards.flatMap(\.store.tokenRanges).sorted { $0.first < $1.first }.map { KeyBounds($0) }
     }
 
-    /// Writes a mutation (`MutationWriter`) of one partition key unconditionally. Take its timestamp from `Node.writeClock`.
+    /// Writes a mutation (`MutationWriter`) of one partition key unconditionally.
+    ///
+    /// Take its timestamp from `Node.writeClock`.
     package func write(
         _ mutation: [UInt8],
         token: Token,

@@ -330,7 +330,7 @@ extension Setting {
                     "commitlog_segment_size",
                     \.commitLogSegmentSize,
                     (1 << 20)...(1 << 30),
-                    "The size at which a commit log goes on in a new file. A write may have half of that, and 16MiB at most."
+                    "The size at which a commit log goes on in a new file. A CQL write may have half of that, and 16MiB at most."
                 ),
                 .size(
                     "memtable_space",
