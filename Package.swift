@@ -267,7 +267,7 @@ let package = Package(
         .target(
             name: "Simulator",
             dependencies: [
-                "Assembly",
+                "Assembly", "BSON", "Documents",
                 "Bytes", "CQL", "CQLProtocol", "Cluster", "Environment", "Model", "Node", "Storage",
                 .product(name: "ArgumentParser", package: "swift-argument-parser"),
             ],

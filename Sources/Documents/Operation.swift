@@ -89,7 +89,8 @@ final class Operation: Sendable {
     }
 
     func pause(_ nanoseconds: UInt64) async {
-        await withCheckedContinuation { continuation in
+        // Not a checked one, which would warn each time the simulator stops a node.
+        await withUnsafeContinuation { continuation in
             service.node.shards[0].executor.schedule(after: nanoseconds) { continuation.resume() }
         }
     }

@@ -119,7 +119,7 @@ package final class Simulation {
     /// How long a session pauses on the average, in milliseconds: few workloads have as much to do as many.
     private lazy var pause = workloads.reduce(0) { $0 + $1.sessionCount } * 1000 / knobs.requestRate
     /// Those of the workloads, and two of the system.
-    private lazy var tableCount = workloads.reduce(2) { $0 + $1.preparation.count }
+    private lazy var tableCount = workloads.reduce(2) { $0 + $1.preparation.count + 2 * $1.setupCommands.count }
     private lazy var injector = FaultInjector(world, operations) { [unowned self] in start($0) }
 
     private init(_ options: SimulationOptions, trace: ((String) -> Void)?) {
@@ -132,7 +132,7 @@ package final class Simulation {
             nodeCount: options.nodeCount,
             dataCenterCount: options.dataCenterCount
         )
-        operations.replication.hasConditionalWrites = options.workloads.contains { $0 == .conditional || $0 == .list }
+        operations.replication.hasConditionalWrites = options.workloads.contains { $0.isConditional }
         context = WorkloadContext(world, client, operations, nodeCount: options.nodeCount, options.plan)
         knobs = Knobs(&random)
         workloads = options.workloads.map { [context] in $0.make(context) }
@@ -248,9 +248,10 @@ package final class Simulation {
         let replication = operations.replication.initial
         let keyspace = "CREATE KEYSPACE IF NOT EXISTS \(ReplicationChanges.keyspace) WITH replication = \(replication)"
         let statements = [keyspace] + workloads.flatMap(\.preparation)
+        let requests = statements.map { ClientRequest(ClientStatement($0)) } + workloads.flatMap(\.setupCommands)
         var isDone = false
-        inSequence(statements.count) { [context] index, next in
-            context.insist(ClientRequest(ClientStatement(statements[index]))) { _ in next() }
+        inSequence(requests.count) { [context] index, next in
+            context.insist(requests[index]) { _ in next() }
         } done: {
             isDone = true
         }

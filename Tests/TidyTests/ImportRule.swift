@@ -94,7 +94,7 @@ enum ImportRule {
         (
             "Simulator",
             [
-                "Assembly",
+                "Assembly", "BSON", "Documents",
                 "ArgumentParser", "Bytes", "CQL", "CQLProtocol", "Cluster", "Environment", "Glibc",
                 "Model", "Node", "Storage",
             ]

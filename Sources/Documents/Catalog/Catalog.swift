@@ -96,7 +96,7 @@ final class Catalog: Sendable {
     /// `plan` sees the schema as it is then, and may run more than once.
     @discardableResult
     func change(_ plan: @escaping @Sendable (Schema) throws(DocumentError) -> [SchemaEdit]) async throws(DocumentError) -> Schema {
-        let result: Result<Schema, SchemaChangeError<DocumentError>> = await withCheckedContinuation { continuation in
+        let result: Result<Schema, SchemaChangeError<DocumentError>> = await withUnsafeContinuation { continuation in
             node.changeSchema(plan) { continuation.resume(returning: $0) }
         }
         switch result {

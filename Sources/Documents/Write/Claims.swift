@@ -3,6 +3,7 @@
 internal import BSON
 internal import Bytes
 internal import DocumentQuery
+internal import Environment
 internal import Model
 internal import Node
 
@@ -75,7 +76,7 @@ struct Claims {
     func take(_ requests: [Request]) async throws(DocumentError) -> [DocumentError?] {
         var errors = [DocumentError?](repeating: nil, count: requests.count)
         var stale = [Int64?](repeating: nil, count: requests.count)
-        var open = Array(requests.indices)
+        var open = operation.environment.planted.contains(.skipUniqueClaim) ? [] : Array(requests.indices)
         var waits = 0
         while !open.isEmpty {
             let holders = try await operation.perform(open.compactMap { taking(requests[$0], stale: stale[$0]) })

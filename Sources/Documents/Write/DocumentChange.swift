@@ -2,6 +2,7 @@
 
 internal import BSON
 internal import DocumentQuery
+internal import Environment
 internal import Model
 internal import Node
 
@@ -98,6 +99,7 @@ struct ChangeUpdate: Sendable {
     /// It is the outcome unless a receipt or a new version says otherwise.
     var duplicate: DocumentError?
     var wasSent = false
+    var planted: PlantedBugs = []
     let key: [UInt8]
     private let receiptKey: [UInt8]?
 
@@ -127,14 +129,14 @@ struct ChangeUpdate: Sendable {
     }
 
     func evaluate(_ row: DocumentRow, receipt: Receipt?) throws(DocumentError) -> Verdict {
-        if let attempt = change.attempt {
+        if let attempt = change.attempt, !planted.contains(.skipRetryReceipt) {
             if change.isInsert, row.origin?.attempt == attempt.origin { return .repeated(WriteResult(count: 1)) }
             if let receipt, try attempt.isSame(as: receipt.number) {
                 if let result = receipt.result { return .repeated(result) }
                 if attempt.generation <= receipt.stoppedGeneration { return .stopped }
             }
         }
-        if let plan, plan.version == row.version {
+        if let plan, plan.version == row.version || planted.contains(.skipDocumentCondition) {
             if let duplicate { throw duplicate }
             return plan.needsClaims ? .needsClaims(plan) : .decided(plan)
         }

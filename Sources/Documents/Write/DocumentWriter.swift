@@ -64,7 +64,10 @@ final class DocumentWriter {
         var ids: Set<[UInt8]> = []
         var updates = changes.prefix { changes.count == 1 || ids.insert($0.id).inserted }.map { ChangeUpdate($0, in: collection) }
         let isUnique = !collection.uniqueIndexes.isEmpty
-        if updates.count > 1 ? isOrdered || isUnique : isUnique && updates[0].change.isInsert {
+        let planted = operation.environment.planted
+        if !planted.isEmpty { for index in updates.indices { updates[index].planted = planted } }
+        let needsPlan = updates.count > 1 ? isOrdered || isUnique : isUnique && updates[0].change.isInsert
+        if needsPlan || planted.contains(.skipDocumentCondition) {
             try await plan(&updates, isOrdered: isOrdered)
         }
         var outcomes = [Outcome?](repeating: nil, count: updates.count)

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import BSON
 internal import Bytes
 internal import CQLProtocol
 
@@ -22,11 +23,18 @@ package struct Answer: Sendable {
     package let rows: [[[UInt8]?]]
     /// Set if there may be another page.
     package let pagingState: [UInt8]?
+    /// The reply to a MongoDB command, which is also the only value in `rows`.
+    private(set) var reply: Document?
 
     init(columns: [String], rows: [[[UInt8]?]], pagingState: [UInt8]? = nil) {
         self.columns = columns
         self.rows = rows
         self.pagingState = pagingState
+    }
+
+    init(reply: Document) {
+        self.init(columns: ["reply"], rows: [[reply.array]])
+        self.reply = reply
     }
 
     init(_ result: StatementResult) {
@@ -51,6 +59,7 @@ package struct Answer: Sendable {
 
     /// The rows for people: as an array's `description`, which takes many times as long as the answer.
     var rowsText: String {
+        if let reply { return reply.json }
         var text = Array("[".utf8)
         for (index, row) in rows.enumerated() {
             text += (index == 0 ? "[" : ", [").utf8

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import BSON
 internal import CQLProtocol
 package import Model
 
@@ -8,6 +9,8 @@ package struct ClientRequest: Sendable {
     /// A statement, or those of a logged batch.
     package var statements: [ClientStatement]
     package var isBatch = false
+    /// A MongoDB command, in place of statements.
+    private(set) var command: Document?
     package var consistency = Consistency.quorum
     /// Who decides about a conditional write; nil for all replicas.
     package var serialConsistency: Consistency?
@@ -35,6 +38,14 @@ package struct ClientRequest: Sendable {
         self.consistency = consistency
         self.timestamp = timestamp
     }
+
+    init(command: Document) {
+        statements = []
+        self.command = command
+    }
+
+    /// The request as a trace shows it.
+    var text: String { command?.json ?? statements.map(\.description).joined(separator: "; ") }
 
     /// What is known after this error.
     func outcome(_ error: CQLError) -> RequestOutcome {

@@ -1,8 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 
 package import Assembly
+internal import BSON
 internal import CQL
 internal import CQLProtocol
+internal import Documents
 internal import Environment
 package import Model
 package import Node
@@ -84,6 +86,12 @@ package final class DatabaseProcess: ClientService, @unchecked Sendable {  // Ow
     ) {
         // A connection lives on the loop of one shard.
         let shard = node.shards[random.pick(0...node.shards.count - 1)]
+        if let command = request.command {
+            Task(executorPreference: shard.executor) { [documents = database.documents] in
+                completion(RequestOutcome(reply: await documents.run(CommandRequest(body: command), connection: ConnectionState())))
+            }
+            return
+        }
         let origin = StatementOrigin(shard: shard)
         let finish: QueryProcessor.Completion = { [self] outcome in
             switch outcome.result {

@@ -35,7 +35,7 @@ package final class SimulatedClient {
         let number = numbers
         let pending = Pending(completion)
         world.log.note(.request, at: world.now, machine: machine.index, number) {
-            "#\(number) \(request.statements.map(\.description).joined(separator: "; "))"
+            "#\(number) \(request.text)"
         }
         world.after(latency()) { [self] in
             guard let service = machine.process as? any ClientService, service.isReady else {

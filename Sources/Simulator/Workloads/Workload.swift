@@ -22,6 +22,8 @@ protocol Workload: AnyObject {
     var pauseFactor: Int { get }
     /// The statements that make its tables, which are tried until they are done.
     var preparation: [String] { get }
+    /// The commands that make its collections, which are tried until they are done.
+    var setupCommands: [ClientRequest] { get }
     /// Does one thing and calls `done`.
     func step(_ session: Int, _ done: @escaping () -> Void)
     /// Near the end, when all is well again but that a node was stopped in good order: writes what that one misses, and
@@ -37,6 +39,8 @@ protocol Workload: AnyObject {
 
 extension Workload {
     var pauseFactor: Int { 1 }
+
+    var setupCommands: [ClientRequest] { [] }
 
     var undecided: Int { 0 }
 
@@ -101,6 +105,9 @@ final class WorkloadContext {
 
     /// Whether all clocks show about the same time, so that values expire, and deletions are purged, when clients expect it.
     var hasCloseClocks: Bool { clockError < 3000 }
+
+    /// Whether clocks differ by much less than the five minutes for which the shortest receipts of document writes are kept.
+    var keepsReceipts: Bool { !isCluster || clockError < 200_000 }
 
     /// Whether there are several nodes, and so replicas.
     var isCluster: Bool { nodeCount > 1 }

@@ -12,6 +12,12 @@ package enum WorkloadKind: String, Sendable, CaseIterable {
     case counter
     case view
     case truncate
+    case document
+    case unique
+    case retry
+
+    /// Whether its writes go through Paxos.
+    var isConditional: Bool { [.conditional, .list, .document, .unique, .retry].contains(self) }
 
     func make(_ context: WorkloadContext) -> any Workload {
         switch self {
@@ -25,6 +31,9 @@ package enum WorkloadKind: String, Sendable, CaseIterable {
         case .counter: CounterWorkload(context)
         case .view: ViewWorkload(context)
         case .truncate: TruncationWorkload(context)
+        case .document: DocumentWorkload(context)
+        case .unique: UniqueIndexWorkload(context)
+        case .retry: RetryWorkload(context)
         }
     }
 }
