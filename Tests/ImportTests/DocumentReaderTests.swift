@@ -45,6 +45,7 @@ import Testing
         ("a.json", "{'a':[\n{'a':2}\n{'a':'x\nnonsense\n{'a':5}\n[6]\n{'a':", ["!1", "{'a':2}", "!3", "{'a':5}", "!6", "!7"]),
         ("a.json", "[\n  {\n    'a': [\n      {'b': 'x}\n    ]\n  },\n  {'a': 2},\n", ["!2", "{'a':2}", "!8"]),
         ("a.json", "[]", []),
+        ("a.csv", "country,,\nNA,,\n", ["{'country':'NA'}"]),
         (
             "a.csv", "zip,n,ok\n90210,1.50,true\n01234,NA,\n",
             ["{'zip':'90210','n':1.5,'ok':true}", "{'zip':'01234','n':null,'ok':null}"]
@@ -75,7 +76,7 @@ import Testing
         #expect(found.dropFirst() == ["!2", "{}", "!4"] && first.array[0] == UInt8(ascii: "{"))
     }
 
-    @Test(arguments: ["a;b\n1;2\n", "a,a\n1,2\n", "a,a.b\n1,2\n", "a\0,\0b\0"])
+    @Test(arguments: ["a;b\n1;2\n", "a,a\n1,2\n", "a,a.b\n1,2\n", "a\0,\0b\0", "Title,,\na,b,c\n"])
     func anAmbiguousHeaderIsRefused(text: String) {
         #expect(throws: ImportError.self) { try read(Array(text.utf8), as: "a.csv") }
     }

@@ -2,20 +2,9 @@
 
 internal import BSON
 internal import Bytes
-internal import Environment
 
 /// Reads the rows of a CSV or TSV file as documents.
-///
-/// A column has one type, chosen from the first rows: with 01234 in it, 90210 is a string too.
 final class CSVDocumentReader: DocumentReader {
-    private struct Column {
-        let name: String
-        var type = FieldType.string
-        var isChosen = false
-        /// The first line whose value did not fit the inferred type and was stored as a string.
-        var misfitLine: Int?
-    }
-
     /// A field of the documents.
     ///
     /// A dot in a column's name makes an embedded document.
@@ -26,31 +15,40 @@ final class CSVDocumentReader: DocumentReader {
     }
 
     private let reader: RecordReader
-    private let nulls: [[UInt8]]
-    /// Whether `nulls` apply to string columns too.
-    private let hasChosenNulls: Bool
-    private var columns: [Column]
+    private let nulls: NullValues
+    private var columns: [CSVColumn]
     private var members: [Member] = []
 
     private static let sampleSizeMax = 4 << 20
 
-    init(_ file: InputFile, environment: Environment, options: ImportOptions, position: ImportPosition) throws(ImportError) {
-        nulls = (options.nulls ?? ["NA"]).map { Array($0.utf8) }
-        hasChosenNulls = options.nulls != nil
+    /// - Parameter infersTypes: false if only the header is to be checked.
+    init(_ file: InputFile, _ job: ImportJob, position: ImportPosition, infersTypes: Bool) throws(ImportError) {
+        let options = job.options
         let dialect = options.dialect(file.format)
-        let sample = try RecordReader(try file.open(environment, again: true), dialect: dialect)
+        let sample = try RecordReader(try file.open(job.environment, again: true), dialect: dialect)
         var header = options.columns ?? []
         if options.columns == nil {
             header = try sample.header()
             try Self.check(header: sample.record, count: header.count, file: file.path, delimiter: options.delimiter)
         }
         let start = position.offset > 0 ? (position.offset, position.line) : (sample.offset, sample.line)
-        columns = header.enumerated().map { Column(name: $1.isEmpty ? "field\($0 + 1)" : $1) }
-        let types = try Self.inferTypes(sample, count: header.count, nulls: nulls)
-        reader = try RecordReader(try file.open(environment), dialect: dialect, offset: start.0, line: start.1)
+        nulls = NullValues(options.nulls)
+        columns = header.enumerated().map { index, name in
+            CSVColumn(name, index: index, chosen: options.fieldTypes.last { $0.name == name }?.type)
+        }
+        let sampleEnd = sample.offset + (infersTypes ? Self.sampleSizeMax : 4096)
+        while sample.offset < sampleEnd, case let outcome = try sample.next(), outcome != .end {
+            guard outcome == .record, sample.fields.pointee.count == columns.count else { continue }
+            for index in columns.indices {
+                columns[index].sample(sample.fields.pointee.view(index), line: sample.recordLine, nulls: nulls)
+            }
+        }
+        // One such column is the index that data frames write.
+        guard columns.count(where: { $0.isUnnamed && $0.hasValues }) < 2 else {
+            throw .usage("\(file.path): several columns have no name in the first row; remove the lines above the header")
+        }
+        reader = try RecordReader(try file.open(job.environment), dialect: dialect, offset: start.0, line: start.1)
         for (index, column) in columns.enumerated() where options.columns == nil || column.name != "-" {
-            let chosen = options.fieldTypes.last { $0.name == column.name }?.type
-            (columns[index].type, columns[index].isChosen) = (chosen ?? types[index], chosen != nil)
             let path = column.name.split(separator: ".", omittingEmptySubsequences: false).map(String.init)
             // "No." and "a..b" are no paths.
             let isPath = !path.contains("") && path.count < Document.depthMax
@@ -58,7 +56,7 @@ final class CSVDocumentReader: DocumentReader {
                 throw .usage("\(file.path): the field \(ExtendedJSON.quoted(column.name)) repeats or overlaps another one")
             }
         }
-        if let unknown = options.fieldTypes.first(where: { chosen in !columns.contains { $0.name == chosen.name } }) {
+        if let unknown = options.fieldTypes.first(where: { !header.contains($0.name) }) {
             throw .usage("--type: \(file.path) has no field \(ExtendedJSON.quoted(unknown.name))")
         }
     }
@@ -72,25 +70,6 @@ final class CSVDocumentReader: DocumentReader {
         throw .usage(
             "\(file): the header is one field with '\(name)' in it; pass --delimiter '\(name)', or --delimiter , if that is right"
         )
-    }
-
-    private static func inferTypes(_ sample: RecordReader, count: Int, nulls: [[UInt8]]) throws(ImportError) -> [FieldType] {
-        var types = [FieldType?](repeating: nil, count: count)
-        while sample.offset < sampleSizeMax, case let outcome = try sample.next(), outcome != .end {
-            guard outcome == .record, sample.fields.pointee.count == count else { continue }
-            for index in 0..<count where types[index] != .string {
-                let field = sample.fields.pointee.view(index)
-                if field.isEmpty || isListed(field, in: nulls) { continue }
-                let candidates = types[index].map { [$0] } ?? FieldType.inferred
-                types[index] = candidates.first { $0.value(of: field, isChosen: false) != nil } ?? .string
-            }
-        }
-        // A column without values so far may still have numbers later, and keeps other text as it is.
-        return types.map { $0 ?? .number }
-    }
-
-    private static func isListed(_ field: ByteView, in texts: [[UInt8]]) -> Bool {
-        texts.contains { text in text.count == field.count && text.withView { $0.equals(field) } }
     }
 
     /// False if the path is taken.
@@ -107,25 +86,19 @@ final class CSVDocumentReader: DocumentReader {
     var line: Int { reader.line }
     var consumed: Int { reader.source.consumed }
 
-    /// The columns by type, such as `number: year, month; string: carrier`.
+    /// The columns by type, and what is surprising about them, as indented lines.
     var typeSummary: String {
-        FieldType.allCases.compactMap { type in
-            let names = columns.filter { $0.type == type && $0.name != "-" }.map {
-                ExtendedJSON.quoted($0.name).dropFirst().dropLast()
-            }
-            return names.isEmpty ? nil : "  \(type.rawValue): \(names.joined(separator: ", "))"
-        }.joined(separator: "\n")
+        let used = columns.filter { $0.name != "-" && ($0.hasValues || !$0.isUnnamed) }
+        var lines: [String] = FieldType.allCases.compactMap { type in
+            let names = used.filter { $0.type == type }.map { ExtendedJSON.quoted($0.name).dropFirst().dropLast() }
+            return names.isEmpty ? nil : "\(type.rawValue): \(names.joined(separator: ", "))"
+        }
+        if used.contains(where: \.hasDefaultNulls) { lines.append("NA is stored as null, except in strings; --null changes that") }
+        return (lines + used.compactMap(\.mixtureNote)).map { "  " + $0 }.joined(separator: "\n")
     }
 
     /// A sentence for each column that has got values of two types.
-    var warnings: [String] {
-        columns.compactMap { column in
-            column.misfitLine.map {
-                "\(reader.source.name):\($0): \(ExtendedJSON.quoted(column.name)) is not a \(column.type.rawValue) here; such values "
-                    + "were stored as strings. --type gives a field one type"
-            }
-        }
-    }
+    var warnings: [String] { columns.compactMap { $0.misfitNote(file: reader.source.name) } }
 
     func next() throws(ImportError) -> DocumentRecord? {
         let content: Result<Document, DocumentError>
@@ -154,30 +127,14 @@ final class CSVDocumentReader: DocumentReader {
                 builder.end(mark)
                 continue
             }
-            // A row without an id gets a new one.
-            if columns[index].name == "_id", reader.fields.pointee.view(index).isEmpty { continue }
-            builder.append(member.name, try value(at: index))
-        }
-    }
-
-    private func value(at index: Int) throws(DocumentError) -> Value {
-        let (field, type, isChosen) = (reader.fields.pointee.view(index), columns[index].type, columns[index].isChosen)
-        let isListed = Self.isListed(field, in: nulls)
-        if type == .string
-            ? isListed && hasChosenNulls && reader.fields.pointee.kind(index) != .quotedEmpty : isListed || field.isEmpty
-        {
-            return .null
-        }
-        if let value = type.value(of: field, isChosen: isChosen) { return value }
-        let text = Value.string(String(decoding: field.buffer, as: UTF8.self))
-        guard !isChosen else {
-            let name = ExtendedJSON.quoted(columns[index].name)
-            throw DocumentError(
-                .typeMismatch,
-                "\(name): expected a value of type \(type.rawValue), got \(ExtendedJSON.excerpt(text))"
+            let field = reader.fields.pointee.view(index)
+            // A row without an id gets a new one, and spreadsheets leave empty columns behind the last one.
+            if field.isEmpty, columns[index].isUnnamed || columns[index].name == "_id" { continue }
+            let isQuoted = reader.fields.pointee.kind(index) == .quotedEmpty
+            builder.append(
+                member.name,
+                try columns[index].value(of: field, isQuoted: isQuoted, line: reader.recordLine, nulls: nulls)
             )
         }
-        if columns[index].misfitLine == nil { columns[index].misfitLine = reader.recordLine }
-        return text
     }
 }

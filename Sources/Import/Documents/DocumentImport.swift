@@ -44,7 +44,7 @@ final class DocumentImport {
             into: identity.map { ImportTable(name: job.options.table, columns: [], identity: $0) }
         )
         // A bad header in any file is refused before the first write.
-        for file in files where !file.isStandardInput { _ = try reader(of: file, job, at: ImportPosition()) }
+        for file in files where !file.isStandardInput { _ = try reader(of: file, job, at: ImportPosition(), infersTypes: false) }
         if identity == nil {
             try await writer?.create()
             identity = try await writer?.identity()
@@ -84,10 +84,14 @@ final class DocumentImport {
         firstID = ObjectID(seconds: UInt32(truncatingIfNeeded: seconds), rest: microseconds << 44 | salt >> 21)
     }
 
-    static func reader(of file: InputFile, _ job: ImportJob, at position: ImportPosition) throws(ImportError) -> any DocumentReader
-    {
+    static func reader(
+        of file: InputFile,
+        _ job: ImportJob,
+        at position: ImportPosition,
+        infersTypes: Bool = true
+    ) throws(ImportError) -> any DocumentReader {
         guard file.format != .csv, file.format != .tsv else {
-            return try CSVDocumentReader(file, environment: job.environment, options: job.options, position: position)
+            return try CSVDocumentReader(file, job, position: position, infersTypes: infersTypes)
         }
         let source = try file.open(job.environment)
         guard file.format != .bson else { return try BSONDumpReader(source, offset: position.offset, line: position.line) }

@@ -1,0 +1,94 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import BSON
+internal import Bytes
+
+/// The texts that stand for null: those of `--null`, or else `NA` outside of string columns.
+struct NullValues {
+    let areChosen: Bool
+    private let texts: [[UInt8]]
+
+    init(_ chosen: [String]?) {
+        areChosen = chosen != nil
+        texts = (chosen ?? ["NA"]).map { Array($0.utf8) }
+    }
+
+    func contains(_ field: ByteView) -> Bool {
+        texts.contains { text in text.count == field.count && text.withView { $0.equals(field) } }
+    }
+}
+
+/// A column of a CSV file that is read as documents.
+///
+/// It has one type, inferred from the first rows: with 01234 in the column, 90210 is a string too.
+struct CSVColumn {
+    let name: String
+    let isUnnamed: Bool
+    private let chosen: FieldType?
+    /// The type of the first sampled value that is no string.
+    private var candidate: FieldType?
+    /// The first sampled value that is not of that type.
+    private var exception: (line: Int, text: String)?
+    private var hasDefaultNull = false
+    /// The first line behind the sample whose value did not fit, and was stored as a string.
+    private var misfitLine: Int?
+
+    init(_ name: String, index: Int, chosen: FieldType?) {
+        self.name = name.isEmpty ? "field\(index + 1)" : name
+        self.chosen = chosen
+        isUnnamed = name.isEmpty
+    }
+
+    /// A column of nothing but `NA` may be Namibia's.
+    ///
+    /// One without values may still get numbers.
+    var type: FieldType { chosen ?? (exception != nil ? .string : candidate ?? (hasDefaultNull ? .string : .number)) }
+    var hasValues: Bool { candidate != nil || exception != nil }
+    var hasDefaultNulls: Bool { hasDefaultNull && type != .string }
+
+    mutating func sample(_ field: ByteView, line: Int, nulls: NullValues) {
+        guard !field.isEmpty, candidate == nil || exception == nil else { return }
+        if nulls.contains(field) {
+            hasDefaultNull = !nulls.areChosen
+        } else if let found = FieldType.inferred.first(where: { $0.value(of: field, isChosen: false) != nil }),
+            found == candidate ?? found
+        {
+            candidate = found
+        } else if exception == nil {
+            exception = (line, ExtendedJSON.excerpt(.string(String(decoding: field.buffer, as: UTF8.self))))
+        }
+    }
+
+    /// - Throws: if the field is not of the type that the user chose.
+    mutating func value(of field: ByteView, isQuoted: Bool, line: Int, nulls: NullValues) throws(DocumentError) -> Value {
+        let type = type
+        let isNull =
+            type == .string ? nulls.areChosen && !isQuoted && nulls.contains(field) : field.isEmpty || nulls.contains(field)
+        if isNull { return .null }
+        if let value = type.value(of: field, isChosen: chosen != nil) { return value }
+        let text = Value.string(String(decoding: field.buffer, as: UTF8.self))
+        guard chosen == nil else {
+            throw DocumentError(
+                .typeMismatch,
+                "\(quotedName): expected a value of type \(type.rawValue), got \(ExtendedJSON.excerpt(text))"
+            )
+        }
+        misfitLine = misfitLine ?? line
+        return text
+    }
+
+    private var quotedName: String { ExtendedJSON.quoted(name) }
+
+    /// Why a column that has numbers is stored as strings.
+    var mixtureNote: String? {
+        guard chosen == nil, let candidate, let exception else { return nil }
+        return
+            "\(quotedName) is not of type \(candidate.rawValue) because of \(exception.text) in line \(exception.line); see --null and --type"
+    }
+
+    func misfitNote(file: String) -> String? {
+        misfitLine.map {
+            "\(file):\($0): \(quotedName) is not a \(type.rawValue) here; such values were stored as strings; see --type"
+        }
+    }
+}
