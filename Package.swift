@@ -190,7 +190,7 @@ let package = Package(
         // Assembly: a node put together with its query languages.
         .target(
             name: "Assembly",
-            dependencies: ["CQL", "CQLProtocol", "Documents", "Environment", "Model", "Node", "Storage"],
+            dependencies: ["BSON", "CQL", "CQLProtocol", "Documents", "Environment", "Model", "Node", "Storage"],
             swiftSettings: settings
         ),
 

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+package import BSON
 package import CQL
 package import CQLProtocol
 package import Documents
@@ -60,6 +61,11 @@ package final class Database: Sendable {
     /// In a cluster, call it once the member is ready.
     package func start(done: @escaping @Sendable () -> Void) {
         batches.start(done: done)
+    }
+
+    /// Runs a MongoDB command for a caller inside the process.
+    package func run(_ request: CommandRequest) async -> Document {
+        await withTaskExecutorPreference(node.shards[0].executor) { await documents.run(request, connection: ConnectionState()) }
     }
 
     /// Stops the periodic jobs.

@@ -68,7 +68,7 @@ extension ImportCommand {
         _ environment: Environment
     ) async throws(ImportError) -> (any DocumentEndpoint)? {
         guard options.isDocuments, !options.dryRun else { return nil }
-        guard arguments.embedded == nil else { throw .usage("--documents needs a node") }
+        if let folder = arguments.embedded { return try EmbeddedImportTarget(folder: folder, environment: environment).documents }
         let port = arguments.documentPort.map(Int.init) ?? DocumentClient.defaultPort
         return DocumentClient(host: arguments.host ?? "127.0.0.1", port: port, timeoutSeconds: 120)
     }

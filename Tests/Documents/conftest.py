@@ -4,6 +4,7 @@
 import itertools
 
 import pytest
+from command_line import Tools
 from nodes import Node, wait_for
 
 DATABASE_NUMBERS = itertools.count()
@@ -32,6 +33,18 @@ def db(client):
     name = f"test{next(DATABASE_NUMBERS)}"
     yield client[name]
     client.drop_database(name)
+
+
+@pytest.fixture
+def remote_tools(node, db, tmp_path):
+    """The shell and the import against the shared node."""
+    return Tools(tmp_path, db.name, node)
+
+
+@pytest.fixture(params=["embedded", "remote"])
+def tools(request, tmp_path):
+    """The shell and the import, on a folder and against the shared node."""
+    return request.getfixturevalue("remote_tools") if request.param == "remote" else Tools(tmp_path, "shop")
 
 
 @pytest.fixture

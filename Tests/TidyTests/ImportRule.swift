@@ -38,7 +38,7 @@ enum ImportRule {
                 "Synchronization",
             ]
         ),
-        ("Assembly", ["CQL", "CQLProtocol", "Documents", "Environment", "Model", "Node", "Storage"]),
+        ("Assembly", ["BSON", "CQL", "CQLProtocol", "Documents", "Environment", "Model", "Node", "Storage"]),
         (
             "Documents",
             ["BSON", "Bytes", "Cluster", "DocumentQuery", "Environment", "Model", "Node", "Storage", "Synchronization"]

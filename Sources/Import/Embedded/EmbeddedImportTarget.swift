@@ -2,6 +2,7 @@
 
 internal import Assembly
 internal import Bytes
+internal import Client
 package import Environment
 import Glibc
 internal import Model
@@ -36,6 +37,9 @@ package final class EmbeddedImportTarget: ImportTarget {
     }
 
     package var name: String { "the embedded database \(folder)" }
+
+    /// The same database, for documents. Closing it closes this target.
+    var documents: LocalEndpoint { LocalEndpoint(place: name, run: database.run, close: close) }
 
     package func hasKeyspace(_ name: String) async throws -> Bool {
         node.schema.keyspaces[name] != nil

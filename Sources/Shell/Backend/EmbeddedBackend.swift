@@ -12,7 +12,7 @@ internal import Storage
 package final class EmbeddedBackend: ShellBackend {
     package let place: String
     package let protocolVersion: Int? = nil
-    package let documents: (any DocumentEndpoint)? = nil
+    package var documents: (any DocumentEndpoint)? { LocalEndpoint(place: place, run: database.run) }
     private let database: Database
     private var processor: QueryProcessor { database.cql }
     private let shards: [ThreadExecutor]
