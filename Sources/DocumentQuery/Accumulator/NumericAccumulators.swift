@@ -15,10 +15,7 @@ final class SumAccumulator: Accumulator {
 
     func add(_ value: Value?) { summation.add(value) }
 
-    func result() -> Value {
-        guard isAverage else { return summation.total }
-        return summation.count == 0 ? .null : ArithmeticOperators.quotient(summation.total, .integer(summation.count))
-    }
+    func result() -> Value { isAverage ? summation.mean ?? .null : summation.total }
 }
 
 /// `$stdDevPop` and `$stdDevSamp`, by Welford's method.

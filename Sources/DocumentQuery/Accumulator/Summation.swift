@@ -37,6 +37,8 @@ struct Summation {
         doubles = sum
     }
 
+    var mean: Value? { count == 0 ? nil : ArithmeticOperators.quotient(total, .integer(count)) }
+
     /// The total in the widest type that was added; a double if integers overflow.
     var total: Value {
         if decimals == nil, !hasDouble, let exact = Int64(exactly: integers) {

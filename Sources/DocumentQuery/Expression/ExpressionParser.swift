@@ -78,7 +78,7 @@ struct ExpressionParser {
         guard text.utf8.count > 1 else { throw DocumentError(16872, "\"$\" is not a field path; use $literal for a dollar sign") }
         let rest = text.droppingBytes(1)
         guard rest.startsWithDollar else { return try variable("CURRENT", ExpressionPath(rest)) }
-        let name = String(decoding: rest.utf8.dropFirst().prefix { $0 != UInt8(ascii: ".") }, as: UTF8.self)
+        let name = rest.droppingBytes(1).firstPathPart
         try Self.checkVariableName(name, isDefinition: false)
         let parts = try ExpressionPath(rest.droppingBytes(1)).parts.dropFirst()
         return try variable(name, parts.isEmpty ? nil : ExpressionPath(parts: Array(parts)))

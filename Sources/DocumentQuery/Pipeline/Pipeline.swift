@@ -2,12 +2,6 @@
 
 package import BSON
 
-/// The other collections of a pipeline's database.
-package protocol CollectionAccess: Sendable {
-    /// The matching documents in the order of an unsorted `find`. A collection that does not exist is empty.
-    func find(in collection: String, filter: Filter) async throws(DocumentError) -> any DocumentStream
-}
-
 /// An aggregation pipeline.
 ///
 /// The caller runs the `leading` stages as a query, so that indexes serve them, and passes the result to `stream`.
@@ -16,6 +10,7 @@ package struct Pipeline: Sendable {
     private static let depthMax = 20
 
     package private(set) var leading: (filter: Filter?, sort: SortOrder?, skip: Int, limit: Int?) = (nil, nil, 0, nil)
+    private let source: SourceStage?
     private var stages: [any Stage]
     /// How many of `stages` are in `leading`.
     private var leadingCount = 0
@@ -34,10 +29,20 @@ package struct Pipeline: Sendable {
         context.pipelineDepth += 1
         self.context = context
         let fields = try specifications.map(StageTable.field)
-        stages = try fields.flatMap { try StageTable.parse($0, context) }
+        if let early = fields.dropLast().first(where: { $0.name == "$out" || $0.name == "$merge" }) {
+            throw DocumentError(40601, "\(early.name) must be the last stage")
+        }
+        source = try fields.first.flatMap { try SourceStage.parsers[$0.name]?($0.value, context) }
+        let parsed = try fields.dropFirst(source == nil ? 0 : 1).flatMap { try StageTable.parse($0, context) }
+        stages = try MatchPushdown.apply(to: parsed, context)
         limitSorts()
-        try takeLeadingStages()
+        if source == nil { try takeLeadingStages() }
     }
+
+    /// Whether it ends in `$out` or `$merge`.
+    ///
+    /// Its stream then writes when it is read, and gives no documents.
+    package var writes: Bool { stages.last is OutStage || stages.last is MergeStage }
 
     /// Whether the order of the documents can show in the result, if there is no leading sort.
     package var needsOrder: Bool { stages.lazy.map(\.ordering).first { $0 != .passes } != .hides }
@@ -52,25 +57,27 @@ package struct Pipeline: Sendable {
         stages[start...].reduce(input) { $1.stream(over: $0, access: access) }
     }
 
-    /// Runs the first stage alone, which must make its own documents.
-    func source(access: any CollectionAccess) -> any DocumentStream { stages[0].stream(over: ArrayStream([]), access: access) }
+    /// The documents of a first stage such as `$documents`, which replace those of the collection; nil if there is no such stage.
+    ///
+    /// - Parameter collection: nil for `{aggregate: 1}`.
+    package func ownInput(of collection: String?, access: any CollectionAccess) throws(DocumentError) -> (any DocumentStream)? {
+        guard (source?.needsCollection ?? true) == (collection != nil) else {
+            let advice = collection == nil ? "name a collection" : "$documents needs {aggregate: 1}"
+            throw DocumentError(.invalidNamespace, "the pipeline cannot run on this target; \(advice)")
+        }
+        return source.map { source in DeferredStream { ArrayStream(try await source.documents(collection ?? "", access)) } }
+    }
 
     /// Runs the whole pipeline on a collection.
     func stream(in collection: String?, access: any CollectionAccess) async throws(DocumentError) -> any DocumentStream {
-        guard let collection else { return stream(from: 0, over: ArrayStream([]), access: access) }
+        if let input = try ownInput(of: collection, access: access) { return stream(from: 0, over: input, access: access) }
         let filter = if let filter = leading.filter { filter } else { try Filter(Document(), context: context) }
-        return stream(
-            from: stages.prefix { $0 is MatchStage }.count,
-            over: try await access.find(in: collection, filter: filter),
-            access: access
-        )
+        let input = try await access.find(in: collection ?? "", filter: filter)
+        return stream(from: stages.prefix { $0 is MatchStage }.count, over: input, access: access)
     }
 
-    /// Tells each sort how many documents a later limit lets through, and moves filters in front of sorts.
+    /// Tells each sort how many documents a later limit lets through.
     private mutating func limitSorts() {
-        for index in stages.indices.dropLast() where stages[index] is SortStage && stages[index + 1] is MatchStage {
-            stages.swapAt(index, index + 1)
-        }
         var needed: Int?
         for index in stages.indices.reversed() {
             switch stages[index] {

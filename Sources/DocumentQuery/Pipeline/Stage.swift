@@ -10,8 +10,14 @@ internal import BSON
 /// `$facet` relies on that to feed several pipelines in turn.
 protocol Stage: Sendable {
     var ordering: StageOrdering { get }
+    /// The top-level fields that it changes, if a filter on other fields may as well come before it.
+    var changedFields: [String]? { get }
 
     func stream(over input: any DocumentStream, access: any CollectionAccess) -> any DocumentStream
+}
+
+extension Stage {
+    var changedFields: [String]? { nil }
 }
 
 /// What the order of a stage's input does to its output.
@@ -30,20 +36,30 @@ enum StageTable {
 
     private static let parsers: [String: Parse] = [
         "$addFields": one(TransformStage.addFields),
+        "$bucket": BucketStage.parse,
+        "$bucketAuto": one(BucketAutoStage.init),
         "$count": one(CountStage.init),
+        "$densify": one(DensifyStage.init),
         "$facet": one(FacetStage.init),
+        "$fill": WindowStage.fill,
+        "$graphLookup": one(GraphLookupStage.init),
         "$group": one(GroupStage.init),
         "$limit": one(LimitStage.init),
         "$lookup": one(LookupStage.init),
         "$match": one(MatchStage.init),
+        "$merge": one(MergeStage.init),
+        "$out": one(OutStage.init),
         "$project": one(TransformStage.project),
+        "$redact": one(RedactStage.init),
         "$replaceRoot": one(TransformStage.replaceRoot),
         "$replaceWith": one(TransformStage.replaceWith),
         "$sample": one(SampleStage.init),
         "$set": one(TransformStage.addFields),
+        "$setWindowFields": one(WindowStage.init),
         "$skip": one(SkipStage.init),
         "$sort": one(SortStage.init),
         "$sortByCount": GroupStage.sortByCount,
+        "$unionWith": one(UnionStage.init),
         "$unset": one(TransformStage.unset),
         "$unwind": one(UnwindStage.init),
     ]
@@ -73,6 +89,7 @@ enum StageTable {
 
     static func parse(_ field: Field, _ context: QueryContext) throws -> [any Stage] {
         if let code = unsupported[field.name] { throw DocumentError(code, "the stage \(field.name) is not supported") }
+        if SourceStage.parsers[field.name] != nil { throw DocumentError(40602, "\(field.name) must be the first stage") }
         guard let parse = parsers[field.name] else { throw DocumentError(40324, "unknown pipeline stage \(field.name.excerpt)") }
         return try parse(field.value, context)
     }

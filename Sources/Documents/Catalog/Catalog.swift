@@ -81,7 +81,7 @@ final class Catalog: Sendable {
 
     private func parsed(_ table: TableSchema, in schema: Schema) throws(DocumentError) -> Collection {
         if let known = cache.withLock({ $0.epoch == schema.epoch ? $0.collections[table.id] : nil }) { return known }
-        let collection = try Collection(table, in: schema)
+        let collection = try Collection(table, in: schema, loadTime: node.environment.clock.microsecondsSinceEpoch() / 1000)
         cache.withLock { cache in
             if cache.epoch < schema.epoch { cache = (schema.epoch, [:]) }
             if cache.epoch == schema.epoch { cache.collections[table.id] = collection }

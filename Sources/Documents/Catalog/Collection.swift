@@ -16,6 +16,8 @@ final class Collection: Sendable {
         ///
         /// Only a cache: scans verify what plans assume.
         let multikeyFields = Atomic<UInt32>(0)
+        /// How many queries of this node have chosen it since `loadTime`.
+        let uses = Atomic<Int64>(0)
 
         init(schema: IndexSchema, definition: IndexDefinition, claims: TableSchema?) {
             self.schema = schema
@@ -37,8 +39,11 @@ final class Collection: Sendable {
     let indexes: [Index]
     /// Those with claims.
     let uniqueIndexes: [Index]
+    /// When the definitions were parsed, in milliseconds since 1970.
+    let loadTime: Int64
 
-    init(_ table: TableSchema, in schema: Schema) throws(DocumentError) {
+    init(_ table: TableSchema, in schema: Schema, loadTime: Int64 = 0) throws(DocumentError) {
+        self.loadTime = loadTime
         let namespace = try Namespace(database: table.keyspace, collection: table.name)
         let definition = CollectionTables.definition(of: table)
         let unreadable = DocumentError(.internalError, "\(namespace) was defined by a newer version of Tholos; upgrade this node")

@@ -78,7 +78,9 @@ final class QueryStream: DocumentStream {
             self.plan = plan
             let order = plan.isSorted ? nil : query.sort
             switch plan.access {
-            case .ids(let ids): return sorted(IDLookup(ids, scan), by: order)
+            case .ids(let ids):
+                collection.indexes[0].uses.wrappingAdd(1, ordering: .relaxed)
+                return sorted(IDLookup(ids, scan), by: order)
             case .collection:
                 guard order == nil, query.needsOrder else { return sorted(TokenScan(scan), by: order) }
                 let stream = IndexStream(OrderedScan(index: collection.indexes[0].schema.id), scan)
@@ -94,7 +96,9 @@ final class QueryStream: DocumentStream {
                 case .multikey(let fields): index.multikeyFields.bitwiseOr(fields, ordering: .relaxed)
                 case .notBuilt where access.index.isID: return try sortedByID(scan)
                 case .notBuilt: indexes.removeAll { $0 === index }
-                case nil: return sorted(stream, by: order)
+                case nil:
+                    index.uses.wrappingAdd(1, ordering: .relaxed)
+                    return sorted(stream, by: order)
                 }
             }
         }

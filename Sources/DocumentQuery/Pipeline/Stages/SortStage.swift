@@ -9,6 +9,7 @@ struct SortStage: Stage {
     private let context: QueryContext
     /// Ties keep their order.
     var ordering: StageOrdering { .shows }
+    var changedFields: [String]? { [] }
 
     init(_ operand: Value, _ context: QueryContext) throws {
         guard let fields = operand.asDocument else { throw DocumentError(15973, "$sort", expected: "a document", got: operand) }
@@ -45,9 +46,21 @@ package final class SortStream: DocumentStream {
 struct Sorter: Collector {
     private var documents: TopK<Document>
     private let context: QueryContext
+    private let then: (([Document]) throws -> [Document])?
     private let key: (Document) throws -> [UInt8]
 
-    init(limit: Int?, context: QueryContext, key: @escaping (Document) throws -> [UInt8]) {
+    /// - Parameters:
+    ///   - limit: how many documents to keep.
+    ///   - context: has the memory limit.
+    ///   - then: makes the result of the sorted documents.
+    ///   - key: bytes that sort as a document does.
+    init(
+        limit: Int?,
+        context: QueryContext,
+        then: (([Document]) throws -> [Document])? = nil,
+        key: @escaping (Document) throws -> [UInt8]
+    ) {
+        self.then = then
         documents = TopK(count: limit ?? .max)
         self.context = context
         self.key = key
@@ -61,5 +74,8 @@ struct Sorter: Collector {
         try context.checkMemory(documents.size, of: "the sort")
     }
 
-    mutating func finish() -> [Document] { documents.sorted() }
+    mutating func finish() throws -> [Document] {
+        let sorted = documents.sorted()
+        return try then?(sorted) ?? sorted
+    }
 }

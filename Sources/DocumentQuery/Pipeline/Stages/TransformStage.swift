@@ -5,6 +5,7 @@ internal import BSON
 /// A stage that turns each document into exactly one other.
 struct TransformStage: Stage {
     let context: QueryContext
+    var changedFields: [String]?
     let transform: @Sendable (Document) throws -> Document
     var ordering: StageOrdering { .passes }
 
@@ -12,7 +13,8 @@ struct TransformStage: Stage {
         guard let fields = operand.asDocument else {
             throw DocumentError(40272, "$addFields", expected: "a document", got: operand)
         }
-        return TransformStage(context: context, transform: try Projection(addFields: fields, context: context).apply)
+        let projection = try Projection(addFields: fields, context: context)
+        return TransformStage(context: context, changedFields: fields.map(\.name.firstPathPart), transform: projection.apply)
     }
 
     static func project(_ operand: Value, _ context: QueryContext) throws -> TransformStage {

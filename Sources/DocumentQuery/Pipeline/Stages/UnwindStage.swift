@@ -8,6 +8,7 @@ struct UnwindStage: Stage {
     private let keepsEmpty: Bool
     private let context: QueryContext
     var ordering: StageOrdering { .passes }
+    var changedFields: [String]? { [path, indexPath].compactMap { $0?.parts[0] } }
 
     init(_ operand: Value, _ context: QueryContext) throws {
         let parameters = Parameters(

@@ -17,6 +17,7 @@ struct Aggregate {
     /// What the leading stages read.
     let input: QueryStream
     let output: any DocumentStream
+    private let writes: Bool
 
     init(_ invocation: Invocation) throws(DocumentError) {
         let (arguments, context) = (invocation.arguments, try invocation.context())
@@ -24,19 +25,16 @@ struct Aggregate {
         namespace =
             hasCollection ? try invocation.namespace() : try Namespace(database: invocation.database, collection: "$cmd.aggregate")
         let pipeline = try Pipeline(stages: arguments.require("pipeline", arguments.array("pipeline")), context: context)
-        guard hasCollection else {
-            throw DocumentError(.invalidNamespace, "{aggregate: 1} is not valid for this pipeline; name a collection")
-        }
+        let access = DatabaseAccess(invocation: invocation, context: context)
+        let ownInput = try pipeline.ownInput(of: hasCollection ? namespace.collection : nil, access: access)
         let all = try Query(filter: nil, hint: arguments.value("hint"), context: context)
         var query = Query(pipeline.leading.filter ?? all.filter, context: context)
         query.hint = all.hint
         (query.sort, query.skip, query.limit) = (pipeline.leading.sort, pipeline.leading.skip, pipeline.leading.limit)
         query.needsOrder = pipeline.needsOrder
         input = QueryStream(query, on: try invocation.service.catalog.source(namespace), invocation.operation)
-        output = pipeline.stream(
-            over: input,
-            access: DatabaseAccess(database: invocation.database, operation: invocation.operation, context: context)
-        )
+        output = pipeline.stream(over: ownInput ?? input, access: access)
+        writes = pipeline.writes
     }
 
     private static func run(_ invocation: Invocation) async throws(DocumentError) -> Document {
@@ -48,19 +46,10 @@ struct Aggregate {
             throw DocumentError(.failedToParse, "aggregate needs the option 'cursor', unless it is explained")
         }
         try options.allow(only: ["batchSize"])
-        let cursor = Cursor(aggregate.output, namespace: aggregate.namespace.description, invocation)
-        return try await invocation.service.cursors.open(cursor, batchSize: try options.count("batchSize"))
-    }
-}
-
-/// The other collections of a pipeline's database.
-struct DatabaseAccess: CollectionAccess {
-    let database: String
-    let operation: Operation
-    let context: QueryContext
-
-    func find(in collection: String, filter: Filter) throws(DocumentError) -> any DocumentStream {
-        let source = try operation.service.catalog.source(try Namespace(database: database, collection: collection))
-        return QueryStream(Query(filter, context: context), on: source, operation)
+        let batchSize = try options.count("batchSize")
+        // The writes are done before the reply, whatever the batch size.
+        let output = aggregate.writes ? ArrayStream(try await aggregate.output.collect()) : aggregate.output
+        let cursor = Cursor(output, namespace: aggregate.namespace.description, invocation)
+        return try await invocation.service.cursors.open(cursor, batchSize: aggregate.writes ? nil : batchSize)
     }
 }

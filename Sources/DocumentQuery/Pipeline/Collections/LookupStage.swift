@@ -26,6 +26,7 @@ struct LookupStage: Stage {
     /// The pipeline with null for its variables.
     private let unbound: Pipeline
     var ordering: StageOrdering { .passes }
+    var changedFields: [String]? { [output.parts[0]] }
 
     init(_ operand: Value, _ context: QueryContext) throws {
         let given = try Self.parameters.read(operand, of: "$lookup")
@@ -158,12 +159,12 @@ private final class Lookup {
     private func open(_ pipeline: Pipeline, keys: [Value]?, upcoming: ArraySlice<Document>) async throws -> any DocumentStream {
         guard let keys, let join = stage.join else { return try await pipeline.stream(in: stage.collection, access: access) }
         let filter = { try Filter(JoinTable.condition(join.foreign, in: keys), context: self.stage.context) }
-        guard let collection = stage.collection else {
-            // The equality applies to the documents of the first stage.
-            let (source, filter) = (pipeline.source(access: access), try filter())
+        if let source = try pipeline.ownInput(of: stage.collection, access: access) {
+            let filter = try filter()
             let matching = FlatMapStream(source, stage.context) { OptionalDocument(try filter.matches($0) ? $0 : nil) }
-            return pipeline.stream(from: 1, over: matching, access: access)
+            return pipeline.stream(from: 0, over: matching, access: access)
         }
+        let collection = stage.collection ?? ""
         while keyCount > 0 {
             if let found = table?.documents(for: keys) { return pipeline.stream(from: 0, over: ArrayStream(found), access: access) }
             var wanted = ValueSet(keys + (table.take()?.keysToKeep ?? []), collator: stage.context.collator)

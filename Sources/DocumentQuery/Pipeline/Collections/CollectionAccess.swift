@@ -1,0 +1,41 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import BSON
+
+/// How a pipeline reaches other collections.
+package protocol CollectionAccess: Sendable {
+    /// The database that the pipeline runs in.
+    var database: String { get }
+    /// The name of this node.
+    var host: String { get }
+
+    /// The matching documents in the order of an unsorted `find`. A collection that does not exist is empty.
+    func find(in collection: String, filter: Filter) async throws(DocumentError) -> any DocumentStream
+
+    /// Runs a command as the pipeline's client, and throws if it fails as a whole.
+    func run(_ command: Document, in database: String) async throws(DocumentError) -> Document
+
+    /// The result of `$indexStats`.
+    func indexStatistics(of collection: String) throws(DocumentError) -> [Document]
+}
+
+extension CollectionAccess {
+    /// Nil if the collection does not exist.
+    func options(of collection: String, in other: String? = nil) async throws -> Document? {
+        let reply = try await run(["listCollections": 1, "filter": ["name": .string(collection)]], in: other ?? database)
+        return firstBatch(of: reply).first.map { $0["options"]?.asDocument ?? Document() }
+    }
+
+    /// The specifications of a collection's indexes; none if it does not exist.
+    func indexes(of collection: String, in database: String) async throws -> [Document] {
+        do { return firstBatch(of: try await run(["listIndexes": .string(collection)], in: database)) } catch
+            where error.code == .namespaceNotFound
+        {
+            return []
+        }
+    }
+
+    private func firstBatch(of reply: Document) -> [Document] {
+        reply["cursor"]?.asDocument?["firstBatch"]?.asArray?.compactMap(\.asDocument) ?? []
+    }
+}

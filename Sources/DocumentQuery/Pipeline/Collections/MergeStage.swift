@@ -1,0 +1,153 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import BSON
+
+/// `$merge`: inserts documents into a collection, or updates those that have the same unique key.
+struct MergeStage: Stage {
+    private static let parameters = Parameters(
+        ["into": .missingField, "on": nil, "whenMatched": nil, "whenNotMatched": nil, "let": nil],
+        notDocument: .typeMismatch,
+        unknown: .unknownField
+    )
+    /// The update for each named mode of `whenMatched`.
+    ///
+    /// For "fail" there is none.
+    private static let updates: [String: [Value]] = [
+        "replace": [["$replaceWith": "$$new"]],
+        "merge": [["$replaceWith": ["$mergeObjects": ["$$ROOT", "$$new"]]]],
+        "keepExisting": [["$replaceWith": "$$ROOT"]],
+    ]
+
+    private let target: OutputCollection
+    private let keyPaths: [ExpressionPath]
+    private let update: [Value]?
+    private let whenNotMatched: String
+    private let variables: [(name: String, value: ExpressionNode)]
+    private let context: QueryContext
+    var ordering: StageOrdering { .shows }
+
+    init(_ operand: Value, _ context: QueryContext) throws {
+        let given = try Self.parameters.read(operand.type == .string ? ["into": operand] : operand, of: "$merge")
+        target = try OutputCollection(given[0] ?? .null, of: "$merge", system: 31319, reserved: 31320)
+        keyPaths = try Self.keyPaths(given[1] ?? "_id")
+        let (matched, unmatched) = (given[2] ?? "merge", given[3].nonNull ?? "insert")
+        update = matched.asArray ?? matched.asString.flatMap { Self.updates[$0] }
+        guard update != nil || matched.asString == "fail" else {
+            let expected = "replace, keepExisting, merge, fail or a pipeline"
+            throw DocumentError(matched.type == .string ? .badValue : 51191, "whenMatched", expected: expected, got: matched)
+        }
+        guard let mode = unmatched.asString, ["insert", "discard", "fail"].contains(mode) else {
+            throw DocumentError(
+                unmatched.type == .string ? .badValue : .typeMismatch,
+                "whenNotMatched",
+                expected: "insert, discard or fail",
+                got: unmatched
+            )
+        }
+        guard mode == "insert" || (update != nil && matched.asString != "keepExisting") else {
+            throw DocumentError(51181, "whenMatched keepExisting and fail need whenNotMatched insert")
+        }
+        whenNotMatched = mode
+        guard let definitions = (given[4].nonNull ?? [:]).asDocument else {
+            throw DocumentError(.typeMismatch, "let", expected: "a document", got: given[4])
+        }
+        guard given[4].nonNull == nil || matched.type == .array else {
+            throw DocumentError(51199, "let needs a pipeline as whenMatched")
+        }
+        guard definitions["new"] ?? "$$ROOT" == "$$ROOT" else { throw DocumentError(51273, "let cannot change the variable new") }
+        var inner = context
+        variables = try definitions.settingField("new", to: "$$ROOT").map { field in
+            try ExpressionParser.checkVariableName(field.name, isDefinition: true)
+            inner.bind(field.name, to: .null)
+            return (field.name, try ExpressionParser(context).parse(field.value))
+        }
+        _ = try UpdatePipeline(update ?? [], context: inner)
+        self.context = context
+    }
+
+    private static func keyPaths(_ given: Value) throws -> [ExpressionPath] {
+        func invalid(_ code: ErrorCode) -> DocumentError {
+            DocumentError(code, "on of $merge", expected: "distinct field names", got: given)
+        }
+        let names = given.asArray ?? [given]
+        guard names.allSatisfy({ $0.type == .string }) else { throw invalid(given.type == .array ? 51134 : 51186) }
+        guard !names.isEmpty else { throw invalid(51187) }
+        guard ValueSet(names, collator: nil).values.count == names.count else { throw invalid(31465) }
+        return try names.compactMap(\.asString).map(ExpressionPath.init)
+    }
+
+    func stream(over input: any DocumentStream, access: any CollectionAccess) -> any DocumentStream {
+        DeferredStream {
+            let database = target.database ?? access.database
+            let allowsNull = try await checkUniqueIndex(in: database, access)
+            try await OutputCollection.forEachBatch(of: input, context) { batch in
+                try await write(batch, filters: batch.map { try filter(for: $0, allowsNull: allowsNull) }, in: database, access)
+            }
+            return ArrayStream([])
+        }
+    }
+
+    /// Returns whether the index also covers documents in which the key is null or missing.
+    private func checkUniqueIndex(in database: String, _ access: any CollectionAccess) async throws -> Bool {
+        let names = keyPaths.map(\.text).sorted()
+        if names == ["_id"] { return true }
+        let unique = try await access.indexes(of: target.name, in: database).filter {
+            $0["unique"].isTruthy && $0["partialFilterExpression"] == nil && $0["key"]?.asDocument?.map(\.name).sorted() == names
+        }
+        guard !unique.isEmpty else { throw DocumentError(51183, "$merge needs a unique index on exactly the fields of on") }
+        return unique.contains { !$0["sparse"].isTruthy }
+    }
+
+    /// Nil if the key includes `_id` and the document has none, so that it matches nothing.
+    private func filter(for document: Document, allowsNull: Bool) throws -> Document? {
+        if document.field("_id") == nil, keyPaths.contains(where: { $0.parts == ["_id"] }) { return nil }
+        return Document(
+            try keyPaths.map { path -> (String, Value) in
+                let value = path.value(in: document)
+                guard value?.type != .array, allowsNull || value.nonNull != nil else {
+                    throw DocumentError(
+                        value?.type == .array ? 51185 : 51132,
+                        "$merge",
+                        expected: "one value in \(path.text.excerpt)",
+                        got: value
+                    )
+                }
+                return (path.text, ["$eq": value ?? .null])
+            }
+        )
+    }
+
+    /// Inserts first: the unique index then tells which documents have a match, also among concurrent writers.
+    private func write(_ batch: [Document], filters: [Document?], in database: String, _ access: any CollectionAccess) async throws
+    {
+        var indexes = Array(batch.indices)
+        var unmatched =
+            whenNotMatched == "fail" ? DocumentError(13113, "$merge found no matching document in \(target.name.excerpt)") : nil
+        if whenNotMatched == "insert" {
+            let insert: Document = [
+                "insert": .string(target.name), "documents": .array(batch.map(Value.document)), "ordered": false,
+            ]
+            let errors = OutputCollection.errors(in: try await access.run(insert, in: database))
+            if let fatal = errors.first(where: { update == nil || $0.error.code != .duplicateKey }) { throw fatal.error }
+            // A duplicate that then matches nothing is one in another unique index.
+            (indexes, unmatched) = (errors.map(\.index), errors.first?.error)
+        }
+        let statements = try indexes.compactMap { index in try filters[index].map { try statement(batch[index], filter: $0) } }
+        var matched = 0
+        if !statements.isEmpty {
+            let reply = try await access.run(["update": .string(target.name), "updates": .array(statements)], in: database)
+            if let first = OutputCollection.errors(in: reply).first { throw first.error }
+            matched = reply["n"].asExactInt32 ?? 0
+        }
+        if let unmatched, matched < indexes.count { throw unmatched }
+    }
+
+    private func statement(_ document: Document, filter: Document) throws -> Value {
+        var constants = context.variables
+        for variable in variables { constants[variable.name] = try variable.value.evaluate(document) ?? .null }
+        return [
+            "q": .document(filter), "u": .array(update ?? []),
+            "c": .document(Document(constants.sorted { $0.key < $1.key }.map { ($0, $1) })),
+        ]
+    }
+}

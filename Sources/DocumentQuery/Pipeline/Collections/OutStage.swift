@@ -1,0 +1,128 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import BSON
+
+/// `$out`: fills a temporary collection that has the target's options and indexes, then renames it to the target.
+struct OutStage: Stage {
+    private let target: OutputCollection
+    private let context: QueryContext
+    var ordering: StageOrdering { .shows }
+
+    init(_ operand: Value, _ context: QueryContext) throws {
+        guard operand.type == .string || operand.type == .document else {
+            throw DocumentError(16990, "$out", expected: "a collection name or {db, coll}", got: operand)
+        }
+        if operand.asDocument?["timeseries"].nonNull != nil {
+            throw DocumentError(.commandNotSupported, "time series collections are not supported")
+        }
+        if let fields = operand.asDocument, fields["db"].nonNull == nil || fields["coll"].nonNull == nil {
+            throw DocumentError(.missingField, "$out", expected: "both db and coll", got: operand)
+        }
+        let name = operand.asDocument.map { Value.document($0.settingField("timeseries", to: nil)) } ?? operand
+        target = try OutputCollection(name, of: "$out", system: 17385, reserved: 31321)
+        self.context = context
+    }
+
+    func stream(over input: any DocumentStream, access: any CollectionAccess) -> any DocumentStream {
+        DeferredStream {
+            let database = target.database ?? access.database
+            let temporary = "tmp.agg_out.\(String(context.random(), radix: 16))"
+            do {
+                try await fill(temporary, in: database, from: input, access)
+                let (from, to) = (database + "." + temporary, database + "." + target.name)
+                _ = try await access.run(["renameCollection": .string(from), "to": .string(to), "dropTarget": true], in: "admin")
+            } catch {
+                _ = try? await access.run(["drop": .string(temporary)], in: database)
+                throw error
+            }
+            return ArrayStream([])
+        }
+    }
+
+    private func fill(
+        _ name: String,
+        in database: String,
+        from input: any DocumentStream,
+        _ access: any CollectionAccess
+    ) async throws {
+        var create = DocumentBuilder()
+        create.append("create", .string(name))
+        create.append(contentsOf: try await access.options(of: target.name, in: database) ?? Document())
+        _ = try await access.run(create.finish(), in: database)
+        let indexes = try await access.indexes(of: target.name, in: database).filter { $0["name"]?.asString != "_id_" }
+        if !indexes.isEmpty {
+            _ = try await access.run(
+                ["createIndexes": .string(name), "indexes": .array(indexes.map(Value.document))],
+                in: database
+            )
+        }
+        try await OutputCollection.forEachBatch(of: input, context) { batch in
+            let reply = try await access.run(
+                ["insert": .string(name), "documents": .array(batch.map(Value.document))],
+                in: database
+            )
+            if let first = OutputCollection.errors(in: reply).first { throw first.error }
+        }
+    }
+}
+
+/// The collection that `$out` or `$merge` writes to.
+struct OutputCollection: Sendable {
+    /// Nil for the pipeline's own.
+    let database: String?
+    let name: String
+
+    /// - Parameters:
+    ///   - given: a name, or a document with `db` and `coll`.
+    ///   - stage: its name, for errors.
+    ///   - system: the code for a system collection.
+    ///   - reserved: the code for an internal database.
+    init(_ given: Value, of stage: String, system: ErrorCode, reserved: ErrorCode) throws {
+        let parameters = Parameters(["db": nil, "coll": nil], notDocument: 51178, unknown: .unknownField)
+        let parts = try parameters.read(given.type == .string ? ["coll": given] : given, of: stage).map(\.nonNull)
+        guard parts.allSatisfy({ $0?.type ?? .string == .string }) else {
+            throw DocumentError(.typeMismatch, stage, expected: "names", got: given)
+        }
+        guard let name = parts[1]?.asString, !name.isEmpty else {
+            let code: ErrorCode = stage == "$out" ? .invalidNamespace : given.type == .string ? 5_786_800 : 5_786_801
+            throw DocumentError(code, stage, expected: "a collection name", got: given)
+        }
+        self.name = name
+        database = parts[0]?.asString.flatMap { $0.isEmpty && stage != "$out" ? nil : $0 }
+        if name.hasPrefix("system.") {
+            throw DocumentError(system, "\(stage) cannot write to the system collection \(name.excerpt)")
+        }
+        if let database, ["admin", "config", "local"].contains(database) {
+            throw DocumentError(reserved, "\(stage) cannot write to the database \(database)")
+        }
+    }
+
+    /// Passes the input on in batches that fit a write command.
+    static func forEachBatch(
+        of input: any DocumentStream,
+        _ context: QueryContext,
+        _ write: ([Document]) async throws -> Void
+    ) async throws {
+        while var rest = try await input.next(wanted: .max)?[...] {
+            while !rest.isEmpty {
+                try context.checkDeadline()
+                var size = 0
+                let batch = rest.prefix(1000).prefix { document in
+                    defer { size += document.size }
+                    return size < Document.sizeMax / 4
+                }
+                try await write(Array(batch))
+                rest = rest.dropFirst(batch.count)
+            }
+        }
+    }
+
+    /// The `writeErrors` of a reply.
+    static func errors(in reply: Document) -> [(index: Int, error: DocumentError)] {
+        (reply["writeErrors"]?.asArray ?? []).compactMap(\.asDocument).map { entry in
+            let details = ["index", "code", "errmsg"].reduce(entry) { $0.settingField($1, to: nil) }
+            let code = ErrorCode(integerLiteral: Int32(entry["code"].asExactInt32 ?? 1))
+            return (entry["index"].asExactInt32 ?? 0, DocumentError(code, entry["errmsg"]?.asString ?? "", details: details))
+        }
+    }
+}

@@ -1,0 +1,71 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import BSON
+
+/// A first stage that makes its own documents instead of reading the collection.
+struct SourceStage: Sendable {
+    typealias Parse = @Sendable (_ operand: Value, QueryContext) throws -> SourceStage
+
+    static let parsers: [String: Parse] = [
+        "$documents": documents, "$collStats": collectionStatistics, "$indexStats": indexStatistics,
+    ]
+
+    let needsCollection: Bool
+    let documents: @Sendable (_ collection: String, any CollectionAccess) async throws -> [Document]
+
+    private static func documents(_ operand: Value, _ context: QueryContext) throws -> SourceStage {
+        let node = try ExpressionParser(context).parse(operand)
+        return SourceStage(needsCollection: false) { _, _ in
+            let value = try node.evaluate(Document())
+            guard let elements = value?.asArray else {
+                throw DocumentError(5_858_203, "$documents", expected: "an array", got: value)
+            }
+            return try elements.map { element in
+                guard let document = element.asDocument else {
+                    throw DocumentError(40228, "$documents", expected: "documents", got: element)
+                }
+                return document
+            }
+        }
+    }
+
+    private static func collectionStatistics(_ operand: Value, _ context: QueryContext) throws -> SourceStage {
+        let given = try Parameters(
+            ["storageStats": nil, "count": nil, "latencyStats": nil, "queryExecStats": nil],
+            notDocument: 5_447_000,
+            unknown: .unknownField
+        ).read(operand, of: "$collStats").map(\.nonNull)
+        for (index, option) in given.enumerated() {
+            guard let option else { continue }
+            guard let fields = option.asDocument else {
+                throw DocumentError(.typeMismatch, "$collStats", expected: "documents as options", got: option)
+            }
+            guard index % 2 == 0 || fields.isEmpty else {
+                throw DocumentError(31170, "$collStats", expected: "{} for this option", got: option)
+            }
+        }
+        let scale = given[0]?.asDocument?["scale"].nonNull ?? 1
+        return SourceStage(needsCollection: true) { collection, access in
+            var result: Document = [
+                "ns": .string(access.database + "." + collection), "host": .string(access.host), "localTime": .date(context.now),
+            ]
+            guard given[0] != nil || given[1] != nil else { return [result] }
+            guard try await access.options(of: collection) != nil else {
+                throw DocumentError(.namespaceNotFound, "$collStats: there is no collection \(collection.excerpt)")
+            }
+            let statistics = try await access.run(["collStats": .string(collection), "scale": scale], in: access.database)
+            if given[0] != nil {
+                result = result.settingField(
+                    "storageStats",
+                    to: .document(statistics.settingField("ok", to: nil).settingField("ns", to: nil))
+                )
+            }
+            return [given[1] == nil ? result : result.settingField("count", to: statistics["count"])]
+        }
+    }
+
+    private static func indexStatistics(_ operand: Value, _: QueryContext) throws -> SourceStage {
+        guard operand.asDocument?.isEmpty == true else { throw DocumentError(28803, "$indexStats", expected: "{}", got: operand) }
+        return SourceStage(needsCollection: true) { collection, access in try access.indexStatistics(of: collection) }
+    }
+}

@@ -1,0 +1,53 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import BSON
+internal import DocumentQuery
+internal import Synchronization
+
+/// The other collections of a pipeline, on behalf of its client.
+struct DatabaseAccess: CollectionAccess {
+    let invocation: Invocation
+    let context: QueryContext
+
+    var database: String { invocation.database }
+    var host: String { invocation.service.settings.process.host }
+
+    func find(in collection: String, filter: Filter) throws(DocumentError) -> any DocumentStream {
+        QueryStream(Query(filter, context: context), on: try source(collection), invocation.operation)
+    }
+
+    func run(_ command: Document, in database: String) async throws(DocumentError) -> Document {
+        var body = DocumentBuilder()
+        body.append(contentsOf: command)
+        body.append("$db", .string(database))
+        if ["insert", "update"].contains(command.first?.name) {
+            for name in ["writeConcern", "bypassDocumentValidation"] {
+                if let field = invocation.arguments.body.field(name) { body.append(field) }
+            }
+        }
+        let inner = try Invocation(
+            CommandRequest(body: body.finish()),
+            connection: invocation.connection,
+            service: invocation.service
+        )
+        let reply = try await inner.command.run(inner)
+        if let unconfirmed = inner.operation.writeConcernError { throw unconfirmed }
+        return reply
+    }
+
+    func indexStatistics(of name: String) throws(DocumentError) -> [Document] {
+        guard case .collection(let collection) = try source(name) else { return [] }
+        return collection.indexes.map { index in
+            let accesses: Value = ["ops": .int64(index.uses.load(ordering: .relaxed)), "since": .date(collection.loadTime)]
+            return [
+                "name": .string(index.definition.name), "key": index.definition.specification["key"] ?? .null,
+                "host": .string(host),
+                "accesses": accesses, "spec": .document(index.definition.specification),
+            ]
+        }
+    }
+
+    private func source(_ collection: String) throws(DocumentError) -> Catalog.Source? {
+        try invocation.service.catalog.source(try Namespace(database: database, collection: collection))
+    }
+}
