@@ -106,6 +106,8 @@ struct Push: Sendable {
         }
     }
 
+    var addsOrSorts: Bool { !values.isEmpty || !order.isEmpty }
+
     func apply(to current: [Value], collator: (any Collator)?) -> [Value] {
         var elements = current
         let start = position.map { $0 < 0 ? max(0, current.count + $0) : min($0, current.count) }

@@ -16,6 +16,8 @@ struct DocumentEditor {
     ///
     /// It stops an update early that would grow too large.
     var pendingSize = 0
+    /// Set by an edit that counts as a modification even if it changes no byte.
+    var countsAsModified = false
 
     /// MongoDB's limit on the nulls that fill the gap before a new array element.
     private static let paddingMax = 1_500_000
@@ -55,11 +57,18 @@ struct DocumentEditor {
         return nil
     }
 
-    private func editLeaf(_ target: UpdateTarget, _ operation: UpdateOperation, inArray: Bool) throws(DocumentError) -> Edit? {
+    private mutating func editLeaf(
+        _ target: UpdateTarget,
+        _ operation: UpdateOperation,
+        inArray: Bool
+    ) throws(DocumentError) -> Edit? {
         let path = operation.path
         var modifier = operation.modifier
         switch modifier {
-        case .unset: return target.field == nil ? nil : .remove
+        case .unset:
+            guard target.field != nil else { return nil }
+            countsAsModified = true
+            return .remove
         case .setOnInsert where !isInsert: return nil
         case .rename(let sourcePath):
             let source = sourcePath.find(in: original)
@@ -73,6 +82,7 @@ struct DocumentEditor {
         let current = try target.reachableField(at: path)
         guard let value = try modifier.value(after: current, at: path, collator: context.collator) else { return nil }
         guard path.components.count + value.depth <= Document.depthMax else { throw StoredDocument.tooDeep }
+        if modifier.alwaysModifies { countsAsModified = true }
         return .set(value)
     }
 

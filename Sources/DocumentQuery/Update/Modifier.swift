@@ -6,6 +6,7 @@ internal import BSON
 enum Modifier: Sendable {
     case set(Value)
     case setOnInsert(Value)
+    case currentDate(Value)
     case unset
     /// The destination of a `$rename`. Its source is an `unset`.
     case rename(from: UpdatePath)
@@ -62,8 +63,8 @@ enum Modifier: Sendable {
     }
 
     private static func currentDate(_ operand: Value, now: Int64) throws(DocumentError) -> Modifier {
-        if operand.type == .bool || operand == ["$type": "date"] { return .set(.date(now)) }
-        if operand == ["$type": "timestamp"] { return .set(StoredDocument.timestamp(at: now)) }
+        if operand.type == .bool || operand == ["$type": "date"] { return .currentDate(.date(now)) }
+        if operand == ["$type": "timestamp"] { return .currentDate(StoredDocument.timestamp(at: now)) }
         throw DocumentError(.badValue, "$currentDate", needs: #"true, {$type: "date"} or {$type: "timestamp"}"#, got: operand)
     }
 
@@ -72,7 +73,7 @@ enum Modifier: Sendable {
     /// The modifiers that need more than the field, `unset` and `rename`, are applied by `DocumentEditor`.
     func value(after current: Field?, at path: UpdatePath, collator: (any Collator)?) throws(DocumentError) -> Value? {
         switch self {
-        case .set(let operand), .setOnInsert(let operand): return operand
+        case .set(let operand), .setOnInsert(let operand), .currentDate(let operand): return operand
         case .unset, .rename: return nil
         case .min(let operand): return current.map { operand.compare($0.value, collator: collator) < 0 } ?? true ? operand : nil
         case .max(let operand): return current.map { operand.compare($0.value, collator: collator) > 0 } ?? true ? operand : nil
@@ -96,6 +97,15 @@ enum Modifier: Sendable {
         }
     }
 
+    /// Whether MongoDB counts a new value as a modification even if it has the bytes of the old one.
+    var alwaysModifies: Bool {
+        switch self {
+        case .currentDate, .increment, .multiply: true
+        case .array(.push(let push)): push.addsOrSorts
+        default: false
+        }
+    }
+
     private static func calculate(
         _ name: String,
         _ current: Value,
@@ -107,7 +117,7 @@ enum Modifier: Sendable {
             throw DocumentError(.badValue, "\(name) overflows the long \(ExtendedJSON.excerpt(current)) at \(path); use a decimal")
         }
         // An equal number of the same type is no change, even with another sign of zero or more trailing zeros.
-        return result.type == current.type && result.compare(current) == 0 ? nil : result
+        return result.type == current.type && !result.isNaN && result.compare(current) == 0 ? nil : result
     }
 }
 

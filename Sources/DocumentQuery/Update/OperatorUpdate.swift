@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import BSON
+internal import Bytes
 
 /// An update of the form `{$operator: {path: operand, …}, …}`.
 struct OperatorUpdate: Sendable {
@@ -56,8 +57,8 @@ struct OperatorUpdate: Sendable {
     }
 
     /// Without a filter, the document is one that an upsert is about to insert.
-    func apply(to document: Document, matchedBy filter: Filter?) throws(DocumentError) -> Document {
-        guard var root else { return document }
+    func apply(to document: Document, matchedBy filter: Filter?) throws(DocumentError) -> Update.Outcome {
+        guard var root else { return (document, false) }
         if let positionalPath {
             guard let position = try filter?.matchedPosition(in: document) else {
                 throw DocumentError(.badValue, "the \"$\" in \(positionalPath) needs a filter that matches an element of an array")
@@ -65,7 +66,9 @@ struct OperatorUpdate: Sendable {
             root = try UpdateNode(root.operations.map { Self.resolve($0, position: position) })
         }
         var editor = DocumentEditor(original: document, arrayFilters: arrayFilters, context: context, isInsert: filter == nil)
-        return try editor.apply(root)
+        let new = try editor.apply(root)
+        if let id = document.field("_id"), new.field("_id")?.bytes.equals(id.bytes) != true { throw .immutable(id) }
+        return (new, editor.countsAsModified || new != document)
     }
 
     private static func resolve(_ operation: UpdateOperation, position: Int) -> UpdateOperation {

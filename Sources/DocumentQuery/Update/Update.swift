@@ -34,17 +34,26 @@ package struct Update: Sendable {
 
     package var isReplacement: Bool { if case .replacement = form { true } else { false } }
 
-    /// The new version of a stored document, ready to store.
+    /// `isModified` is for `nModified`.
     ///
-    /// If nothing changes, it has the same bytes.
-    package func apply(to document: Document, matchedBy filter: Filter) throws(DocumentError) -> Document {
+    /// As in MongoDB, some updates count although they leave the same bytes.
+    package typealias Outcome = (document: Document, isModified: Bool)
+
+    /// The new version of a stored document, ready to store.
+    package func outcome(for document: Document, matchedBy filter: Filter) throws(DocumentError) -> Outcome {
+        let new: Document
         switch form {
-        case .operators(let operators): return try Self.checkSameID(try operators.apply(to: document, matchedBy: filter), document)
+        case .operators(let operators): return try operators.apply(to: document, matchedBy: filter)
         case .replacement(let replacement):
             for field in replacement { try StoredDocument.checkUpdatedName(field.name) }
-            return try replace(document, with: replacement)
-        case .pipeline(let pipeline): return try replace(document, with: try pipeline.apply(to: document))
+            new = replacement
+        case .pipeline(let pipeline): new = try pipeline.apply(to: document)
         }
+        return new == document ? (document, false) : (try replace(document, with: new), true)
+    }
+
+    package func apply(to document: Document, matchedBy filter: Filter) throws(DocumentError) -> Document {
+        try outcome(for: document, matchedBy: filter).document
     }
 
     /// The document that an upsert inserts: the filter's equalities, then the update.
@@ -54,8 +63,7 @@ package struct Update: Sendable {
         let seed = try seed(from: filter)
         switch form {
         case .operators(let operators):
-            let document = try Self.checkSameID(try operators.apply(to: seed, matchedBy: nil), seed)
-            return try StoredDocument.prepare(document, newID: newID)
+            return try StoredDocument.prepare(try operators.apply(to: seed, matchedBy: nil).document, newID: newID)
         case .replacement(let replacement): return try replace(seed, with: replacement, newID: newID)
         case .pipeline(let pipeline): return try replace(seed, with: try pipeline.apply(to: seed), newID: newID)
         }
@@ -100,16 +108,13 @@ package struct Update: Sendable {
             newID: newID
         )
         // An equal number of another type is the same `_id` here, though not for operators.
-        if let oldID, prepared.first?.value.compare(oldID.value) != 0 { throw Self.immutable(oldID) }
+        if let oldID, prepared.first?.value.compare(oldID.value) != 0 { throw .immutable(oldID) }
         return prepared
     }
+}
 
-    private static func checkSameID(_ new: Document, _ old: Document) throws(DocumentError) -> Document {
-        if let id = old.field("_id"), new.field("_id")?.bytes.equals(id.bytes) != true { throw immutable(id) }
-        return new
-    }
-
-    private static func immutable(_ id: Field) -> DocumentError {
+extension DocumentError {
+    static func immutable(_ id: Field) -> DocumentError {
         let reason = "the update would change the immutable _id \(ExtendedJSON.excerpt(id.value))"
         return DocumentError(.immutableField, "\(reason); insert a new document and delete this one")
     }
