@@ -34,6 +34,7 @@ package final class Database: Sendable {
     package let cql: QueryProcessor
     package let documents: DocumentService
     package let batches: BatchReplayer
+    private let notice: @Sendable (String) -> Void
 
     /// Opens the data folder, as `Node.open` does.
     ///
@@ -54,12 +55,14 @@ package final class Database: Sendable {
         cql = QueryProcessor(node: node, system: system, limits: settings.queryLimits, onSchemaChange: settings.onSchemaChange)
         documents = DocumentService(node: node, settings: settings.documents)
         batches = BatchReplayer(node, notice: settings.notice)
+        notice = settings.notice
     }
 
     /// Finishes what a crash interrupted and starts the periodic jobs.
     ///
     /// In a cluster, call it once the member is ready.
     package func start(done: @escaping @Sendable () -> Void) {
+        documents.indexMaintenance.start(documents, notice: notice)
         batches.start(done: done)
     }
 
@@ -72,6 +75,7 @@ package final class Database: Sendable {
     ///
     /// In a cluster, call it before the member stops.
     package func stop() {
+        documents.indexMaintenance.stop()
         batches.stop()
     }
 

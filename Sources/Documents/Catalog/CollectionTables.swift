@@ -43,7 +43,7 @@ package enum CollectionTables {
         return needed.filter { schema.table($0.keyspace, $0.name) == nil }
     }
 
-    static func isHidden(_ table: TableSchema) -> Bool { table.name.utf8.first == UInt8(ascii: "$") }
+    package static func isHidden(_ table: TableSchema) -> Bool { table.name.utf8.first == UInt8(ascii: "$") }
 
     static func definition(of table: TableSchema) -> Document {
         table.collection?.withView { try? Document(validating: $0) } ?? Document()

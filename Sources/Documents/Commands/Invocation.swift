@@ -18,7 +18,7 @@ final class Invocation: Sendable {
     let operation: Operation
     private let sequences: [(name: String, documents: [Document])]
 
-    private static let genericFields: Set<String> = [
+    static let genericFields: Set<String> = [
         "$db", "lsid", "txnNumber", "autocommit", "startTransaction", "readConcern", "writeConcern", "$readPreference",
         "$clusterTime", "apiVersion", "apiStrict", "apiDeprecationErrors", "maxTimeMS", "comment", "$audit", "$client",
         "$queryOptions",

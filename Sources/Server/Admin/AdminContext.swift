@@ -3,6 +3,7 @@
 import AdminProtocol
 import Bytes
 import CQL
+internal import Documents
 internal import Environment
 import Model
 internal import Node
@@ -18,6 +19,7 @@ struct NamedPool: Sendable {
 /// What the admin commands work on.
 final class AdminContext: Sendable {
     let node: Node
+    let documents: DocumentService
     let system: SystemContext
     let concurrentCompactors: Int
     /// Nanoseconds of the monotonic clock.
@@ -30,14 +32,15 @@ final class AdminContext: Sendable {
     private let drained = Mutex(false)
 
     init(
-        node: Node,
+        documents: DocumentService,
         system: SystemContext,
         concurrentCompactors: Int,
         cluster: ClusterPart?,
         clients: ServedClients,
         pools: [NamedPool]
     ) {
-        self.node = node
+        self.documents = documents
+        node = documents.node
         self.system = system
         self.concurrentCompactors = concurrentCompactors
         self.cluster = cluster

@@ -1,8 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import AdminProtocol
+internal import BSON
 import CQL
 import CQLProtocol
+internal import Documents
 internal import Environment
 import Foundation
 import Model
@@ -71,7 +73,7 @@ extension NodeCommand {
             throw AdminFailure(.badRequest, "\(name) is a materialized view; a snapshot of its table has all that there is")
         }
         // They are made of the others.
-        tables.removeAll { $0.view != nil }
+        tables.removeAll { $0.view != nil || CollectionTables.isHidden($0) }
         let parts = tables.map { Snapshots.Table(schema: $0, statements: statements(of: $0)) }
         let error = await withCheckedContinuation { continuation in
             context.node.takeSnapshot(name, of: parts) { continuation.resume(returning: $0) }
@@ -83,6 +85,7 @@ extension NodeCommand {
 
     /// What makes a table that can take the files.
     static func statements(of table: TableSchema) -> String {
+        guard table.collection == nil else { return "-- A collection of documents; restoresnapshot creates it.\n" }
         var all = table.userTypes.map { SchemaText.type($0, ifNotExists: true) }
         all.append(SchemaText.table(table, withInternals: true))
         all += table.indexes.sorted { $0.name < $1.name }.map { SchemaText.index($0, of: table) }
@@ -151,6 +154,7 @@ extension NodeCommand {
         }
         guard !latest.isEmpty else { try await refuse(name, keyspaces, context) }
         var restored = SnapshotRestored(tables: [], sstables: 0, milliseconds: 0)
+        var problems: [String] = []
         for (table, facts) in latest.sorted(by: { $0.key < $1.key }) {
             let isThere = context.node.schema.table(facts.keyspace, facts.table) != nil
             let result = await withCheckedContinuation { continuation in
@@ -165,11 +169,30 @@ extension NodeCommand {
                 throw AdminFailure(.failed, "\(done)\(error)")
             }
             restored.tables.append(table)
+            if let error = try await rebuildClaims(facts, context) { problems.append("\(table): \(error.message)") }
             if isThere { continue }
             context.clients.tell(SchemaNotice(.created, keyspace: facts.keyspace, target: .table(facts.table)))
         }
+        guard problems.isEmpty else {
+            throw AdminFailure(.failed, "the snapshot was restored, but " + problems.joined(separator: "; "))
+        }
         restored.milliseconds = context.millisecondsSince(begin)
         return restored
+    }
+
+    /// Snapshots have no hidden tables, so a restored collection's are made from its documents. Returns why that failed.
+    private static func rebuildClaims(
+        _ facts: SnapshotFacts,
+        _ context: AdminContext
+    ) async throws(AdminFailure) -> DocumentError? {
+        let table = try await context.onSnapshots { (snapshots) throws(SnapshotError) in try snapshots.contents(of: facts).table }
+        guard table.collection != nil else { return nil }
+        do throws(DocumentError) {
+            try await context.documents.rebuildClaims(of: table.id, all: true)
+            return nil
+        } catch {
+            return error
+        }
     }
 
     /// A moment as ISO 8601 has it, in UTC.

@@ -94,7 +94,7 @@ package final class NodeServer: Sendable {
         tell(of: node, notice)
         let cluster = try await ClusterPart.start(configuration, node, loops, notice: notice)
         let context = AdminContext(
-            node: node,
+            documents: database.documents,
             system: database.system,
             concurrentCompactors: compactors(configuration, processorCount),
             cluster: cluster,

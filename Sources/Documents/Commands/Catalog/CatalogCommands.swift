@@ -89,14 +89,18 @@ enum CatalogCommands {
     private static func collMod(_ invocation: Invocation) async throws(DocumentError) -> Document {
         let namespace = try invocation.namespace()
         let changes = try CollectionOptions.parse(invocation.arguments)
+        let indexChange = try invocation.arguments.document("index").map(IndexChange.init)
+        let reply = Collected(Document())
         try await invocation.service.catalog.change { (schema) throws(DocumentError) in
             let collection = try Catalog.existing(namespace, in: schema)
             let kept = collection.options.filter { changes.field($0.name) == nil }
             let options = Document((kept + changes).map { ($0.name, $0.value) })
-            return changes.isEmpty
-                ? [] : [.putTable(collection.table.changing(collection: CollectionTables.definition(options: options)))]
+            guard !changes.isEmpty || indexChange != nil else { return [] }
+            let (table, fields) = try indexChange?.apply(to: collection) ?? (collection.table, Document())
+            reply.change { $0 = fields }
+            return [.putTable(table.changing(collection: CollectionTables.definition(options: options)))]
         }
-        return Document()
+        return reply.value
     }
 
     private static func drop(_ invocation: Invocation) async throws(DocumentError) -> Document {

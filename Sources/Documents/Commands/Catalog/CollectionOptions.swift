@@ -59,7 +59,6 @@ enum CollectionOptions {
             (isClustered, "clustered collections"),
             (try member("enabled", of: "changeStreamPreAndPostImages")?.isTruthy == true, "change streams"),
             (try arguments.document("encryptedFields") != nil, "encrypted fields"),
-            (try arguments.document("index") != nil, "changes of an index"),
         ]
         if let feature = asked.first(where: \.isAsked)?.feature {
             throw DocumentError(.notImplemented, "\(arguments.owner): \(feature) are not supported")

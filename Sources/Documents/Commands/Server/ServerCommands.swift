@@ -23,6 +23,7 @@ enum ServerCommands {
         Command("connectionStatus", fields: ["showPrivileges"], run: connectionStatus),
         Command("logout", fields: []) { _ in Document() },
         Command("getParameter", isAdminOnly: true, run: getParameter),
+        Command("setParameter", isAdminOnly: true, run: setParameter),
         Command("getDefaultRWConcern", fields: ["inMemory"], isAdminOnly: true) { _ in defaultConcerns },
         Command("listCommands") { _ in listCommands() },
     ]
@@ -82,6 +83,7 @@ enum ServerCommands {
             "maxBSONDepth": .integer(Validator.depthMax),
             "quiet": false,
             "requireApiVersion": false,
+            ttlInterval: .integer(invocation.service.indexMaintenance.intervalSeconds),
         ]
         let options = Arguments(invocation.subject.asDocument ?? Document(), of: "getParameter")
         let wantsAll = try options.bool("allParameters") == true || invocation.subject == "*"
@@ -90,7 +92,30 @@ enum ServerCommands {
             throw DocumentError(.invalidOptions, "no such parameter; {getParameter: '*'} lists those that exist")
         }
         guard try options.bool("showDetails") == true else { return Document(wanted.map { ($0.name, $0.value) }) }
-        return Document(wanted.map { ($0.name, ["value": $0.value, "settableAtRuntime": false, "settableAtStartup": false]) })
+        return Document(
+            wanted.map { field in
+                let isSettable = Value.bool(field.name == ttlInterval)
+                return (field.name, ["value": field.value, "settableAtRuntime": isSettable, "settableAtStartup": false])
+            }
+        )
+    }
+
+    private static let ttlInterval = "ttlMonitorSleepSecs"
+
+    /// Changes a parameter of this node until it stops.
+    private static func setParameter(_ invocation: Invocation) throws(DocumentError) -> Document {
+        let other = invocation.arguments.body.dropFirst().first {
+            $0.name != ttlInterval && !Invocation.genericFields.contains($0.name)
+        }
+        guard other == nil, let seconds = try invocation.arguments.integer(ttlInterval) else {
+            throw DocumentError(.invalidOptions, "\(ttlInterval) is the only parameter that can be set")
+        }
+        guard (1...Int(Int32.max)).contains(seconds) else {
+            throw DocumentError(.badValue, "\(ttlInterval) must be between 1 and \(Int32.max), got \(seconds)")
+        }
+        let maintenance = invocation.service.indexMaintenance
+        defer { maintenance.intervalSeconds = seconds }
+        return ["was": .integer(maintenance.intervalSeconds)]
     }
 
     private static func listCommands() -> Document {
