@@ -21,6 +21,7 @@ final class Operation: Sendable {
     /// Whether a lone node syncs its commit log before it answers, even if `commitlog_sync` is periodic.
     let isDurable: Bool
     let retry: RetryID?
+    let bypassesValidation: Bool
     /// A write goes on when its client is gone; a read stops.
     private let isWrite: Bool
     /// On the monotonic clock; `.max` for none.
@@ -35,13 +36,15 @@ final class Operation: Sendable {
         commitLevel: Consistency = .quorum,
         isDurable: Bool = false,
         retry: RetryID? = nil,
-        isWrite: Bool = false
+        isWrite: Bool = false,
+        bypassesValidation: Bool = false
     ) {
         self.service = service
         self.readLevel = isWrite ? .quorum : readLevel
         self.commitLevel = commitLevel
         self.isDurable = isDurable
         self.retry = retry
+        self.bypassesValidation = bypassesValidation
         self.isWrite = isWrite
         deadline = Atomic(timeLimit.map { service.node.environment.clock.monotonicNanoseconds() + $0 } ?? .max)
     }

@@ -35,6 +35,7 @@ final class Collection: Sendable {
     let receipts: TableSchema
     /// As `listCollections` shows them.
     let options: Document
+    let validator: DocumentValidator?
     /// `_id_` is the first.
     let indexes: [Index]
     /// Those with claims.
@@ -54,6 +55,7 @@ final class Collection: Sendable {
         self.table = table
         self.receipts = receipts
         options = definition["options"]?.asDocument ?? Document()
+        validator = try DocumentValidator(options: options)
         indexes = try table.indexes.map { (index) throws(DocumentError) in
             guard let definition = index.definition.flatMap(IndexDefinition.init(stored:)) else { throw unreadable }
             let claims = schema.table(table.keyspace, CollectionTables.claimsName(of: table, index: index.id))

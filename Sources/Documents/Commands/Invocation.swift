@@ -52,7 +52,8 @@ final class Invocation: Sendable {
             commitLevel: writeConcern.level,
             isDurable: writeConcern.isDurable || read.isDurable,
             retry: try Self.retry(generic, session: session),
-            isWrite: command.isWrite
+            isWrite: command.isWrite,
+            bypassesValidation: try arguments.flag("bypassDocumentValidation") == true
         )
     }
 

@@ -33,6 +33,7 @@ final class ScanContext: Sendable {
         return { [self] _, fragment in
             guard let bytes = DocumentRow.bytes(in: fragment) else { return false }
             do throws(DocumentError) {
+                try operation.checkDeadline()
                 return try filter.matches(Document(borrowing: bytes))
             } catch {
                 failure.withLock { $0 = $0 ?? DocumentError(error.code, error.message) }

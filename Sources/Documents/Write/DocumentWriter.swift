@@ -31,7 +31,10 @@ final class DocumentWriter {
     ///
     /// Throws if the node or the cluster fails, and then any of the changes may have been applied.
     func apply(_ changes: [DocumentChange], isOrdered: Bool) async throws(DocumentError) -> [Outcome] {
-        let changes = identified(changes)
+        var changes = identified(changes)
+        if let validator = collection.validator, !operation.bypassesValidation {
+            changes = changes.map { $0.validated(by: validator) }
+        }
         var outcomes: [Outcome] = []
         var size = Self.batchMax
         while outcomes.count < changes.count {

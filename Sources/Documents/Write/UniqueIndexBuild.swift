@@ -17,6 +17,10 @@ struct UniqueIndexBuild {
     /// Marks the index as checked, or throws 11000; then the caller removes the index.
     func run() async throws(DocumentError) {
         guard let table = index.claims, !index.isUniquenessChecked else { return }
+        // A write that was accepted just before the index existed has no claims, and may not be committed yet.
+        if let coordinator = operation.service.node.coordinator, !coordinator.view.isAlone {
+            await operation.pause(min(coordinator.options.casTimeout, 2_000_000_000))
+        }
         var request = ScanRequest(collection.table, at: .quorum)
         request.rowsMax = 512
         while true {

@@ -30,6 +30,10 @@ enum CollectionOptions {
         // Dumps of old servers have it, and MongoDB gives it no meaning any more.
         _ = try arguments.integer("flags")
         var kept = DocumentBuilder()
+        if let validator = try arguments.document("validator") {
+            _ = try DocumentValidator(options: ["validator": .document(validator)])
+            kept.append("validator", .document(validator))
+        }
         // These are addressed to storage engines by name. They are kept so that a dump restores to MongoDB as it was.
         for name in ["storageEngine", "indexOptionDefaults"] {
             if let options = try arguments.document(name), !options.isEmpty { kept.append(name, .document(options)) }
@@ -54,7 +58,6 @@ enum CollectionOptions {
             (try arguments.flag("capped") == true, "capped collections"),
             (try member("timeField", of: "timeseries") != nil, "time series collections"),
             (try arguments.string("viewOn") != nil, "views"),
-            (try arguments.document("validator")?.isEmpty == false, "validators"),
             (try member("locale", of: "collation") ?? "simple" != "simple", "collations other than {locale: 'simple'}"),
             (isClustered, "clustered collections"),
             (try member("enabled", of: "changeStreamPreAndPostImages")?.isTruthy == true, "change streams"),
