@@ -88,7 +88,7 @@ final class DocumentConnectionHandler: ChannelDuplexHandler, ServedConnection, @
     }
 
     func read(context: ChannelHandlerContext) {
-        isReadDue = inputCount >= Self.shortMax && !isLongMessageArriving
+        isReadDue = inputCount >= Self.shortMax && !isMessageArriving
         if !isReadDue { context.read() }
     }
 
@@ -126,7 +126,7 @@ final class DocumentConnectionHandler: ChannelDuplexHandler, ServedConnection, @
 
     private var inputCount: Int { input?.readableBytes ?? 0 }
 
-    private var isLongMessageArriving: Bool { running == nil && (admitted?.memory ?? 0) > Self.shortMax }
+    private var isMessageArriving: Bool { running == nil && admitted != nil }
 
     private func nextMessage() throws(WireError) -> WireMessage? {
         if admitted == nil { try admit() }
@@ -135,7 +135,7 @@ final class DocumentConnectionHandler: ChannelDuplexHandler, ServedConnection, @
             let missing = size.length - inputCount
             input?.discardReadBytes()
             input?.reserveCapacity(minimumWritableBytes: missing)
-            if isLongMessageArriving { watchClient() }
+            watchClient()
             return nil
         }
         // The channel reuses its buffer only if nobody else holds it.
@@ -219,7 +219,7 @@ final class DocumentConnectionHandler: ChannelDuplexHandler, ServedConnection, @
         _ = reader.hasTakenMore(unread: unreadByteCount)
         stallTimer = eventLoop.scheduleTask(in: stallTimeout) { [self] in
             stallTimer = nil
-            guard isLongMessageArriving || unreadByteCount > 0 else { return }
+            guard isMessageArriving || unreadByteCount > 0 else { return }
             let isAlive = reader.hasTakenMore(unread: unreadByteCount) || (takenCount, inputCount) != received
             if isAlive { watchClient() } else { context?.close(promise: nil) }
         }

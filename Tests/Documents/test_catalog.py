@@ -16,7 +16,7 @@ def error_code(database, *command, **fields):
 
 
 def test_collections_of_any_name_are_listed_and_dropped(client, db):
-    names = ["a.b", "../up", "Case", "case", "with space", "ünï/cödé", "x" * 200]
+    names = ["a.b", "/a/b", "Case", "case", "with space", "ünï/cödé", "x" * 200]
     for name in names:
         db[name].insert_one({"_id": name})
     assert sorted(db.list_collection_names()) == sorted(names)
@@ -88,6 +88,7 @@ def test_statistics_and_validate(node, db):
     assert collection["storageSize"] > 0 < collection["indexSizes"]["tags_1"]
     assert (database["collections"], database["objects"], database["dataSize"]) == (1, 100, size / 2)
     assert db.command("dataSize", db.c.full_name)["size"] == size
+    assert db.command("dataSize", db.c.full_name, min={"_id": 10}, max={"_id": 30})["numObjects"] == 20
     report = db.validate_collection("c")
     assert (report["valid"], report["nrecords"], report["keysPerIndex"]) == (True, 100, {"_id_": 100, "tags_1": 100})
     assert error_code(db, "dbStats", scale=0) == 2

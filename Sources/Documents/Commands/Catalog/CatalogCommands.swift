@@ -32,10 +32,14 @@ enum CatalogCommands {
         let sizes = isNameOnly ? nil : await DiskUsage(of: invocation.service.node)
         var listed: [Value] = []
         var total = 0
-        for name in catalog.databases {
-            let size = catalog.tables(of: name).reduce(0) { $0 + (sizes?.size(of: $1) ?? 0) }
-            let entry: Document =
-                isNameOnly ? ["name": .string(name)] : ["name": .string(name), "sizeOnDisk": .long(size), "empty": false]
+        // Clients expect `admin` on every server.
+        for name in Set(catalog.databases + ["admin"]).sorted() {
+            let tables = catalog.tables(of: name)
+            let size = tables.reduce(0) { $0 + (sizes?.size(of: $1) ?? 0) }
+            let fields: [(String, Value)] = [
+                ("name", .string(name)), ("sizeOnDisk", .long(size)), ("empty", .bool(tables.isEmpty)),
+            ]
+            let entry = Document(isNameOnly ? fields.prefix(1) : fields[...])
             guard try filter.matches(entry) else { continue }
             listed.append(.document(entry))
             total += size

@@ -23,6 +23,9 @@ struct Rename: Sendable {
         guard !source.description.utf8.elementsEqual(target.description.utf8) else {
             throw DocumentError(.illegalOperation, "\(source) cannot be renamed to itself")
         }
+        if let reserved = [source, target].first(where: { $0.collection.hasPrefix("system.") }) {
+            throw DocumentError(.illegalOperation, "\(reserved): names that start with 'system.' cannot be part of a rename")
+        }
         do throws(DocumentError) {
             try target.checkCreatable()
         } catch {

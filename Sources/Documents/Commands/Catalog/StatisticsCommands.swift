@@ -14,7 +14,7 @@ enum StatisticsCommands {
         Command("dbStats", "dbstats", fields: ["scale", "freeStorage"], run: dbStats),
         Command("collStats", "collstats", fields: ["scale"], run: collStats),
         Command("dataSize", "datasize", fields: ["keyPattern", "min", "max", "estimate"], run: dataSize),
-        Command("validate") { (invocation) throws(DocumentError) in try await Validation.run(invocation) },
+        Command("validate") { (invocation) throws(DocumentError) in try await ValidateCommand.run(invocation) },
     ]
 
     private struct Sizes {
@@ -26,17 +26,21 @@ enum StatisticsCommands {
 
         var indexTotal: Int { indexes.reduce(0) { $0 + $1.size } }
 
-        /// Adds a collection or a CQL table; its size on disk only if `disk` is given.
-        mutating func add(_ namespace: Namespace, disk: DiskUsage?, _ invocation: Invocation) async throws(DocumentError) {
-            guard let source = try invocation.service.catalog.source(namespace) else { return }
-            var query = try Query(filter: nil, context: invocation.operation.context)
+        /// Adds the documents that a query finds.
+        mutating func scan(_ query: Query, on source: Catalog.Source?, _ invocation: Invocation) async throws(DocumentError) {
+            var query = query
             query.needsOrder = false
             let stream = QueryStream(query, on: source, invocation.operation)
             while let documents = try await stream.next(wanted: .max) {
                 count += documents.count
                 data += documents.reduce(0) { $0 + $1.size }
             }
-            guard let disk else { return }
+        }
+
+        /// Adds a collection or a CQL table.
+        mutating func add(_ namespace: Namespace, disk: DiskUsage, _ invocation: Invocation) async throws(DocumentError) {
+            guard let source = try invocation.service.catalog.source(namespace) else { return }
+            try await scan(Query(filter: nil, context: invocation.operation.context), on: source, invocation)
             switch source {
             case .table(let table): storage += disk.size(of: table)
             case .collection(let collection):
@@ -97,14 +101,18 @@ enum StatisticsCommands {
     private static func dataSize(_ invocation: Invocation) async throws(DocumentError) -> Document {
         let arguments = invocation.arguments
         let namespace = try Namespace(arguments.require("dataSize", arguments.string("dataSize")))
-        _ = try (arguments.document("keyPattern"), arguments.flag("estimate"))
-        guard try arguments.document("min") == nil, try arguments.document("max") == nil else {
-            throw DocumentError(.notImplemented, "dataSize: min and max are not supported; sum $bsonSize in an aggregation")
+        _ = try arguments.flag("estimate")
+        var query = try Query(filter: nil, context: invocation.operation.context)
+        (query.min, query.max) = try (arguments.document("min"), arguments.document("max"))
+        guard (query.min == nil) == (query.max == nil) else {
+            throw DocumentError(.badValue, "dataSize needs both min and max, or neither")
         }
+        let keyPattern = try arguments.document("keyPattern")
+        if let min = query.min { query.hint = .document(keyPattern ?? Document(min.map { ($0.name, 1) })) }
         let clock = invocation.operation.environment.clock
         let start = clock.monotonicNanoseconds()
         var sizes = Sizes()
-        try await sizes.add(namespace, disk: nil, invocation)
+        try await sizes.scan(query, on: invocation.service.catalog.source(namespace), invocation)
         let milliseconds = Int((clock.monotonicNanoseconds() - start) / 1_000_000)
         return ["size": .long(sizes.data), "numObjects": .long(sizes.count), "millis": .long(milliseconds), "estimate": false]
     }

@@ -18,7 +18,7 @@ enum ServerCommands {
         Command("isMaster", "ismaster") { (invocation) throws(DocumentError) in try hello(invocation, role: "ismaster") },
         Command("isdbgrid") { ["isdbgrid": 1, "hostname": .string($0.service.settings.process.host)] },
         Command("ping") { _ in Document() },
-        Command("buildInfo", "buildinfo") { _ in buildInfo },
+        Command("buildInfo", "buildinfo", fields: []) { _ in buildInfo },
         Command("whatsmyuri") { ["you": .string($0.connection.client)] },
         Command("connectionStatus", fields: ["showPrivileges"], run: connectionStatus),
         Command("logout", fields: []) { _ in Document() },
@@ -86,6 +86,7 @@ enum ServerCommands {
             ttlInterval: .integer(invocation.service.indexMaintenance.intervalSeconds),
         ]
         let options = Arguments(invocation.subject.asDocument ?? Document(), of: "getParameter")
+        try options.allow(only: ["allParameters", "showDetails"])
         let wantsAll = try options.bool("allParameters") == true || invocation.subject == "*"
         let wanted = parameters.filter { wantsAll || invocation.arguments.body.field($0.name) != nil }
         guard !wanted.isEmpty else {

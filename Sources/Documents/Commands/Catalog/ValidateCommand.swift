@@ -8,7 +8,7 @@ internal import Storage
 /// `validate`: checks that every document is well-formed, and that each index finds as many documents as have terms in it.
 ///
 /// It takes no lock, so writes during the check can show as differences.
-enum Validation {
+enum ValidateCommand {
     static func run(_ invocation: Invocation) async throws(DocumentError) -> Document {
         let namespace = try invocation.namespace()
         guard let collection = try invocation.service.catalog.collection(namespace) else {
@@ -46,7 +46,7 @@ enum Validation {
             if found != wanted {
                 errors.append("index \(name) finds \(found) of \(wanted) documents; validate again without writes")
             }
-            details.append(name, ["valid": .bool(found == wanted)])
+            details.append(name, ["valid": .bool(found == wanted), "spec": .document(index.definition.specification)])
         }
         let keys = zip(collection.indexes, expected).map { ($0.definition.name, Value.integer($1.keys)) }
         return [
@@ -54,7 +54,7 @@ enum Validation {
             "nInvalidDocuments": .integer(invalid), "nNonCompliantDocuments": 0, "nrecords": .integer(count),
             "nIndexes": .integer(keys.count), "keysPerIndex": .document(Document(keys)),
             "indexDetails": .document(details.finish()),
-            "valid": .bool(errors.isEmpty), "repaired": false, "warnings": .array(warnings.map(Value.string)),
+            "valid": .bool(errors.isEmpty), "repaired": false, "repairMode": "None", "warnings": .array(warnings.map(Value.string)),
             "errors": .array(errors.map(Value.string)),
         ]
     }
