@@ -63,6 +63,7 @@ def test_rename_keeps_documents_and_indexes(client, db, suffix):
     documents = [{"_id": n, "u": -n} for n in range(50)]
     db.old.insert_many(documents)
     db.old.create_index("u", unique=True)
+    db.command("collMod", "old", validator={"u": {"$lt": 0}})
     indexes = db.old.index_information()
     new = client[db.name + suffix].new
     new.insert_one({"_id": "replaced"})
@@ -71,6 +72,7 @@ def test_rename_keeps_documents_and_indexes(client, db, suffix):
     client.admin.command(rename | {"dropTarget": True})
     assert error_code(client.admin, rename) == 26
     assert (list(new.find()), new.index_information()) == (documents, indexes)
+    assert new.options()["validator"] == {"u": {"$lt": 0}}
     assert set(db.list_collection_names() + new.database.list_collection_names()) == {"new"}
     with pytest.raises(DuplicateKeyError):
         new.insert_one({"u": -1})

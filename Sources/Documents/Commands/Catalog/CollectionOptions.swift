@@ -19,11 +19,14 @@ enum CollectionOptions {
 
     /// The options that the collection keeps and `listCollections` shows.
     static func parse(_ arguments: Arguments) throws(DocumentError) -> Document {
+        var sizes: [String] = []
+        for name in ["size", "max", "cappedSize", "cappedMax"] where try arguments.integer(name) != nil { sizes.append(name) }
         try refuseUnsupported(arguments)
-        for (name, needs) in [("size", "capped"), ("max", "capped"), ("cappedSize", "capped"), ("cappedMax", "capped")]
-            + [("expireAfterSeconds", "time series or clustered")] where try arguments.integer(name) != nil
-        {
-            throw DocumentError(.invalidOptions, "\(name) applies to \(needs) collections only, which are not supported")
+        if let name = sizes.first {
+            throw DocumentError(.invalidOptions, "\(name) is for capped collections, which are not supported")
+        }
+        guard try arguments.integer("expireAfterSeconds") == nil else {
+            throw DocumentError(.invalidOptions, "expireAfterSeconds is for time series and clustered collections; use a TTL index")
         }
         guard try arguments.array("pipeline") == nil else { throw DocumentError(.invalidOptions, "pipeline needs viewOn") }
         if let index = try arguments.document("idIndex") { try checkIDIndex(index) }
@@ -53,6 +56,10 @@ enum CollectionOptions {
             guard let options = try arguments.document(name) else { return nil }
             return try arguments.require("\(name).\(field)", options[field])
         }
+        let images = try arguments.document("changeStreamPreAndPostImages").map {
+            Arguments($0, of: "changeStreamPreAndPostImages")
+        }
+        try images?.allow(only: ["enabled"])
         let isClustered = arguments.value("clusteredIndex")?.isTruthy == true
         let asked: [(isAsked: Bool, feature: String)] = [
             (try arguments.flag("capped") == true, "capped collections"),
@@ -60,7 +67,7 @@ enum CollectionOptions {
             (try arguments.string("viewOn") != nil, "views"),
             (try member("locale", of: "collation") ?? "simple" != "simple", "collations other than {locale: 'simple'}"),
             (isClustered, "clustered collections"),
-            (try member("enabled", of: "changeStreamPreAndPostImages")?.isTruthy == true, "change streams"),
+            (try images?.require("enabled", images?.bool("enabled")) == true, "change streams"),
             (try arguments.document("encryptedFields") != nil, "encrypted fields"),
         ]
         if let feature = asked.first(where: \.isAsked)?.feature {
@@ -70,7 +77,9 @@ enum CollectionOptions {
 
     /// Restores name the index that every collection has.
     private static func checkIDIndex(_ index: Document) throws(DocumentError) {
-        guard let key = index["key"]?.asDocument, index["name"]?.asString != nil else {
+        let fields = Arguments(index, of: "idIndex")
+        _ = try (fields.integer("v"), fields.document("collation"))
+        guard let key = try fields.document("key"), try fields.string("name") != nil else {
             throw DocumentError(.failedToParse, "idIndex needs the fields key and name")
         }
         guard IndexDefinition.id.hasKeyPattern(key) else { throw DocumentError(.badValue, "idIndex.key must be {_id: 1}") }

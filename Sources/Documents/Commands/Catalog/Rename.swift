@@ -92,11 +92,15 @@ struct Rename: Sendable {
 
     private func fill(_ copy: Namespace, from collection: Collection) async throws(DocumentError) {
         let (name, database) = (Value.string(copy.collection), Value.string(copy.database))
+        // The documents are copied as they are, also those from before a validator.
+        let insert: Document = [
+            "insert": name, "ordered": false, "bypassDocumentValidation": true, "bypassEmptyTsReplacement": true, "$db": database,
+        ]
         let scan = TokenScan(try ScanContext(everythingIn: collection.table, invocation.operation))
         while let documents = try await scan.next(wanted: 1000) {
             if documents.isEmpty { continue }
             try await run(
-                CommandRequest(body: ["insert": name, "ordered": false, "$db": database], sequences: [("documents", documents)])
+                CommandRequest(body: insert, sequences: [("documents", documents)])
             )
         }
         let indexes = collection.indexes.map { Value.document($0.definition.specification) }
