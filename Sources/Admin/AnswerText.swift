@@ -24,7 +24,7 @@ enum AnswerText {
             }
             text += table.text(gap: 2) + "\n"
         }
-        return text
+        return text + (answer.warnings ?? []).map { "Warning: \($0)\n" }.joined()
     }
 
     static func ring(_ answer: ClusterStatus) -> String {

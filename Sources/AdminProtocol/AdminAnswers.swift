@@ -232,8 +232,13 @@ package struct ClusterStatus: Codable, Sendable, Equatable {
     }
 
     package var dataCenters: [DataCenter]
+    /// What an operator should act on; absent if there is nothing.
+    package var warnings: [String]?
 
-    package init(dataCenters: [DataCenter]) { self.dataCenters = dataCenters }
+    package init(dataCenters: [DataCenter], warnings: [String] = []) {
+        self.dataCenters = dataCenters
+        self.warnings = warnings.isEmpty ? nil : warnings
+    }
 }
 
 /// Of `describecluster`.

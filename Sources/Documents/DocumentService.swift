@@ -7,8 +7,6 @@ internal import Synchronization
 
 /// What an operator can set for documents.
 package struct DocumentSettings: Sendable {
-    /// The most replicas that a new database gets in each data center.
-    package var replicasMax = 3
     /// A cursor that is not used for this many nanoseconds is closed.
     package var cursorTimeout: UInt64 = 600_000_000_000
     package var timeZoneFolder = "/usr/share/zoneinfo"
@@ -45,7 +43,7 @@ package final class DocumentService: Sendable {
         self.node = node
         self.settings = settings
         activity = Activity(start: node.environment.clock.monotonicNanoseconds())
-        catalog = Catalog(node: node, replicasMax: settings.replicasMax)
+        catalog = Catalog(node: node)
         cursors = CursorRegistry(node.environment, timeout: settings.cursorTimeout)
         nextID = Atomic(node.environment.random.next() >> 1)
     }
@@ -70,6 +68,9 @@ package final class DocumentService: Sendable {
             return error.reply(isRetryableWrite: invocation?.operation.retry != nil)
         }
     }
+
+    /// A sentence for each database that has fewer replicas than a new one would get, since the cluster has grown.
+    package var replicationWarnings: [String] { catalog.replicationWarnings }
 
     /// The first of `count` consecutive new ObjectIds.
     ///

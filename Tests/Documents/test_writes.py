@@ -2,11 +2,13 @@
 """Retried writes, unique indexes and batches, on a lone node and across the nodes of a cluster."""
 
 import itertools
+import subprocess
 import uuid
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 from bson import Int64
+from nodes import BINARY
 from pymongo import ReplaceOne, ReturnDocument, UpdateOne
 from pymongo.errors import BulkWriteError, DuplicateKeyError, ExecutionTimeout, OperationFailure
 
@@ -163,3 +165,16 @@ def test_a_validator_refuses_documents_unless_it_is_bypassed(db):
     db.c.insert_one({"_id": 3}, bypass_document_validation=True)
     db.c.update_one({"_id": 3}, {"$set": {"still": "invalid"}})
     assert list(db.c.find()) == [{"_id": 1, "name": "a"}, {"_id": 3, "still": "invalid"}]
+
+
+def test_a_new_database_gets_three_replicas_and_status_names_one_with_fewer(cluster):
+    with cluster[0].connect() as client:
+        client.few.c.insert_one({})
+        assert "Warning" not in cluster[0].admin("status")
+        assert cluster[0].admin("status", "few").count("100.0") == 3
+        client.drop_database("few")
+        cql = "CREATE KEYSPACE few WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1}"
+        subprocess.run([BINARY, "shell", "127.0.0.1", str(cluster[0].cql_port), "-e", cql], check=True)
+        client.few.c.insert_one({})
+        assert 'Warning: database "few" has 1 of 3 possible replicas' in cluster[0].admin("status")
+        client.drop_database("few")

@@ -19,14 +19,12 @@ final class Catalog: Sendable {
     }
 
     private let node: Node
-    private let replicasMax: Int
+    /// In each data center, for a new database.
+    private static let replicasMax = 3
     /// The collections that were parsed in one state of the schema, by table id.
     private let cache = Mutex<(epoch: UInt64, collections: [UUID: Collection])>((0, [:]))
 
-    init(node: Node, replicasMax: Int) {
-        self.node = node
-        self.replicasMax = replicasMax
-    }
+    init(node: Node) { self.node = node }
 
     // MARK: Lookup
 
@@ -57,6 +55,13 @@ final class Catalog: Sendable {
     /// How many replicas a database has, or would get.
     func replicas(of database: String) -> Int {
         ReplicationStrategy(options: node.schema.keyspaces[database]?.replication ?? newReplication)?.factor ?? 1
+    }
+
+    var replicationWarnings: [String] {
+        let wanted = min(ReplicationStrategy(options: newReplication)?.factor ?? 1, Self.replicasMax)
+        return databases.filter { replicas(of: $0) < wanted && tables(of: $0).contains { $0.collection != nil } }.map {
+            "database \(ExtendedJSON.quoted($0)) has \(replicas(of: $0)) of \(wanted) possible replicas; run ALTER KEYSPACE, then repair"
+        }
     }
 
     /// The visible table of a name.
@@ -188,7 +193,7 @@ final class Catalog: Sendable {
             nodes[record.location.dataCenter, default: 0] += 1
         }
         guard !nodes.isEmpty else { return ["class": "org.apache.cassandra.locator.SimpleStrategy", "replication_factor": "1"] }
-        var replication = nodes.mapValues { String(min($0, replicasMax)) }
+        var replication = nodes.mapValues { String(min($0, Self.replicasMax)) }
         replication["class"] = "org.apache.cassandra.locator.NetworkTopologyStrategy"
         return replication
     }

@@ -4,6 +4,7 @@ import AdminProtocol
 import Bytes
 import CQL
 internal import Cluster
+internal import Documents
 internal import Environment
 import Model
 internal import Node
@@ -207,7 +208,8 @@ extension NodeCommand {
             centers[record.location.dataCenter, default: []].append(node)
         }
         return ClusterStatus(
-            dataCenters: centers.sorted { $0.key < $1.key }.map { .init(name: $0.key, nodes: $0.value) }
+            dataCenters: centers.sorted { $0.key < $1.key }.map { .init(name: $0.key, nodes: $0.value) },
+            warnings: context.documents.replicationWarnings
         )
     }
 
