@@ -41,6 +41,12 @@ def test_csv_from_standard_input_keeps_its_values(tools):
     ]
 
 
+def test_a_bad_header_is_refused_before_anything_is_created(tools):
+    assert "--delimiter ';'" in tools.load("-", input="a;b\n1;2\n", code=2).stderr
+    assert tools.query("show collections") == []
+    assert "read 0 " in tools.load("-").stdout
+
+
 def test_a_value_that_does_not_fit_its_column_is_kept_and_reported(remote_tools):
     rows = "".join(f"{10000 + n},{'x' * 5000}\n" for n in range(1000))
     assert 'standard input:1002: "zip" is not a number' in remote_tools.load("-", input=f"zip,text\n{rows}01234,y\n").stdout

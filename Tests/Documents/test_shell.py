@@ -54,6 +54,7 @@ def test_a_script_gets_every_document_as_one_line_of_json(tools):
     assert [document["n"] for document in found] == list(range(2500))
     assert len(found[0]["_id"]["$oid"]) == 24
     assert tools.query("db.c.aggregate([{$match: {n: {$gte: 10}}}]).toArray().length") == [2490]
+    assert tools.query("db.c.findOne({n: 7}).n; db.c.distinct('n').length") == [7, 2500]
 
 
 def test_stored_control_characters_do_not_reach_the_terminal(tools):
@@ -85,7 +86,7 @@ def test_use_serves_both_languages(tools):
     assert tools.shell("-e", f"USE {name.upper()}; db").stdout == f"{name}\n"
     # A mistyped name must not leave CQL in the former keyspace.
     tools.shell("-e", f"use {name}; use mistyped; DROP TABLE t;", code=1)
-    assert "(0 rows)" in tools.shell("-k", name, "-e", "SELECT * FROM t").stdout
+    assert "(0 rows)" in tools.shell("-k", name, "-e", f"SELECT * FROM t; DROP KEYSPACE {name}").stdout
 
 
 def test_cql_needs_no_document_port(remote_tools):

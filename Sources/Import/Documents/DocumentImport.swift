@@ -45,6 +45,9 @@ final class DocumentImport {
         )
         // A bad header in any file is refused before the first write.
         for file in files where !file.isStandardInput { _ = try reader(of: file, job, at: ImportPosition(), infersTypes: false) }
+        let input = try files.first(where: \.isStandardInput).map { (file) throws(ImportError) in
+            try reader(of: file, job, at: start)
+        }
         if identity == nil {
             try await writer?.create()
             identity = try await writer?.identity()
@@ -54,7 +57,7 @@ final class DocumentImport {
         let run = try DocumentImport(job, files: files, writer: writer, identity: identity, from: start, isResumed: isResumed)
         do throws(ImportError) {
             try run.ledger.save(start)
-            try await run.readFiles()
+            try await run.readFiles(standardInput: input)
             // Before the state is removed: a run that is killed while the database closes must not start over.
             try await writer?.close()
         } catch {
@@ -98,12 +101,14 @@ final class DocumentImport {
         return try JSONDocumentReader(source, isArray: file.format == .json, offset: position.offset, line: position.line)
     }
 
-    private func readFiles() async throws(ImportError) {
+    /// Standard input can be opened only once, so its reader is the one that checked the header.
+    private func readFiles(standardInput: (any DocumentReader)?) async throws(ImportError) {
         var position = done
         var shownTypes = ""
         for index in position.file..<files.count {
             if index > position.file { (position.file, position.offset, position.line) = (index, 0, 1) }
-            let reader = try Self.reader(of: files[index], job, at: position)
+            let opened = files[index].isStandardInput ? standardInput : nil
+            let reader = if let opened { opened } else { try Self.reader(of: files[index], job, at: position) }
             if position.offset > 0 { ledger.beginRates(consumed: reader.consumed) }
             let csv = reader as? CSVDocumentReader
             if let types = csv?.typeSummary, types != shownTypes {

@@ -78,7 +78,7 @@ struct InputFile {
         }
         guard format == .json || format == .ndjson || !(isChosen || isNamedText) else { return format }
         let first = head.dropFirst(head.starts(with: [0xEF, 0xBB, 0xBF]) ? 3 : 0).first { $0 > 0x20 }
-        return first == UInt8(ascii: "[") ? .json : format == .json ? .ndjson : format
+        return first == UInt8(ascii: "[") ? .json : format == .json || first == nil ? .ndjson : format
     }
 
     /// The file's content from its start.

@@ -73,9 +73,17 @@ package enum MethodChain {
         case (.cursor, "help", true): return Operation(result: .help(DocumentHelp.cursor))
         case (.cursor, _, true): try modify(&operation, by: arguments)
         case (.cursor, _, false): throw .usage("\(step.name) needs parentheses; a cursor has only methods")
+        case (.replies(let value), let name, false): operation.result = .replies { member(name, of: value($0)) }
+        case (.collected(let value), let name, false): operation.result = .collected { member(name, of: value($0)) }
         default: throw .usage("\(step.name) cannot follow here: the result before it is not a cursor")
         }
         return operation
+    }
+
+    /// A field of a result, as in `db.stats().objects`, or the length of an array.
+    private static func member(_ name: String, of value: Value) -> Value {
+        if name == "length", let array = value.asArray { return .integer(array.count) }
+        return value.asDocument?[name] ?? .undefined
     }
 
     private static func modify(_ operation: inout Operation, by arguments: Arguments) throws(ShellError) {
