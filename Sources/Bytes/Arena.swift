@@ -13,6 +13,8 @@ package final class Arena: @unchecked Sendable {  // Owner: one shard writes; re
     @usableFromInline package let capacity: Int
     /// The bytes given out so far.
     @usableFromInline package internal(set) var used: Int
+    /// Allocations end here at the latest: where small pages do at first, and then at `capacity`.
+    @usableFromInline var limit: Int
     /// The most that was given out at a time before something was taken back.
     private var usedBefore = 0
     private var space: ArenaSpace
@@ -32,6 +34,7 @@ package final class Arena: @unchecked Sendable {  // Owner: one shard writes; re
         base = space.base
         self.capacity = capacity
         self.used = 16
+        limit = min(capacity, ArenaSpace.smallPagesMax)
     }
 
     deinit { space.giveBack(touched: max(used, usedBefore), to: reserve) }
@@ -45,9 +48,16 @@ package final class Arena: @unchecked Sendable {  // Owner: one shard writes; re
     @inlinable
     package func allocate(_ count: Int, alignment: Int = 8) -> UInt32 {
         let offset = (used + alignment - 1) & ~(alignment - 1)
-        invariant(offset + count <= capacity, "the arena is full")
+        if offset + count > limit { raiseLimit(to: offset + count) }
         used = offset + count
         return UInt32(truncatingIfNeeded: offset)
+    }
+
+    @usableFromInline
+    func raiseLimit(to end: Int) {
+        invariant(end <= capacity, "the arena is full")
+        space.preferLargePages()
+        limit = capacity
     }
 
     /// Takes back what was given out last, if that is `count` bytes at `offset`; else does nothing.
@@ -69,7 +79,7 @@ package final class Arena: @unchecked Sendable {  // Owner: one shard writes; re
     @inlinable
     package func allocateUnaligned(_ count: Int) -> UInt32 {
         let offset = used
-        invariant(offset + count <= capacity, "the arena is full")
+        if offset + count > limit { raiseLimit(to: offset + count) }
         used = offset + count
         return UInt32(truncatingIfNeeded: offset)
     }

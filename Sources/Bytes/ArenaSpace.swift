@@ -23,7 +23,7 @@ struct ArenaSpace: @unchecked Sendable {  // Whoever has it is its only owner.
     private static let spareMax = 32
     private static let touchedMax = 64 << 10
     /// Arenas that grow beyond this go on in large pages: their nodes are read at random places.
-    private static let smallPagesMax = 1 << 20
+    static let smallPagesMax = 1 << 20
 
     /// Space for at least `capacity` bytes, which may hold anything; that of a reserve if it has some.
     static func take(_ capacity: Int, from reserve: ArenaReserve?) -> ArenaSpace {
@@ -41,8 +41,15 @@ struct ArenaSpace: @unchecked Sendable {  // Whoever has it is its only owner.
         guard let address, address != MAP_FAILED else {
             invariantFailure("the system refused \(count) bytes of address space")
         }
-        if count > smallPagesMax { LargePage.prefer(address + smallPagesMax, count: count - smallPagesMax) }
         return ArenaSpace(base: address, count: count, touched: 0)
+    }
+
+    /// Asks for large pages beyond `smallPagesMax`.
+    ///
+    /// Call it only when they are needed: it splits the mapping, and a process may have only `vm.max_map_count` of those.
+    /// The mappings of small arenas merge with their neighbors.
+    func preferLargePages() {
+        LargePage.prefer(base + Self.smallPagesMax, count: count - Self.smallPagesMax)
     }
 
     /// Gives it back, to a reserve if much of it is memory; the arena has written to nothing beyond `touched` bytes.

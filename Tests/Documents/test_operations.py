@@ -8,7 +8,7 @@ import pytest
 from nodes import wait_for
 from pymongo.errors import DuplicateKeyError
 
-ODD_NAMES = ["fs.chunks", "x/../../y z", "ü€\n😀", "n" * 240]
+ODD_NAMES = ["fs.chunks", "/x/./y z", "ü€\n😀", "n" * 240]
 PATIENT = {"num_tokens": 4, "read_request_timeout": "20s", "write_request_timeout": "10s", "cas_contention_timeout": "10s"}
 
 
@@ -78,16 +78,17 @@ def test_a_node_gets_the_writes_that_it_missed(cluster, means):
     with first.connect() as client:
         collection = client[database].c
         fill(collection)
+        wait_for(lambda: own_copy(absent, database) == list(range(20)), "the last replica to have the documents")
         if means != "hints":
             first.admin("disablehandoff")
         absent.kill()
         # The node is not yet known to be down, so this scan has to replace it.
         assert by_index(collection) == list(range(20))
+        wait_for(lambda: "\nDN " in first.admin("status"), "the node to be seen as down")
         collection.delete_many({"_id": {"$lt": 5}})
         collection.update_one({"_id": 5}, {"$set": {"a": -100}})
         collection.insert_one({"_id": 20, "a": -20})
         expected = [*range(6, 21), 5]
-        wait_for(lambda: "\nDN " in first.admin("status"), "the node to be seen as down")
         absent.start()
         wait_for_up(cluster)
         first.admin("enablehandoff")
