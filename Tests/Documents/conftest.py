@@ -66,7 +66,7 @@ def cluster(tmp_path_factory):
     """Three nodes that all tests share. A test that stops one starts it again."""
     # A debug build on a busy machine needs longer than the defaults allow.
     patient = {"read_request_timeout": "20s", "write_request_timeout": "10s", "cas_contention_timeout": "10s"}
-    nodes = [Node(tmp_path_factory.mktemp("cluster"), num_tokens=4, **patient) for _ in range(3)]
+    nodes = [Node(tmp_path_factory.mktemp("cluster"), num_tokens=4, auto_repair="disabled", **patient) for _ in range(3)]
     try:
         for each in nodes:
             each.settings["seeds"] = f"127.0.0.1:{nodes[0].storage_port}"
