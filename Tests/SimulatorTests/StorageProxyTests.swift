@@ -30,7 +30,7 @@ private final class ProxyFixture {
 
     func start() throws {
         let seeds = world.machines.count > 1 ? [world.machines[0].address] : []
-        for machine in world.machines {
+        for machine in world.machines where !machine.isUp {
             try machine.start(shardCount: 2) { outside in
                 try DatabaseProcess(outside, options: NodeOptions(dataDirectory: "/data", shardCount: 2), seeds: seeds) { _ in }
             }
@@ -166,6 +166,31 @@ private func put(_ value: [UInt8]?, _ rows: RowKey...) -> CompareAndSet<Int64> {
         #expect(error?.kind == .staleSchema && error?.mayHaveWritten == false)
         _ = try fixture.apply([put([2], RowKey(current, key(2)))], options: options)
         #expect(try fixture.read([1, 2], at: .serial).map(value) == [nil, [2]])
+    }
+
+    /// Its coordinator loses power between the proposal and the commit, at each moment in turn.
+    @Test func aSettledWriteIsVisibleOrNeverApplied() throws {
+        let fixture = try ProxyFixture(nodeCount: 3)
+        let (world, table) = (fixture.world, fixture.tables[0])
+        for number in 1...10 {
+            let isProposed = Collected(false)
+            let update = CompareAndSet<Void>([RowKey(table, key(number))]) { _, timestamp in
+                isProposed.change { $0 = true }
+                return .write(mutation(RowKey(table, key(number)), [1], at: timestamp), ())
+            }
+            try #require(world.machines[1].process as? DatabaseProcess).node.proxy.compareAndSet([update]) { _ in }
+            _ = world.run(for: SimulatedTime.minute) { isProposed.value }
+            world.run(for: UInt64(number) * 300_000)
+            world.machines[1].crash(.none)
+            try fixture.start()
+        }
+        world.run(for: 5 * SimulatedTime.second)
+        let before = try fixture.read(Array(1...10), at: .all)
+        try fixture.run { node in try await node.proxy.settleWrites(to: table) }
+        let settled = try fixture.read(Array(1...10))
+        let finishedCount = zip(before, settled).count { $0 == nil && $1 != nil }
+        #expect(finishedCount > 0)
+        #expect(try fixture.read(Array(1...10), at: .serial) == settled)
     }
 
     @Test(arguments: [1, 3]) func twoImagesOfTheLargestDocumentSurviveAPowerLoss(nodes: Int) throws {

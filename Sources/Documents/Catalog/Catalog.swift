@@ -163,9 +163,11 @@ final class Catalog: Sendable {
     /// The edits that add indexes.
     ///
     /// New unique ones are then checked by `UniqueIndexBuild`.
-    func adding(_ definitions: [IndexDefinition], to table: TableSchema) -> [SchemaEdit] {
+    func adding(_ definitions: [IndexDefinition], to table: TableSchema, isNew: Bool = false) -> [SchemaEdit] {
         let numbered = zip(definitions, table.nextIndexID...)
-        let claims = numbered.filter { $0.0.isUnique }.map { CollectionTables.claims(of: table, index: $1, id: newID()) }
+        let claims = numbered.filter { $0.0.isUnique }.map {
+            CollectionTables.claims(of: table, index: $1, id: newID(), isComplete: isNew)
+        }
         let changed = table.changing(
             indexes: table.indexes + numbered.map { CollectionTables.index($0, id: $1) },
             nextIndexID: table.nextIndexID + UInt32(definitions.count)

@@ -67,8 +67,8 @@ package enum CollectionTables {
         return table(database, receiptsName, id: id, definition(options: Document()), extra: [statement], grace: 3600)
     }
 
-    static func claims(of collection: TableSchema, index: UInt32, id: UUID) -> TableSchema {
-        table(collection.keyspace, claimsName(of: collection, index: index), id: id, claimsDefinition(isComplete: false))
+    static func claims(of collection: TableSchema, index: UInt32, id: UUID, isComplete: Bool = false) -> TableSchema {
+        table(collection.keyspace, claimsName(of: collection, index: index), id: id, claimsDefinition(isComplete: isComplete))
     }
 
     /// CQL's index names are unique in a keyspace, so MongoDB's name is in the definition only.

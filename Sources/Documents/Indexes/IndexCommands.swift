@@ -28,7 +28,7 @@ enum IndexCommands {
             let (edits, table) = if let existing { ([SchemaEdit](), existing) } else { try catalog.creating(namespace, in: schema) }
             let new = try request.missing(from: table)
             outcome.change { $0 = (table.indexes.count, zip(new, table.nextIndexID...).map(\.1), existing == nil) }
-            return new.isEmpty ? edits : edits.dropLast() + catalog.adding(new, to: table)
+            return new.isEmpty ? edits : edits.dropLast() + catalog.adding(new, to: table, isNew: existing == nil)
         }
         let (before, added, isNew) = outcome.value
         guard let table = Catalog.table(namespace, in: schema) else { throw IndexBuild.aborted(namespace) }

@@ -18,8 +18,7 @@ struct UniqueIndexBuild {
     func run() async throws(DocumentError) {
         guard let table = index.claims, !index.isUniquenessChecked else { return }
         // A write that was accepted just before the index existed has no claims, and may not be committed yet.
-        if let coordinator = operation.service.node.coordinator, !coordinator.view.isAlone {
-            await operation.pause(min(coordinator.options.casTimeout, 2_000_000_000))
+        try await DocumentError.translating { () throws(ProxyError) in try await operation.proxy.settleWrites(to: collection.table)
         }
         var request = ScanRequest(collection.table, at: .quorum)
         request.rowsMax = 512

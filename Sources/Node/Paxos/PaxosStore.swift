@@ -121,7 +121,21 @@ package enum PaxosStore {
         }
     }
 
-    private static func state(_ fragment: ByteView, now: Int64) throws(MalformedBytes) -> PaxosState {
+    /// Selects the states of one table that have a proposal.
+    static func conditions(forProposalsOf schema: TableSchema) -> [RowCondition] {
+        // Indexes that don't exist stand for tests of their columns. A posting starts with its index's id.
+        let data = IndexSchema(id: 1, name: "", column: 1, part: .whole)
+        var term = ByteWriter(capacity: 32)
+        PostingKey.appendIndex(data.id, to: &term)
+        schema.storageID.bytes.withView { PostingKey.appendComponent($0, type: .uuid, to: &term) }
+        let anyValue = KeyBounds(lower: [0, 0, 0, 2], upper: [0, 0, 0, 2, 0xFF])
+        return [
+            RowCondition(data, terms: [term.array], ranges: []),
+            RowCondition(IndexSchema(id: 2, name: "", column: Column.proposal, part: .whole), terms: [], ranges: [anyValue]),
+        ]
+    }
+
+    static func state(_ fragment: ByteView, now: Int64) throws(MalformedBytes) -> PaxosState {
         var row = try RowFragment(fragment)
         var state = PaxosState()
         while let cell = try row.nextCell() {

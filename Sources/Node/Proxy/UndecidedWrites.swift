@@ -1,0 +1,77 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Bytes
+internal import Cluster
+internal import Environment
+package import Model
+internal import Storage
+
+extension StorageProxy {
+    /// Finishes or aborts every compare-and-set of a table that some replica has accepted but not committed.
+    ///
+    /// Call it after a schema change that added an index. When it returns, each fenced write that was planned without the index is
+    /// visible at a quorum or will never be applied. It needs all nodes, since any one of them may hold such a write.
+    package func settleWrites(to table: TableSchema) async throws(ProxyError) {
+        guard let coordinator = node.coordinator, !coordinator.view.isAlone else { return }
+        let members = coordinator.view.nodes.filter { $0.state.ownsTokens || $0.state.isUnderWay }.map(\.id)
+        let aliveCount = members.count { coordinator.isAlive($0) }
+        guard aliveCount == members.count else { throw .paxos(.unavailable(required: members.count, alive: aliveCount)) }
+        for member in members {
+            var search = UndecidedWrites(table: table, member: member, coordinator: coordinator)
+            while let partitions = try await search.next() {
+                _ = try await read(partitions.map { $0 + [Key.clustered, Key.endRow] }, of: table, at: .serial)
+            }
+        }
+    }
+}
+
+/// Searches one node's Paxos states for the partitions of a table that have an unfinished proposal.
+private struct UndecidedWrites {
+    let table: TableSchema
+    let member: NodeID
+    let coordinator: Coordinator
+    /// The first key of `system.paxos` that has not been searched; nil at the end.
+    var lower: [UInt8]? = KeyBounds(TokenRange(.min, .max)).lower
+
+    /// The partitions in the next page, which may be none; nil after the last page.
+    mutating func next() async throws(ProxyError) -> [[UInt8]]? {
+        guard let lower else { return nil }
+        var request = ReadRequest(
+            storageID: PaxosStore.table.storageID,
+            bounds: KeyBounds(lower: lower, upper: []),
+            rowsMax: 256,
+            workMax: 1 << 18,
+            now: coordinator.node.environment.clock.secondsSinceEpoch(),
+            timeout: coordinator.options.rangeTimeout / 1000
+        )
+        request.conditions = PaxosStore.conditions(forProposalsOf: table)
+        guard let message = await ask(request) else {
+            throw .replicaRead(.outcome(.timeout(received: 0, required: 1, hasData: false)))
+        }
+        guard message.kind == .readAnswer else {
+            let failures = [ReplicaFailure(member, RequestFailure(answer: message))]
+            throw .replicaRead(.outcome(.failure(received: 0, required: 1, failures: failures, hasData: false)))
+        }
+        var partitions: [[UInt8]] = []
+        do throws(MalformedBytes) {
+            let data = try request.answer(decoding: message.body).data
+            self.lower = data?.horizon.map { $0 + [0] }
+            try MutationReader.forEachChecked(of: data?.mutation ?? []) { (_, key, value) throws(MalformedBytes) in
+                if try PaxosStore.state(value, now: request.now).hasUnfinished { partitions.append(Key.partition(of: key).array) }
+            }
+        } catch {
+            throw .replicaRead(.malformed(member, error))
+        }
+        return partitions
+    }
+
+    /// The request carries this node's epoch, so the member answers only once it has the schema, and with it the fence.
+    private func ask(_ request: ReadRequest) async -> InternodeMessage? {
+        await withUnsafeContinuation { continuation in
+            let round = Round(of: [member], coordinator.view, coordinator, owner: coordinator.node.shards[0]) { [member] answers in
+                continuation.resume(returning: answers[member]?.message)
+            }
+            round.ask(.read, request.bytes, timeout: coordinator.options.rangeTimeout)
+        }
+    }
+}
