@@ -12,7 +12,7 @@ final class DocumentWorkload: Workload {
     private(set) var violations: [Violation] = []
     private(set) var undecided = 0
     private let context: WorkloadContext
-    private let client: DocumentClient
+    private let client: CollectionClient
     private var random: SplitMix64
     private var histories = KeyHistories<DocumentRegister>(activeCount: 2)
     /// The value that was last written to each key, whether or not that succeeded.
@@ -22,7 +22,7 @@ final class DocumentWorkload: Workload {
 
     init(_ context: WorkloadContext) {
         self.context = context
-        client = DocumentClient("registers", context)
+        client = CollectionClient("registers", context)
         random = context.world.makeRandom()
     }
 

@@ -45,7 +45,7 @@ final class RetryWorkload: Workload {
     var undecided: Int { context.keepsReceipts ? 0 : 1 }
     private var faults: [String] = []
     private let context: WorkloadContext
-    private let client: DocumentClient
+    private let client: CollectionClient
     private var random: SplitMix64
     private var writes: [Write] = []
     /// Acknowledged inserts that nobody has tried to delete.
@@ -53,7 +53,7 @@ final class RetryWorkload: Workload {
 
     init(_ context: WorkloadContext) {
         self.context = context
-        client = DocumentClient("retried", context)
+        client = CollectionClient("retried", context)
         random = context.world.makeRandom()
     }
 

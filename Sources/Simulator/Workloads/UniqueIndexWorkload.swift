@@ -17,19 +17,17 @@ final class UniqueIndexWorkload: Workload {
     private(set) var violations: [Violation] = []
     private(set) var undecided = 0
     private let context: WorkloadContext
-    private let client: DocumentClient
+    private let client: CollectionClient
     private var random: SplitMix64
     private var histories = KeyHistories<UniqueValue>(activeCount: 2)
 
     init(_ context: WorkloadContext) {
         self.context = context
-        client = DocumentClient("accounts", context)
+        client = CollectionClient("accounts", context)
         random = context.world.makeRandom()
     }
 
-    var setupCommands: [ClientRequest] {
-        [client.request("createIndexes", ["indexes": [["key": ["u": 1], "name": "u_1", "unique": true]]])]
-    }
+    var setupCommands: [ClientRequest] { [client.createUniqueIndex(on: "u")] }
 
     func step(_ session: Int, _ done: @escaping () -> Void) {
         let value = histories.draw(&random)

@@ -15,9 +15,10 @@ package enum WorkloadKind: String, Sendable, CaseIterable {
     case document
     case unique
     case retry
+    case indexBuild = "index-build"
 
     /// Whether its writes go through Paxos.
-    var isConditional: Bool { [.conditional, .list, .document, .unique, .retry].contains(self) }
+    var isConditional: Bool { [.conditional, .list, .document, .unique, .retry, .indexBuild].contains(self) }
 
     func make(_ context: WorkloadContext) -> any Workload {
         switch self {
@@ -34,6 +35,7 @@ package enum WorkloadKind: String, Sendable, CaseIterable {
         case .document: DocumentWorkload(context)
         case .unique: UniqueIndexWorkload(context)
         case .retry: RetryWorkload(context)
+        case .indexBuild: IndexBuildWorkload(context)
         }
     }
 }

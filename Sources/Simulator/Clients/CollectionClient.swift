@@ -6,7 +6,7 @@ internal import Environment
 internal import Model
 
 /// Sends MongoDB commands about one collection, as a driver with sessions does.
-final class DocumentClient {
+final class CollectionClient {
     let collection: String
     private let context: WorkloadContext
     private var random: SplitMix64
@@ -31,6 +31,10 @@ final class DocumentClient {
         }
         command.append("$db", .string(ReplicationChanges.keyspace))
         return ClientRequest(command: command.finish())
+    }
+
+    func createUniqueIndex(on field: String) -> ClientRequest {
+        request("createIndexes", ["indexes": [["key": [field: 1], "name": .string(field), "unique": true]]])
     }
 
     func linearizableRead(id: Value) -> ClientRequest {
