@@ -26,7 +26,7 @@ import Testing
                 try Update(specification, arrayFilters: arrayFilters, context: context), try Filter(source, context: context)
             )
             if let document {
-                result = .document(try update.apply(to: document, matchedBy: filter))
+                result = .document(try update.apply(to: document, matchedBy: filter).document)
             } else {
                 result = .document(try update.upserted(from: filter) { Self.newID })
             }

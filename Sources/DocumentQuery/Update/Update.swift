@@ -40,7 +40,7 @@ package struct Update: Sendable {
     package typealias Outcome = (document: Document, isModified: Bool)
 
     /// The new version of a stored document, ready to store.
-    package func outcome(for document: Document, matchedBy filter: Filter) throws(DocumentError) -> Outcome {
+    package func apply(to document: Document, matchedBy filter: Filter) throws(DocumentError) -> Outcome {
         let new: Document
         switch form {
         case .operators(let operators): return try operators.apply(to: document, matchedBy: filter)
@@ -50,10 +50,6 @@ package struct Update: Sendable {
         case .pipeline(let pipeline): new = try pipeline.apply(to: document)
         }
         return new == document ? (document, false) : (try replace(document, with: new), true)
-    }
-
-    package func apply(to document: Document, matchedBy filter: Filter) throws(DocumentError) -> Document {
-        try outcome(for: document, matchedBy: filter).document
     }
 
     /// The document that an upsert inserts: the filter's equalities, then the update.

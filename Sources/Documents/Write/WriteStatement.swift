@@ -52,10 +52,9 @@ struct WriteStatement: Sendable {
         guard case .update(let update, _) = action else {
             return (.delete, WriteResult(count: 1, image: image == nil ? nil : try project(current)))
         }
-        let new = try update.apply(to: current, matchedBy: query.filter)
+        let (new, isModified) = try update.apply(to: current, matchedBy: query.filter)
         let shown = try image.map { (image) throws(DocumentError) in try project(image == .before ? current : new) }
-        return new == current
-            ? (.keep, WriteResult(count: 1, image: shown)) : (.put(new), WriteResult(count: 1, modified: 1, image: shown))
+        return (new == current ? .keep : .put(new), WriteResult(count: 1, modified: isModified ? 1 : 0, image: shown))
     }
 
     private func project(_ document: Document) throws(DocumentError) -> Document { try projection?.apply(to: document) ?? document }

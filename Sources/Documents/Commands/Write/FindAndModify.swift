@@ -32,6 +32,8 @@ enum FindAndModify {
 
     static func statement(_ invocation: Invocation) throws(DocumentError) -> WriteStatement {
         let (arguments, context) = (invocation.arguments, try invocation.context())
+        let parser = try StatementParser(invocation)
+        try parser.checkOptions(arguments, isMulti: false)
         let query = try Query(
             filter: arguments.document("query"),
             sort: arguments.document("sort"),
@@ -39,7 +41,7 @@ enum FindAndModify {
             context: context
         )
         let (isNew, isUpsert) = try (arguments.flag("new") ?? false, arguments.flag("upsert") ?? false)
-        let (specification, arrayFilters) = (arguments.value("update"), try arguments.documents("arrayFilters"))
+        let (specification, arrayFilters) = (arguments.body["update"], try arguments.documents("arrayFilters"))
         let action: WriteStatement.Action
         if try arguments.flag("remove") == true {
             guard specification == nil, !isNew, !isUpsert, arrayFilters == nil else {
@@ -50,11 +52,14 @@ enum FindAndModify {
             guard let specification, specification.type == .document || specification.type == .array else {
                 throw DocumentError(.failedToParse, "findAndModify needs remove: true, or a document or pipeline as update")
             }
-            var update = try Update(specification, arrayFilters: arrayFilters ?? [], context: context)
-            update.keepsEmptyTimestamps = try arguments.flag("bypassEmptyTsReplacement") ?? false
+            let update = try parser.update(specification, arrayFilters: arrayFilters, query: query, isUpsert: isUpsert)
             action = .update(update, isUpsert: isUpsert)
         }
-        let projection = try query.projection(arguments.document("fields"))
+        let fields = try arguments.document("fields")
+        guard !isNew || fields?.contains(where: { $0.name.hasSuffix(".$") }) != true else {
+            throw DocumentError(.badValue, "a positional projection needs the document that the filter matched; leave out new")
+        }
+        let projection = try query.projection(fields)
         return WriteStatement(query: query, action: action, image: isNew ? .after : .before, projection: projection)
     }
 }

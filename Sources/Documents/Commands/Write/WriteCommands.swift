@@ -1,27 +1,27 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import BSON
-internal import DocumentQuery
 
 /// `insert`, `update` and `delete`: batches of statements with an error for each.
 enum WriteCommands {
     static let all: [Command] = [
-        Command("insert", fields: shared.union(["documents"]), isWrite: true, run: insert),
-        Command("update", fields: shared.union(["updates", "let"]), isWrite: true, run: modify),
-        Command("delete", fields: shared.union(["deletes", "let"]), isWrite: true, run: modify),
+        Command("insert", fields: options.union(["documents"]), isWrite: true, run: insert),
+        Command("update", fields: options.union(["updates", "let"]), isWrite: true, run: modify),
+        Command("delete", fields: options.union(["deletes", "let"]), isWrite: true, run: modify),
         FindAndModify.command,
+        BulkWrite.command,
     ]
 
     static let batchSizeMax = 100_000
-    private static let shared: Set<String> = [
+    static let options: Set<String> = [
         "ordered", "bypassDocumentValidation", "bypassEmptyTsReplacement", "stmtId", "stmtIds",
     ]
-    private static let updateFields: Set<String> = ["q", "u", "c", "upsert", "multi", "arrayFilters", "hint", "collation", "sort"]
+    private static let updateFields = StatementParser.updateOptions.union(["q", "u", "c"])
     private static let deleteFields: Set<String> = ["q", "limit", "hint", "collation"]
 
     private static func insert(_ invocation: Invocation) async throws(DocumentError) -> Document {
         let runner = try runner(invocation)
-        let keeps = try invocation.arguments.flag("bypassEmptyTsReplacement") ?? false
+        let keeps = try StatementParser(invocation).keepsEmptyTimestamps
         return reply(try await runner.insert(try batch("documents", invocation), keepsEmptyTimestamps: keeps), isUpdate: false)
     }
 
@@ -30,63 +30,28 @@ enum WriteCommands {
     }
 
     /// The statements of an `update` or `delete`.
-    static func statements(_ invocation: Invocation) throws(DocumentError) -> [Result<WriteStatement, DocumentError>] {
-        let isUpdate = invocation.arguments.owner == "update"
-        return try batch(isUpdate ? "updates" : "deletes", invocation).map { (document) throws(DocumentError) in
-            isUpdate
-                ? try updateStatement(Arguments(document, of: "update.updates"), invocation)
-                : try deleteStatement(Arguments(document, of: "delete.deletes"), invocation)
+    static func statements(_ invocation: Invocation) throws(DocumentError) -> [StatementParser.Parsed] {
+        let parser = try StatementParser(invocation)
+        guard invocation.arguments.owner == "update" else {
+            return try batch("deletes", invocation).map { (document) throws(DocumentError) in try deleteStatement(document, parser)
+            }
         }
-    }
-
-    /// A wrong shape fails the command; a wrong filter or update fails its statement.
-    private static func updateStatement(
-        _ arguments: Arguments,
-        _ invocation: Invocation
-    ) throws(DocumentError) -> Result<WriteStatement, DocumentError> {
-        try arguments.allow(only: updateFields)
-        let filter = try arguments.require("q", arguments.document("q"))
-        let specification = try arguments.require("u", arguments.value("u"))
-        guard specification.type == .document || specification.type == .array else {
-            throw DocumentError(.failedToParse, "an update is a document or a pipeline, got \(specification.type.name)")
-        }
-        let (isMulti, isUpsert) = try (arguments.bool("multi") ?? false, arguments.bool("upsert") ?? false)
-        let (arrayFilters, constants, sort) = try (
-            arguments.documents("arrayFilters"), arguments.document("c"), arguments.document("sort")
-        )
-        try requireSingle(isMulti: isMulti, invocation)
-        return Result { () throws(DocumentError) in
-            var context = try invocation.context(for: arguments)
-            guard constants == nil || specification.type == .array else { throw DocumentError(51198, "c needs a pipeline update") }
-            for constant in constants ?? Document() { context.variables[constant.name] = constant.value }
-            let query = try Query(filter: filter, sort: sort, hint: arguments.value("hint"), context: context)
-            var update = try Update(specification, arrayFilters: arrayFilters ?? [], context: context)
-            update.keepsEmptyTimestamps = try invocation.arguments.flag("bypassEmptyTsReplacement") ?? false
-            guard !isMulti || !update.isReplacement else { throw DocumentError(.failedToParse, "multi needs update operators") }
-            guard !isMulti || sort == nil else { throw DocumentError(.failedToParse, "multi cannot be combined with sort") }
-            return WriteStatement(query: query, action: .update(update, isUpsert: isUpsert), isMulti: isMulti)
+        return try batch("updates", invocation).map { (document) throws(DocumentError) in
+            let arguments = Arguments(document, of: "update.updates")
+            try arguments.allow(only: updateFields)
+            return try parser.updateStatement(arguments, names: .init(filter: "q", update: "u", constants: "c"))
         }
     }
 
     private static func deleteStatement(
-        _ arguments: Arguments,
-        _ invocation: Invocation
-    ) throws(DocumentError) -> Result<WriteStatement, DocumentError> {
+        _ document: Document,
+        _ parser: StatementParser
+    ) throws(DocumentError) -> StatementParser.Parsed {
+        let arguments = Arguments(document, of: "delete.deletes")
         try arguments.allow(only: deleteFields)
-        let filter = try arguments.require("q", arguments.document("q"))
-        let limit = try arguments.require("limit", arguments.body["limit"]).asDouble ?? 0
+        let limit = try arguments.require("limit", document["limit"]).asDouble ?? 0
         guard limit == 0 || limit == 1 else { throw DocumentError(.failedToParse, "a delete's limit is 0 or 1, got \(limit)") }
-        try requireSingle(isMulti: limit == 0, invocation)
-        return Result { () throws(DocumentError) in
-            let query = try Query(filter: filter, hint: arguments.value("hint"), context: try invocation.context(for: arguments))
-            return WriteStatement(query: query, action: .delete, isMulti: limit == 0)
-        }
-    }
-
-    private static func requireSingle(isMulti: Bool, _ invocation: Invocation) throws(DocumentError) {
-        guard !isMulti || invocation.operation.retry == nil else {
-            throw DocumentError(.invalidOptions, "a statement on many documents is not retryable; send it without txnNumber")
-        }
+        return try parser.deleteStatement(arguments, filterName: "q", isMulti: limit == 0)
     }
 
     private static func runner(_ invocation: Invocation) throws(DocumentError) -> StatementRunner {
@@ -94,7 +59,7 @@ enum WriteCommands {
         return StatementRunner(namespace: try invocation.namespace(), operation: invocation.operation, isOrdered: isOrdered)
     }
 
-    private static func batch(_ name: String, _ invocation: Invocation) throws(DocumentError) -> [Document] {
+    static func batch(_ name: String, _ invocation: Invocation) throws(DocumentError) -> [Document] {
         let documents = try invocation.arguments.require(name, invocation.documents(name))
         guard (1...batchSizeMax).contains(documents.count) else {
             throw DocumentError(.invalidLength, "a write batch has 1 to \(batchSizeMax) statements, got \(documents.count)")
