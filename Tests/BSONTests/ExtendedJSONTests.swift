@@ -35,6 +35,11 @@ import Testing
         #expect(error?.message.contains(part) == true)
     }
 
+    @Test func excerptIsTheStartOfTheText() {
+        let value: Value = ["a": [.string(String(repeating: "é", count: 1000)), 1]]
+        #expect(ExtendedJSON.excerpt(value) == ExtendedJSON.text(value).prefix(100) + "…")
+    }
+
     @Test func invalidUTF8IsRefused() {
         #expect(throws: DocumentError.self) { try ExtendedJSON.parse([0x22, 0xC3, 0x22]) }
     }

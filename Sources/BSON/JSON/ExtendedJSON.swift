@@ -53,7 +53,9 @@ package enum ExtendedJSON {
 
     /// The first 100 characters of a value, for an error message.
     package static func excerpt(_ value: Value) -> String {
-        let scalars = text(value).unicodeScalars
+        var writer = JSONWriter(mode: .relaxed, limit: 512)
+        writer.append(value)
+        let scalars = String(decoding: writer.bytes, as: UTF8.self).unicodeScalars
         return String(scalars.prefix(100)) + (scalars.dropFirst(100).isEmpty ? "" : "…")
     }
 }

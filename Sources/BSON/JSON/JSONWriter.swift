@@ -6,6 +6,8 @@ internal import Model
 /// Writes values as Extended JSON.
 struct JSONWriter {
     let mode: ExtendedJSON.Mode
+    /// Only the first so many bytes must be right; what follows may be left out.
+    var limit = Int.max
     var bytes: [UInt8] = []
 
     /// The years 1970 to 9999, which relaxed mode writes as text.
@@ -17,7 +19,7 @@ struct JSONWriter {
         case .document(let document): appendFields(document)
         case .array(let values):
             bytes.append(UInt8(ascii: "["))
-            for (index, element) in values.enumerated() {
+            for (index, element) in values.enumerated() where bytes.count < limit {
                 if index > 0 { bytes.append(UInt8(ascii: ",")) }
                 append(element)
             }
@@ -38,7 +40,7 @@ struct JSONWriter {
             let text = TimestampText.iso(milliseconds: milliseconds)
             wrap("$date", .string(milliseconds % 1000 == 0 ? text.dropLast(".000Z".count) + "Z" : text))
         case .binary(let subtype, let data):
-            let text = Base64.encode(data.dropFirst(subtype == 2 ? 4 : 0))
+            let text = Base64.encode(data.dropFirst(subtype == 2 ? 4 : 0).prefix(limit))
             wrap("$binary", ["base64": .string(text), "subType": .string(TextDigits.hexadecimal([subtype]))])
         case .timestamp(let seconds, let increment): bytes += #"{"$timestamp":{"t":\#(seconds),"i":\#(increment)}}"#.utf8
         case .regex(let pattern, let options):
@@ -68,6 +70,7 @@ struct JSONWriter {
     private mutating func appendFields(_ document: Document) {
         bytes.append(UInt8(ascii: "{"))
         for (index, field) in document.enumerated() {
+            guard bytes.count < limit else { break }
             if index > 0 { bytes.append(UInt8(ascii: ",")) }
             appendString(field.nameBytes)
             bytes.append(UInt8(ascii: ":"))
@@ -77,7 +80,8 @@ struct JSONWriter {
         bytes.append(UInt8(ascii: "}"))
     }
 
-    private mutating func appendString(_ text: ByteView) {
+    private mutating func appendString(_ whole: ByteView) {
+        let text = whole.prefix(min(whole.count, limit))
         bytes.append(UInt8(ascii: "\""))
         if text.buffer.allSatisfy({ $0 >= 0x20 && $0 < 0x7F && $0 != UInt8(ascii: "\"") && $0 != UInt8(ascii: "\\") }) {
             bytes += text.buffer
