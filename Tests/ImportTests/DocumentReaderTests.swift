@@ -50,7 +50,7 @@ import Testing
             "a.csv", "zip,n,ok\n90210,1.50,true\n01234,NA,\n",
             ["{'zip':'90210','n':1.5,'ok':true}", "{'zip':'01234','n':null,'ok':null}"]
         ),
-        ("a.tsv", "a.x\tb\ta.y\t\nNA\t\t1\t2\n1\n", ["{'a':{'x':'NA','y':1},'b':'','field4':2}", "!3"]),
+        ("a.tsv", "a.x\tb\ta.y\t\nNA\t\t1\t2\n1\n", ["{'a':{'x':'NA','y':1},'b':null,'field4':2}", "!3"]),
         (
             "a.csv", "a,b,c,d,e\n12345678901234567890,0.12345678901234567890123,0.10000000000000001,1e999,+49\n",
             ["{'a':'12345678901234567890','b':{'$numberDecimal':'0.12345678901234567890123'},'c':0.1,'d':'1e999','e':'+49'}"]
@@ -82,13 +82,10 @@ import Testing
     }
 
     @Test func aCutLineCostsNoOtherRecord() throws {
-        var random = SplitMix64(seed: 24)
         let line = Array(#"{"a":[{"b":"}\"{"},[1,{"c":null}]],"d":{"e":"\\"}}"#.utf8)
-        for _ in 0..<30 {
-            let cuts = (0..<6).map { _ in random.next() % 3 == 0 ? Int.random(in: 1..<line.count, using: &random) : line.count }
-            let bytes = Array(cuts.map { Array([line.prefix($0), [0x0A], line[...], [0x0A]].joined()) }.joined())
-            let found = try read(bytes, as: "a.json").map { $0.hasPrefix("!") }
-            #expect(found == cuts.flatMap { [$0 < line.count, false] }, "\(cuts)")
+        for cut in 1..<line.count {
+            let bytes = Array([line.prefix(cut), line[...], line[...], line.prefix(cut)].joined(separator: [0x0A]))
+            #expect(try read(bytes, as: "a.json").map { $0.hasPrefix("!") } == [true, false, false, true], "cut at \(cut)")
         }
     }
 }

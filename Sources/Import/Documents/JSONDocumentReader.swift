@@ -73,7 +73,7 @@ final class JSONDocumentReader: DocumentReader {
     /// The size of the value at the start of the window, and the line ends in it; nil if it has no end.
     private func measure() throws(ImportError) -> (size: Int, lines: Int)? {
         let isScalar = !"{[".utf8.contains(window.bytes[0])
-        var (index, depth, lines, isInString) = (0, 0, 0, false)
+        var (index, depth, lines, isInString, isEscaped) = (0, 0, 0, false, false)
         var last: Unicode.Scalar = ","
         while index <= Self.textSizeMax, try window.has(index + 1) {
             let bytes = window.bytes
@@ -82,7 +82,8 @@ final class JSONDocumentReader: DocumentReader {
                 index += 1
                 if isInString {
                     if byte == "\n" { return nil }
-                    if byte == "\\" { index += 1 } else if byte == "\"" { isInString = false }
+                    isInString = isEscaped || byte != "\""
+                    isEscaped = !isEscaped && byte == "\\"
                     continue
                 }
                 if isScalar {
