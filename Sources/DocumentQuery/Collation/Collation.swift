@@ -59,6 +59,11 @@ package final class Collation: Collator, @unchecked Sendable {  // After `init`,
         return locale == "simple" ? nil : try Collation(locale: locale, given)
     }
 
+    /// The default collation in the options of a collection.
+    package static func ofCollection(options: Document) throws(DocumentError) -> Collation? {
+        try options["collation"]?.asDocument.flatMap(parse)
+    }
+
     /// Whether two collators order all strings alike; nil compares bytes.
     package static func areSame(_ a: (any Collator)?, _ b: (any Collator)?) -> Bool {
         guard let first = a as? Collation, let second = b as? Collation else { return a === b }

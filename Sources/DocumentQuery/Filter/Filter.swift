@@ -30,10 +30,20 @@ package struct Filter: Sendable {
     /// Whether there is no condition, so that every document matches.
     package var isEmpty: Bool { if case .and(let children) = root { children.isEmpty } else { false } }
 
-    package func matches(_ document: Document) throws(DocumentError) -> Bool { try root.match(document) != nil }
+    package func matches(_ document: Document) throws(DocumentError) -> Bool { try root.matches(document) }
 
-    /// The index of the array element that the positional operator `$` stands for; nil if no element took part in a match.
-    package func matchedPosition(in document: Document) throws(DocumentError) -> Int? { try root.match(document)?.position }
+    /// The index of the array element that the positional operator `$` stands for in a matching document; nil if no element took part.
+    package func matchedPosition(in document: Document) throws(DocumentError) -> Int? {
+        // If several conditions match elements, MongoDB takes the last in this order of operators, then of paths.
+        let operators = ["$elemMatch", "$size", "$eq", "$lte", "$lt", "$gt", "$gte", "$regex", "$mod", "$exists", "$in"]
+        var last: (order: [UInt8], position: Int)?
+        for case .field(let test) in root.conjuncts {
+            guard let position = try test.match(document)?.position else { continue }
+            let order = [UInt8(operators.firstIndex(of: test.operatorName) ?? operators.count)] + test.path.text.utf8
+            if last.map({ !order.lexicographicallyPrecedes($0.order) }) ?? true { last = (order, position) }
+        }
+        return last?.position
+    }
 
     /// The dotted paths that are tested, in the order of the filter.
     package var paths: [String] { root.fieldTests.map(\.path.text) }
@@ -79,13 +89,13 @@ package struct ValueFilter: Sendable {
             test = { element throws(DocumentError) in
                 var builder = DocumentBuilder()
                 builder.append("", valueOf: element)
-                return try node.match(builder.finish()) != nil
+                return try node.matches(builder.finish())
             }
         } else if let document = operand.subdocument {
             let node = try parser.filter(document)
             test = { element throws(DocumentError) in
                 guard let subdocument = element.subdocument else { return false }
-                return try node.match(subdocument) != nil
+                return try node.matches(subdocument)
             }
         } else {
             test = { [collator = context.collator] in $0.order(against: operand, collator: collator) == 0 }

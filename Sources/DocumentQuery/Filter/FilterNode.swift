@@ -108,23 +108,17 @@ enum FilterNode: Sendable {
     static func all(_ nodes: [FilterNode]) -> FilterNode { nodes.count == 1 ? nodes[0] : .and(nodes) }
     static func any(_ nodes: [FilterNode]) -> FilterNode { nodes.count == 1 ? nodes[0] : .or(nodes) }
 
-    func match(_ document: Document) throws(DocumentError) -> FilterMatch? {
+    func matches(_ document: Document) throws(DocumentError) -> Bool {
         switch self {
-        case .field(let test): return try test.match(document)
+        case .field(let test): return try test.match(document) != nil
         case .and(let children):
-            var result = FilterMatch()
-            for child in children {
-                guard let found = try child.match(document) else { return nil }
-                result.position = found.position ?? result.position
-            }
-            return result
+            for child in children where try !child.matches(document) { return false }
+            return true
         case .or(let children):
-            for child in children {
-                if let found = try child.match(document) { return found }
-            }
-            return nil
-        case .not(let child): return try child.match(document) == nil ? FilterMatch() : nil
-        case .document(let test): return try test.matches(document) ? FilterMatch() : nil
+            for child in children where try child.matches(document) { return true }
+            return false
+        case .not(let child): return try !child.matches(document)
+        case .document(let test): return try test.matches(document)
         }
     }
 

@@ -59,7 +59,7 @@ struct FilterParser {
     /// Operators that stand in the place of a field: `{$or: [...]}`.
     static let documentOperators: [String: DocumentOperator] = [
         "$and": { parser, operand throws(DocumentError) in .and(try parser.filters(in: operand)) },
-        "$or": { parser, operand throws(DocumentError) in .any(try parser.filters(in: operand)) },
+        "$or": { parser, operand throws(DocumentError) in InCondition.anyOf(try parser.filters(in: operand), parser) },
         "$nor": { parser, operand throws(DocumentError) in .not(.any(try parser.filters(in: operand))) },
         "$comment": { _, _ in .and([]) },
         "$alwaysTrue": { _, operand throws(DocumentError) in try constant(.and([]), operand) },

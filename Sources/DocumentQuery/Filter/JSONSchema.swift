@@ -197,16 +197,17 @@ struct JSONSchema: Sendable {
         }
     }
 
-    /// As in MongoDB, a dot in a property's name leads into an embedded document.
-    private static func property(_ name: String, of value: Value) -> Value? {
-        name.utf8.split(separator: UInt8(ascii: "."), omittingEmptySubsequences: false).reduce(value) { parent, part in
-            parent?.asDocument?[String(decoding: part, as: UTF8.self)]
+    /// As in MongoDB, a dot in a property's name leads into embedded documents, also those in an array.
+    private static func values(named name: String, in document: Value) -> [Value] {
+        guard document.type == .document else { return [] }
+        return name.utf8.split(separator: UInt8(ascii: "."), omittingEmptySubsequences: false).reduce([document]) { parents, part in
+            parents.flatMap { $0.asArray ?? [$0] }.compactMap { $0.asDocument?[String(decoding: part, as: UTF8.self)] }
         }
     }
 
     private static func requiredRule(_ keyword: Field) throws(DocumentError) -> Rule {
         let required = try names(keyword)
-        return { value in value.type != .document || required.allSatisfy { property($0, of: value) != nil } }
+        return { value in value.type != .document || required.allSatisfy { !values(named: $0, in: value).isEmpty } }
     }
 
     /// If a named field is there, `properties` checks the field and `dependencies` the document that has it.
@@ -218,7 +219,10 @@ struct JSONSchema: Sendable {
         }
         return { value throws(DocumentError) in
             for (name, schema) in schemas {
-                if let child = property(name, of: value), try !schema.accepts(checksParent ? value : child) { return false }
+                let children = values(named: name, in: value)
+                var isAccepted = children.isEmpty
+                for child in children where !isAccepted { isAccepted = try schema.accepts(checksParent ? value : child) }
+                guard isAccepted else { return false }
             }
             return true
         }

@@ -76,6 +76,12 @@ package struct IndexDefinition: Sendable {
         pattern = KeyPattern(parts: parts, collator: collation)
     }
 
+    /// `specification` in a form that takes no default collation from the collection that it is given to.
+    package var standaloneSpecification: Document {
+        guard collation == nil, !isID else { return specification }
+        return Document(specification.map { ($0.name, $0.value) } + [("collation", ["locale": "simple"])])
+    }
+
     /// The form that the schema keeps.
     package var stored: [UInt8] { [Self.extractorVersion] + specification.array + keyVersion }
 

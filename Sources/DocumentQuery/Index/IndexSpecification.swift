@@ -26,6 +26,9 @@ struct IndexSpecification {
         guard let key = options["key"]?.asDocument, let name = options["name"]?.asString else {
             throw DocumentError(.failedToParse, "an index specification needs the fields key and name")
         }
+        if options["unique"] != nil, key.contains(where: { $0.value == "hashed" }) {
+            throw DocumentError(16764, "a hashed index cannot be unique; use 1 or -1 in its key")
+        }
         parts = try Self.parts(of: key)
         let isOnID = parts.count == 1 && parts[0].path.isID
         if isOnID, parts[0].isDescending {

@@ -59,7 +59,9 @@ struct FieldConstraint {
         let matchesMissing = test.condition.matchesMissing
         // Beside the element at a position, a filter sees the missing field of that name in the other elements.
         if matchesMissing, path.hasPosition { return nil }
-        var intervals = valueBounds(test, collator).intervals
+        let bounds = valueBounds(test, collator)
+        guard bounds.overlaps(.array) else { return FieldConstraint(path: path, bounds: bounds, needsField: !matchesMissing) }
+        var intervals = bounds.intervals
         // An array has its elements in the index, not itself: look for its first one.
         for interval in intervals where ValueBounds([interval]).overlaps(.array) {
             guard interval.isPoint, let elements = interval.lower.value?.asArray else {
@@ -90,7 +92,7 @@ struct FieldConstraint {
 
     /// The values of an element that meets all operators of an `$elemMatch`.
     private static func elementBounds(_ node: FilterNode, _ collator: (any Collator)?) -> ValueBounds {
-        node.conjuncts.reduce(.all) { bounds, conjunct in
+        node.conjuncts.prefix(IndexBounds.intersectionsMax).reduce(.all) { bounds, conjunct in
             guard case .field(let test) = conjunct else { return bounds }
             return bounds.intersection(valueBounds(test, collator))
         }

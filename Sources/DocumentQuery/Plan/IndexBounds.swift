@@ -6,6 +6,10 @@ internal import BSON
 struct IndexBounds {
     /// The most ranges that combining the values of several fields may give.
     private static let combinationsMax = 4096
+    /// The most constraints on one field that are combined.
+    ///
+    /// It keeps planning linear in the size of the filter.
+    static let intersectionsMax = 16
 
     /// The bounds of the leading fields of the index.
     ///
@@ -33,7 +37,7 @@ struct IndexBounds {
             var needsSingleValue = best.needsSingleValue
             // Different elements of an array may meet different constraints, so those can't be combined.
             if !isMultikey, usable.count > 1, !bounds.isPoint, best.scope == nil {
-                bounds = usable.reduce(bounds) { $0.intersection($1.bounds) }
+                bounds = usable.prefix(Self.intersectionsMax).reduce(bounds) { $0.intersection($1.bounds) }
                 needsSingleValue = true
             }
             if !chosen.allSatisfy({ Self.areMetByOneKey($0, best) }) {

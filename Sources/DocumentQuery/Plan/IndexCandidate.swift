@@ -49,7 +49,8 @@ struct IndexCandidate {
         let hasSameCollation = Collation.areSame(analyzed?.filter.collator, index.definition.collation)
         let shared = analyzed?.constraints ?? []
         alternatives = [IndexBounds(index, constraints: shared, hasSameCollation: hasSameCollation)]
-        choices: for branches in analyzed?.choices ?? [] where branches.count * shared.count <= Self.choiceSizeMax {
+        choices: for branches in analyzed?.choices.prefix(IndexBounds.intersectionsMax) ?? []
+        where branches.count * shared.count <= Self.choiceSizeMax {
             var bounds: [IndexBounds] = []
             var size = 0
             for branch in branches {

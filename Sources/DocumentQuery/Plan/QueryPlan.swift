@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+package import BSON
+
 /// The terms from `lower` up to but not including `upper`, whatever `_id` follows their keys.
 ///
 /// Neither bound is empty.
@@ -55,4 +57,14 @@ package struct QueryPlan: Sendable {
     let sort: SortOrder?
     /// The index and the alternatives of bounds behind `access`, for `explain`.
     var origin: (index: PlannerIndex, bounds: [IndexBounds], isReversed: Bool)?
+
+    /// The fields of the index key by which the plan finds a document, for `returnKey`; none in a collection scan.
+    package func indexKey(of document: Document) throws(DocumentError) -> Document {
+        if case .ids = access { return Document(document["_id"].map { [("_id", $0)] } ?? []) }
+        guard case .index(let scan) = access, origin != nil else { return Document() }
+        let terms = try scan.index.terms(of: document).map(\.bytes).filter { term in
+            scan.ranges.contains { !term.lexicographicallyPrecedes($0.lower) && term.lexicographicallyPrecedes($0.upper) }
+        }
+        return (scan.isReversed ? terms.last : terms.first).map { scan.index.keyValue(of: document, term: $0) } ?? Document()
+    }
 }

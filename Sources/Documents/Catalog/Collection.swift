@@ -35,6 +35,8 @@ final class Collection: Sendable {
     let receipts: TableSchema
     /// As `listCollections` shows them.
     let options: Document
+    /// The default of commands and new indexes.
+    let collation: Collation?
     let validator: DocumentValidator?
     /// `_id_` is the first.
     let indexes: [Index]
@@ -55,6 +57,7 @@ final class Collection: Sendable {
         self.table = table
         self.receipts = receipts
         options = definition["options"]?.asDocument ?? Document()
+        collation = try Collation.ofCollection(options: options)
         validator = try DocumentValidator(options: options)
         indexes = try table.indexes.map { (index) throws(DocumentError) in
             guard let definition = index.definition.flatMap(IndexDefinition.init(stored:)) else { throw unreadable }

@@ -32,8 +32,15 @@ struct Arguments: Sendable {
         try read(name, "bool") { $0.type == .bool || $0.isNumber ? $0.isTruthy : nil }
     }
 
-    /// A number of any type, without its fraction.
-    func integer(_ name: String) throws(DocumentError) -> Int? { try read(name, "number") { $0.asClampedInt64.map(Int.init) } }
+    /// A number of any type.
+    ///
+    /// As in MongoDB, a double loses its fraction and a decimal is rounded.
+    func integer(_ name: String) throws(DocumentError) -> Int? {
+        try read(name, "number") { value in
+            guard case .decimal(let number) = value else { return value.asClampedInt64.map(Int.init) }
+            return Value.decimal(number.rounded(.nearestEven)).asClampedInt64.map(Int.init)
+        }
+    }
 
     /// An integer that is not negative.
     func count(_ name: String) throws(DocumentError) -> Int? {

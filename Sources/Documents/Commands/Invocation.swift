@@ -81,9 +81,9 @@ final class Invocation: Sendable {
     func context(for statement: Arguments? = nil) throws(DocumentError) -> QueryContext {
         var context = operation.context
         if let collation = try (statement ?? arguments).document("collation"), !collation.isEmpty {
-            guard collation["locale"] == "simple" else {
-                throw DocumentError(.notImplemented, "collations other than {locale: 'simple'} are not supported")
-            }
+            context.collator = try Collation.parse(collation)
+        } else if case .collection(let collection) = try? service.catalog.source(namespace()) {
+            context.collator = collection.collation
         }
         if let variables = try arguments.document("let") { try context.bind(let: variables) }
         return context

@@ -16,8 +16,12 @@ struct IndexRequest: Sendable {
         let specifications = try arguments.require("indexes", invocation.documents("indexes"))
         guard !specifications.isEmpty else { throw DocumentError(.badValue, "createIndexes.indexes needs at least one index") }
         let isLenient = try arguments.flag("ignoreUnknownIndexOptions") ?? false
+        let collation = try invocation.service.catalog.collection(invocation.namespace())?.collation
         definitions = try specifications.map { (specification) throws(DocumentError) in
-            try IndexDefinition(specification: isLenient ? Self.withoutUnknownOptions(specification) : specification)
+            try IndexDefinition(
+                specification: isLenient ? Self.withoutUnknownOptions(specification) : specification,
+                defaultCollation: collation
+            )
         }
     }
 
@@ -78,6 +82,7 @@ extension IndexDefinition {
     /// A collection can have only one of them.
     fileprivate func isEquivalent(to other: IndexDefinition) -> Bool {
         hasKeyPattern(other.keyPattern) && isUnique == other.isUnique && isSparse == other.isSparse
+            && Collation.areSame(collation, other.collation)
             && (partialFilter?.source ?? Document()).compare(other.partialFilter?.source ?? Document()) == 0
     }
 }

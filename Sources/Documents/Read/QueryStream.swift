@@ -118,14 +118,14 @@ final class QueryStream: DocumentStream {
 /// The documents of another stream, projected.
 final class ProjectedStream: DocumentStream {
     private let input: any DocumentStream
-    private let projection: Projection
+    private let project: (Document) throws(DocumentError) -> Document
 
-    init(_ input: any DocumentStream, _ projection: Projection) {
+    init(_ input: any DocumentStream, _ project: @escaping (Document) throws(DocumentError) -> Document) {
         self.input = input
-        self.projection = projection
+        self.project = project
     }
 
     func next(wanted: Int) async throws(DocumentError) -> [Document]? {
-        try await input.next(wanted: wanted)?.map { (document) throws(DocumentError) in try projection.apply(to: document) }
+        try await input.next(wanted: wanted)?.map(project)
     }
 }

@@ -14,7 +14,9 @@ struct DocumentValidator: Sendable {
     /// Throws if the validator is no valid filter.
     init?(options: Document) throws(DocumentError) {
         guard let validator = options["validator"]?.asDocument, !validator.isEmpty else { return nil }
-        filter = try Filter(validator, context: QueryContext())
+        var context = QueryContext()
+        context.collator = try Collation.ofCollection(options: options)
+        filter = try Filter(validator, context: context)
         isModerate = options["validationLevel"] == "moderate"
         guard options["validationLevel"] != "off", options["validationAction"] != "warn" else { return nil }
     }

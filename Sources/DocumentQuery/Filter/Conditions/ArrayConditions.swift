@@ -44,7 +44,7 @@ final class ElementMatchCondition: FieldCondition {
     func accepts(_ element: Field) throws(DocumentError) -> Bool {
         guard isFilter else { return try node.matches(element: element) }
         guard let document = element.container else { return false }
-        return try node.match(document) != nil
+        return try node.matches(document)
     }
 
     func match(_ field: Field) throws(DocumentError) -> FilterMatch? {

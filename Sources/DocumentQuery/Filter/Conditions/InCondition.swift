@@ -35,6 +35,18 @@ final class InCondition: FieldCondition {
         return clause.node(InCondition(values: values, patterns: patterns, collator: clause.collator), as: "$in")
     }
 
+    /// An `$or` of equalities on one path is an `$in`: it is searched, and tells the positional operator which element matched.
+    static func anyOf(_ branches: [FilterNode], _ parser: FilterParser) -> FilterNode {
+        guard branches.count > 1, case .field(let first) = branches[0] else { return .any(branches) }
+        var values: [Field] = []
+        for branch in branches {
+            guard case .field(let test) = branch, test.path == first.path, let value = test.equality else { return .or(branches) }
+            values.append(value)
+        }
+        let condition = InCondition(values: values, patterns: [], collator: parser.context.collator)
+        return .field(FieldTest(first.path, condition, "$in", .wrapping(.array(values.map(\.value)))))
+    }
+
     func matches(_ field: Field) throws(DocumentError) -> Bool {
         var (low, high) = (0, values.count)
         while low < high {

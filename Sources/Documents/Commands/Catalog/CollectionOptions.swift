@@ -29,10 +29,12 @@ enum CollectionOptions {
             throw DocumentError(.invalidOptions, "expireAfterSeconds is for time series and clustered collections; use a TTL index")
         }
         guard try arguments.array("pipeline") == nil else { throw DocumentError(.invalidOptions, "pipeline needs viewOn") }
-        if let index = try arguments.document("idIndex") { try checkIDIndex(index) }
+        let collation = try arguments.document("collation").flatMap(Collation.parse)
+        if let index = try arguments.document("idIndex") { try checkIDIndex(index, collation: collation) }
         // Dumps of old servers have it, and MongoDB gives it no meaning any more.
         _ = try arguments.integer("flags")
         var kept = DocumentBuilder()
+        if let collation { kept.append("collation", .document(collation.specification)) }
         if let validator = try arguments.document("validator") {
             _ = try DocumentValidator(options: ["validator": .document(validator)])
             kept.append("validator", .document(validator))
@@ -65,7 +67,6 @@ enum CollectionOptions {
             (try arguments.flag("capped") == true, "capped collections"),
             (try member("timeField", of: "timeseries") != nil, "time series collections"),
             (try arguments.string("viewOn") != nil, "views"),
-            (try member("locale", of: "collation") ?? "simple" != "simple", "collations other than {locale: 'simple'}"),
             (isClustered, "clustered collections"),
             (try images?.require("enabled", images?.bool("enabled")) == true, "change streams"),
             (try arguments.document("encryptedFields") != nil, "encrypted fields"),
@@ -76,17 +77,13 @@ enum CollectionOptions {
     }
 
     /// Restores name the index that every collection has.
-    private static func checkIDIndex(_ index: Document) throws(DocumentError) {
+    private static func checkIDIndex(_ index: Document, collation: Collation?) throws(DocumentError) {
         let fields = Arguments(index, of: "idIndex")
         _ = try (fields.integer("v"), fields.document("collation"))
         guard let key = try fields.document("key"), try fields.string("name") != nil else {
             throw DocumentError(.failedToParse, "idIndex needs the fields key and name")
         }
         guard IndexDefinition.id.hasKeyPattern(key) else { throw DocumentError(.badValue, "idIndex.key must be {_id: 1}") }
-        for field in index where !["key", "name", "v", "ns"].contains(field.name) {
-            guard field.name == "collation", field.container?["locale"] == "simple" else {
-                throw DocumentError(.invalidIndexSpecificationOption, "idIndex does not take the option '\(field.name)'")
-            }
-        }
+        _ = try IndexDefinition(specification: index, defaultCollation: collation)
     }
 }

@@ -103,7 +103,7 @@ struct Rename: Sendable {
                 CommandRequest(body: insert, sequences: [("documents", documents)])
             )
         }
-        let indexes = collection.indexes.map { Value.document($0.definition.specification) }
+        let indexes = collection.indexes.map { Value.document($0.definition.standaloneSpecification) }
         try await run(CommandRequest(body: ["createIndexes": name, "indexes": .array(indexes), "$db": database]))
     }
 

@@ -8,7 +8,7 @@ internal import DocumentQuery
 enum Distinct {
     static func query(_ invocation: Invocation) throws(DocumentError) -> Query {
         let arguments = invocation.arguments
-        return try Query(filter: arguments.document("query"), hint: arguments.value("hint"), context: try invocation.context())
+        return try Query(filter: arguments.document("query"), hint: arguments.body["hint"], context: try invocation.context())
     }
 
     static func run(_ invocation: Invocation) async throws(DocumentError) -> Document {

@@ -27,34 +27,48 @@ enum ReadCommands {
         var query = try Query(
             filter: arguments.document("filter"),
             sort: arguments.document("sort"),
-            hint: arguments.value("hint"),
+            hint: arguments.body["hint"],
             context: try invocation.context()
         )
         query.skip = try arguments.count("skip") ?? 0
         query.limit = try arguments.count("limit").flatMap { $0 == 0 ? nil : $0 }
         // Walking the command once is cheaper than looking for each of the rare fields.
-        for field in arguments.body where field.type == .bool || field.nameBytes.count == 3 {
+        for field in arguments.body.dropFirst() {
             switch field.name {
-            case "min": query.min = try arguments.document("min")
-            case "max": query.max = try arguments.document("max")
-            case "tailable" where field.value.isTruthy, "awaitData" where field.value.isTruthy:
-                throw DocumentError(.badValue, "tailable cursors need a capped collection, and those are not supported")
-            case "returnKey" where field.value.isTruthy, "showRecordId" where field.value.isTruthy:
-                throw DocumentError(.notImplemented, "\(field.name) is not supported")
+            case "filter", "sort", "projection", "collation", "min", "max":
+                guard field.type == .document else { throw arguments.wrongType(field.name, field.value, expected: "object") }
+                if field.name == "min" { query.min = field.container } else if field.name == "max" { query.max = field.container }
+            case "singleBatch", "returnKey", "showRecordId", "tailable", "awaitData", "oplogReplay", "noCursorTimeout",
+                "allowPartialResults", "allowDiskUse":
+                guard let isSet = field.value.asBool else { throw arguments.wrongType(field.name, field.value, expected: "bool") }
+                if isSet { try refuseUnsupported(field.name, arguments) }
             default: break
             }
         }
         return query
     }
 
+    private static func refuseUnsupported(_ flag: String, _ arguments: Arguments) throws(DocumentError) {
+        switch flag {
+        case "tailable": throw DocumentError(.badValue, "tailable cursors need a capped collection, and those are not supported")
+        case "awaitData" where arguments.body["tailable"] != true: throw DocumentError(.failedToParse, "awaitData needs tailable")
+        case "showRecordId": throw DocumentError(.notImplemented, "showRecordId is not supported; documents are stored by _id")
+        default: break
+        }
+    }
+
     private static func find(_ invocation: Invocation) async throws(DocumentError) -> Document {
         let (namespace, arguments, query) = (try invocation.namespace(), invocation.arguments, try findQuery(invocation))
-        var stream: any DocumentStream = QueryStream(
-            query,
-            on: try invocation.service.catalog.source(namespace),
-            invocation.operation
-        )
-        if let projection = try query.projection(arguments.document("projection")) { stream = ProjectedStream(stream, projection) }
+        let found = QueryStream(query, on: try invocation.service.catalog.source(namespace), invocation.operation)
+        var stream: any DocumentStream = found
+        if let projection = try query.projection(arguments.document("projection")) {
+            stream = ProjectedStream(found, projection.apply)
+        }
+        if try arguments.bool("returnKey") == true {
+            stream = ProjectedStream(found) { (document) throws(DocumentError) in
+                try found.plan?.indexKey(of: document) ?? Document()
+            }
+        }
         let cursor = Cursor(stream, namespace: namespace.description, limit: query.limit ?? .max, invocation)
         cursor.timesOut = try arguments.bool("noCursorTimeout") != true
         let (batchSize, isSingleBatch) = try (arguments.count("batchSize"), arguments.bool("singleBatch") ?? false)
@@ -63,7 +77,7 @@ enum ReadCommands {
 
     private static func getMore(_ invocation: Invocation) async throws(DocumentError) -> Document {
         let arguments = invocation.arguments
-        guard case .int64(let id) = invocation.subject else {
+        guard case .int64(let id) = try arguments.require("getMore", arguments.value("getMore")) else {
             throw arguments.wrongType("getMore", invocation.subject, expected: "long")
         }
         let namespace = try Namespace(
@@ -92,9 +106,15 @@ enum ReadCommands {
 
     static func countQuery(_ invocation: Invocation) throws(DocumentError) -> Query {
         let arguments = invocation.arguments
-        var query = try Query(filter: arguments.document("query"), hint: arguments.value("hint"), context: try invocation.context())
+        var query = try Query(filter: arguments.document("query"), hint: arguments.body["hint"], context: try invocation.context())
         query.skip = try arguments.count("skip") ?? 0
-        query.limit = try arguments.integer("limit").flatMap { $0 == 0 ? nil : Int(clamping: $0.magnitude) }
+        if let value = arguments.body["limit"] {
+            guard let limit = value.asExactInt64, limit != .min else {
+                let code: ErrorCode = value.isNumber && value.asExactInt64 == nil ? .failedToParse : .badValue
+                throw DocumentError(code, "count.limit: expected a whole number, got \(ExtendedJSON.excerpt(value))")
+            }
+            query.limit = limit == 0 ? nil : Int(abs(limit))
+        }
         query.needsOrder = false
         return query
     }
