@@ -5,7 +5,7 @@ internal import CDecimal
 /// The elementary functions of Intel's library.
 extension Decimal128 {
     package enum Function: Sendable {
-        case exp, exp2, exp10, log, log2, log10, sqrt, sin, cos, tan, asin, acos, atan, sinh, cosh, tanh, asinh, acosh, atanh
+        case exp, exp2, exp10, log, log10, sqrt, sin, cos, tan, asin, acos, atan, sinh, cosh, tanh, asinh, acosh, atanh
     }
 
     /// The number with all the digits that fit, where `init(_:)` keeps 15.
@@ -30,7 +30,7 @@ extension Decimal128 {
     }
 
     /// The same number with trailing zeros up to 34 digits.
-    package var padded: Decimal128 { self + Decimal128(low: 0, high: high & (1 << 63)) }
+    package var padded: Decimal128 { self + Decimal128(low: 0, high: 0) }
 
     package func remainder(dividingBy other: Decimal128) -> Decimal128 {
         var flags: UInt32 = 0
@@ -49,7 +49,6 @@ extension Decimal128 {
             case .exp2: __bid128_exp2
             case .exp10: __bid128_exp10
             case .log: __bid128_log
-            case .log2: __bid128_log2
             case .log10: __bid128_log10
             case .sqrt: __bid128_sqrt
             case .sin: __bid128_sin

@@ -68,7 +68,7 @@ struct AccumulatorDefinition: Sendable {
     }
 
     private static func count(_ name: String, _ operand: Value, _ parser: ExpressionParser) throws -> AccumulatorDefinition {
-        guard operand.asDocument?.isEmpty == true else { throw DocumentError(.typeMismatch, name, expected: "{}", got: operand) }
+        guard operand.asDocument?.isEmpty == true else { throw DocumentError(.typeMismatch, name, needs: "{}", got: operand) }
         return try plain(SumAccumulator.sum, needsOrder: false)(name, .int32(1), parser)
     }
 
@@ -82,7 +82,7 @@ struct AccumulatorDefinition: Sendable {
         let count: @Sendable (Value) throws -> Int = { key in
             let value = try node.evaluate(key.asDocument ?? Document())
             guard let count = value?.asClampedInt64, count > 0 else {
-                throw DocumentError(node.isConstant ? 7_548_606 : 7_548_607, name, expected: "a positive number as n", got: value)
+                throw DocumentError(node.isConstant ? 7_548_606 : 7_548_607, name, needs: "a positive number as n", got: value)
             }
             return Int(count)
         }
@@ -110,7 +110,7 @@ struct AccumulatorDefinition: Sendable {
                 throw DocumentError(
                     given[2]?.type == .document ? 9_657_900 : 10065,
                     name,
-                    expected: "fields in sortBy",
+                    needs: "fields in sortBy",
                     got: given[2]
                 )
             }

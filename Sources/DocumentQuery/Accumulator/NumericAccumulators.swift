@@ -68,12 +68,12 @@ final class PercentileAccumulator: Accumulator {
         )
         guard given[1]?.asString == "approximate" else {
             let code: ErrorCode = given[1]?.type == .string ? .badValue : .typeMismatch
-            throw DocumentError(code, name, expected: "the method \"approximate\"", got: given[1])
+            throw DocumentError(code, name, needs: "the method \"approximate\"", got: given[1])
         }
         let input = try parser.parse(given[0] ?? .null)
         if isMedian { return (input, nil) }
         func invalid(_ code: ErrorCode) -> DocumentError {
-            DocumentError(code, name, expected: "a constant array of numbers from 0 to 1 as p", got: given[2])
+            DocumentError(code, name, needs: "a constant array of numbers from 0 to 1 as p", got: given[2])
         }
         guard let constant = try parser.parse(given[2] ?? .null).constant else { throw invalid(7_750_300) }
         guard let elements = constant.asArray, !elements.isEmpty else { throw invalid(7_750_301) }

@@ -80,7 +80,7 @@ final class ListAccumulator: Accumulator {
     func add(_ value: Value?) throws {
         guard let value else { return }
         guard let flattens else { return try append(value.detached) }
-        guard let elements = value.asArray else { throw DocumentError(.typeMismatch, flattens, expected: "arrays", got: value) }
+        guard let elements = value.asArray else { throw DocumentError(.typeMismatch, flattens, needs: "arrays", got: value) }
         for element in elements { try append(element.detached) }
     }
 
@@ -105,7 +105,7 @@ final class MergeAccumulator: Accumulator {
     func add(_ value: Value?) throws {
         guard let value = value.nonNull else { return }
         guard let document = value.asDocument else {
-            throw DocumentError(notDocument, "$mergeObjects", expected: "documents", got: value)
+            throw DocumentError(notDocument, "$mergeObjects", needs: "documents", got: value)
         }
         for field in document { try merged.set(field.name, to: field.value.detached) }
     }

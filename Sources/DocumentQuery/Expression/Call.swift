@@ -58,7 +58,7 @@ struct Call {
     func argument(_ index: Int, or fallback: Value) throws -> Value? { has(index) ? try self[index].nonNull : fallback }
 
     func error(_ code: ErrorCode, _ expected: String, got value: Value?) -> DocumentError {
-        DocumentError(code, name, expected: expected, got: value)
+        DocumentError(code, name, needs: expected, got: value)
     }
 
     func string(_ value: Value?, else code: ErrorCode) throws -> String {

@@ -71,15 +71,19 @@ enum ExpressionNode: Sendable {
 extension QueryContext {
     /// Evaluates the `let` of a command and adds its variables.
     package mutating func bind(`let` definitions: Document) throws(DocumentError) {
+        var size = 0
         for field in definitions {
             let value = try withDocumentError { () throws -> Value? in
-                guard ExpressionParser.systemVariables.contains(field.name) == false else {
+                guard !["NOW", "CLUSTER_TIME"].contains(field.name) else {
                     throw DocumentError(4_738_901, "let cannot set the system variable \(field.name)")
                 }
                 try ExpressionParser.checkVariableName(field.name, isDefinition: true)
                 var parser = ExpressionParser(self)
                 parser.hasDocument = false
-                return try parser.parse(field.value).evaluate(Document())
+                let value = try parser.parse(field.value).evaluate(Document())
+                size += try ValueLimits.size(of: value)
+                try ValueLimits.checkTotalSize(size)
+                return value
             }
             bind(field.name, to: value)
         }
@@ -102,9 +106,9 @@ extension DocumentError {
     init(wrapping error: any Error) { self = error as? DocumentError ?? DocumentError(.internalError, "\(error)") }
 
     /// `subject` got the wrong kind of value, or none.
-    init(_ code: ErrorCode, _ subject: String, expected: String, got value: Value?) {
+    init(_ code: ErrorCode, _ subject: String, needs: String, got value: Value?) {
         let found = value.map { "\(ExtendedJSON.excerpt($0)) of type \($0.type.name)" } ?? "a missing value"
-        self.init(code, "\(subject) needs \(expected), got \(found)")
+        self.init(code, "\(subject) needs \(needs), got \(found)")
     }
 }
 

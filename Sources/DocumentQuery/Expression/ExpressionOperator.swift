@@ -64,7 +64,7 @@ struct Parameters: Sendable {
     /// The arguments in the order of the fields.
     func read(_ operand: Value, of name: String) throws -> [Value?] {
         guard let document = operand.asDocument else {
-            throw DocumentError(notDocument, name, expected: "a document", got: operand)
+            throw DocumentError(notDocument, name, needs: "a document", got: operand)
         }
         var values = [Value?](repeating: nil, count: fields.count)
         for field in document {

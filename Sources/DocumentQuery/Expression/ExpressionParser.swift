@@ -4,7 +4,8 @@ internal import BSON
 
 /// Turns BSON into expression nodes: resolves variables, checks arguments and folds constants.
 struct ExpressionParser {
-    static let systemVariables = ["ROOT", "REMOVE", "NOW", "CLUSTER_TIME", "USER_ROLES", "SEARCH_META"]
+    /// How many bytes larger than its arguments a folded constant may be.
+    private static let foldingGrowthMax = 64 << 10
 
     let context: QueryContext
     /// False where there is no input document to refer to.
@@ -44,15 +45,21 @@ struct ExpressionParser {
     /// With constant arguments it is applied at once.
     func call(_ name: String, _ arguments: [ExpressionNode?], _ function: @escaping Call.Function) throws -> ExpressionNode {
         let node = ExpressionNode.call(CallSite(name, arguments, context, function))
-        if arguments.allSatisfy({ $0?.isLiteral ?? true }) { return .literal(try node.evaluate(Document())) }
         guard arguments.allSatisfy({ $0?.isConstant ?? true }) else { return node }
-        do { return .parameter(try node.evaluate(Document())) } catch { return node }
+        try context.checkDeadline()
+        let isLiteral = arguments.allSatisfy { $0?.isLiteral ?? true }
+        let value: Value?
+        do { value = try node.evaluate(Document()) } catch  where !isLiteral { return node }
+        // A short command must not make the parser hold many large values.
+        let given = try arguments.reduce(0) { try $0 + ($1?.isLiteral == true ? ValueLimits.size(of: $1?.constant) : 0) }
+        guard try ValueLimits.size(of: value) <= given + Self.foldingGrowthMax else { return node }
+        return isLiteral ? .literal(value) : .parameter(value)
     }
 
     private func object(_ document: Document) throws -> ExpressionNode {
         if let first = document.first, first.name.startsWithDollar {
             guard document.count(where: { _ in true }) == 1 else {
-                throw DocumentError(15983, "an operator", expected: "a document of one field", got: .document(document))
+                throw DocumentError(15983, "an operator", needs: "a document of one field", got: .document(document))
             }
             guard let known = ExpressionOperator.all[first.name] else {
                 throw DocumentError(.invalidPipelineOperator, "unknown expression operator \(first.name.excerpt)")

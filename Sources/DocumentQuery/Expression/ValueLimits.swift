@@ -29,16 +29,16 @@ enum ValueLimits {
             var total = overhead
             for element in elements {
                 total += try size(of: element, depth: depth + 1)
-                try checkArraySize(total)
+                try checkTotalSize(total)
             }
             return total
         default: return overhead
         }
     }
 
-    static func checkArraySize(_ size: Int) throws {
+    static func checkTotalSize(_ size: Int) throws {
         guard size > 100 << 20 else { return }
-        throw DocumentError(.exceededMemoryLimit, "an array would take more than 100 MiB; compute a smaller one")
+        throw DocumentError(.exceededMemoryLimit, "computed values would take more than 100 MiB; compute fewer or smaller ones")
     }
 
     static func checkDocumentSize(_ size: Int) throws {
@@ -87,7 +87,7 @@ struct BoundedArray {
     /// A missing value becomes null.
     mutating func append(_ value: Value?) throws {
         size += try ValueLimits.size(of: value, depth: 1)
-        try ValueLimits.checkArraySize(size)
+        try ValueLimits.checkTotalSize(size)
         elements.append(value ?? .null)
     }
 

@@ -7,7 +7,8 @@ enum MatchPushdown {
     static func apply(to stages: [any Stage], _ context: QueryContext) throws -> [any Stage] {
         var result: [any Stage] = []
         for stage in stages {
-            guard let match = stage as? MatchStage else {
+            // Splitting filters must not multiply the stages without bound.
+            guard let match = stage as? MatchStage, result.count < Pipeline.stageCountMax else {
                 result.append(stage)
                 continue
             }

@@ -6,7 +6,7 @@ package import BSON
 ///
 /// The caller runs the `leading` stages as a query, so that indexes serve them, and passes the result to `stream`.
 package struct Pipeline: Sendable {
-    private static let stageCountMax = 1000
+    static let stageCountMax = 1000
     private static let depthMax = 20
 
     package private(set) var leading: (filter: Filter?, sort: SortOrder?, skip: Int, limit: Int?) = (nil, nil, 0, nil)

@@ -79,10 +79,10 @@ enum StageTable {
     /// The only field of a stage's document.
     static func field(of specification: Value) throws -> Field {
         guard let document = specification.asDocument else {
-            throw DocumentError(.typeMismatch, "a pipeline", expected: "documents as its stages", got: specification)
+            throw DocumentError(.typeMismatch, "a pipeline", needs: "documents as its stages", got: specification)
         }
         guard let field = document.first, document.count(where: { _ in true }) == 1 else {
-            throw DocumentError(40323, "a stage", expected: "exactly one field", got: specification)
+            throw DocumentError(40323, "a stage", needs: "exactly one field", got: specification)
         }
         return field
     }

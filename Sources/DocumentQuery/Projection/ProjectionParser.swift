@@ -95,7 +95,7 @@ struct ProjectionParser {
             throw DocumentError(.invalidPipelineOperator, "$elemMatch is for find; use $filter in a pipeline")
         }
         guard let condition = operand.asDocument else {
-            throw DocumentError(31274, "$elemMatch", expected: "a document", got: operand)
+            throw DocumentError(31274, "$elemMatch", needs: "a document", got: operand)
         }
         guard path.parts.count == 1 else {
             throw DocumentError(31275, "$elemMatch cannot project the nested field \(path.text.excerpt)")

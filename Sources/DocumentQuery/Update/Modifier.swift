@@ -120,10 +120,3 @@ enum Modifier: Sendable {
         return result.type == current.type && !result.isNaN && result.compare(current) == 0 ? nil : result
     }
 }
-
-extension DocumentError {
-    /// An operator got the wrong kind of value.
-    init(_ code: ErrorCode, _ name: String, needs: String, got value: Value) {
-        self.init(code, "\(name) needs \(needs), got \(ExtendedJSON.excerpt(value)) of type \(value.type.name)")
-    }
-}

@@ -38,7 +38,8 @@ final class Cursor: @unchecked Sendable {  // Owner: the task that took it from 
                 buffer = batch[...]
                 continue
             }
-            guard document.size <= Document.sizeMax else {
+            // As in MongoDB, a computed result may be 16 KiB larger than a stored document.
+            guard document.size <= Document.sizeMax + (16 << 10) else {
                 throw DocumentError(
                     .objectTooLarge,
                     "a result document has \(document.size) bytes; the limit is \(Document.sizeMax)"

@@ -81,7 +81,7 @@ enum DateArithmetic {
             throw call.error(unit.isFixed ? 5_439_002 : 5_439_006, "a smaller binSize", got: given)
         }
         guard let result = unit.truncate(time, size: Int(size), in: zone, startOfWeek: startOfWeek) else {
-            throw call.error(5_976_500, "a binSize that keeps the date in range", got: given)
+            throw call.error(5_166_406, "a binSize that keeps the date in range", got: given)
         }
         return .date(result)
     }

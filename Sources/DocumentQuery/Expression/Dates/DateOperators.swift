@@ -15,7 +15,7 @@ enum DateOperators {
         "$dayOfYear": part(\.dayOfYear),
         "$dayOfWeek": part(dayOfWeek),
         "$week": part(\.week),
-        "$isoWeekYear": part(\.isoYear),
+        "$isoWeekYear": part(\.isoYear, isLong: true),
         "$isoWeek": part(\.isoWeek),
         "$isoDayOfWeek": part(\.isoWeekday),
         "$dateToParts": ExpressionOperator(toPartsParameters, toParts),
@@ -28,17 +28,18 @@ enum DateOperators {
 
     private static func dayOfWeek(_ local: CivilTime) -> Int { local.weekday + 1 }
 
-    private static func part(_ read: @escaping @Sendable (CivilTime) -> Int) -> ExpressionOperator {
+    private static func part(_ read: @escaping @Sendable (CivilTime) -> Int, isLong: Bool = false) -> ExpressionOperator {
         let named = ExpressionOperator(Parameters(["date": 40539, "timezone": nil], notDocument: 40539, unknown: 40535)) { call in
             guard let date = try call[0].nonNull, let zone = try call.timeZone(1) else { return .null }
-            return .integer(read(zone.local(try call.time(date))))
+            let number = read(zone.local(try call.time(date)))
+            return isLong ? .int64(Int64(number)) : .integer(number)
         }
         return ExpressionOperator(parse: { name, operand, parser in
             if let fields = operand.asDocument, fields.first?.name.startsWithDollar != true {
                 return try named.parse(name, operand, parser)
             }
             let arguments = operand.asArray ?? [operand]
-            guard arguments.count == 1 else { throw DocumentError(40536, name, expected: "one argument", got: operand) }
+            guard arguments.count == 1 else { throw DocumentError(40536, name, needs: "one argument", got: operand) }
             return try named.parse(name, ["date": arguments[0]], parser)
         })
     }
@@ -111,7 +112,9 @@ enum DateOperators {
                 ? CivilTime(isoYear: parts[0], week: parts[1], weekday: parts[2], time: time)
                 : CivilTime(year: parts[0], month: parts[1], day: parts[2], time: time)
         }
-        guard let time = local.flatMap(zone.time) else { throw DocumentError(159, "the result of $dateFromParts is out of range") }
+        guard let time = local.flatMap({ zone.time(of: $0) }) else {
+            throw DocumentError(159, "the result of $dateFromParts is out of range")
+        }
         return .date(time)
     }
 

@@ -85,25 +85,32 @@ struct DateParser {
     ///
     /// A space stands for any separators.
     private static let dateNotations = [
-        "Y-m-d", "Y/m/d", "G-WV-u", "GWVu", "G-WV", "Ymd", "m/d/Y", "d-m-Y", "d.m.Y", "Y-b-d", "b d Y", "d b Y", "Y-m", "b Y",
+        "Y-m-d", "Y/m/d", "G-WV-u", "GWVu", "G-WV", "Ymd", "YmdHMS", "m/d/Y", "d-m-Y", "d.m.Y", "Y-b-d", "d/b/Y", "b d Y", "d b Y",
+        "Y-m", "b Y", "b d",
     ]
     private static let timeNotations = ["H:M:S.L", "H:M:S", "H:M", "HMS", "HM", "H"]
 
     private mutating func readFreeForm() -> Bool {
         skip(" \t\n")
         attempt { DateUnit.weekday(named: $0.word()) != nil && $0.skip(", ") }
-        guard Self.dateNotations.contains(where: { notation in attempt { $0.read(notation: notation) } }) else { return false }
+        guard read(firstOf: Self.dateNotations) else { return false }
         if parts["G"] == nil, parts["d"] == nil { parts["d"] = 1 }
-        attempt { parser in
-            guard parser.skip(" ,Tt"), Self.timeNotations.contains(where: { text in parser.attempt { $0.read(notation: text) } })
-            else { return false }
-            parser.attempt { $0.readMeridiem() }
-            return true
-        }
+        if attempt({ $0.skip(" ,:Tt") && $0.read(firstOf: Self.timeNotations) }) { attempt { $0.readMeridiem() } }
         skip(" ")
-        if !rest.isEmpty, !read("z") { return false }
+        attempt { $0.read("z") }
+        // The year comes last in the output of the `date` command.
+        if (parts["Y"] ?? parts["G"]) == nil {
+            skip(" ")
+            guard read(notation: "Y") else { return false }
+        }
         skip(" \t\n")
+        // JavaScript appends the name of the zone in parentheses.
+        if parts["z"] != nil, rest.first == UInt8(ascii: "("), rest.last == UInt8(ascii: ")") { rest = [] }
         return true
+    }
+
+    private mutating func read(firstOf notations: [String]) -> Bool {
+        notations.contains { notation in attempt { $0.read(notation: notation) } }
     }
 
     private mutating func read(notation: String) -> Bool {

@@ -11,9 +11,9 @@ enum DateUnit: String, Sendable {
     private static let weekdays = ["sunday", "monday", "tuesday", "wednesday", "thursday", "friday", "saturday"]
 
     init(_ value: Value?, of name: String) throws {
-        guard let text = value?.asString else { throw DocumentError(5_439_013, name, expected: "a string as its unit", got: value) }
+        guard let text = value?.asString else { throw DocumentError(5_439_013, name, needs: "a string as its unit", got: value) }
         guard let unit = DateUnit(rawValue: text) else {
-            throw DocumentError(.failedToParse, name, expected: "a unit from millisecond to year", got: value)
+            throw DocumentError(.failedToParse, name, needs: "a unit from millisecond to year", got: value)
         }
         self = unit
     }
@@ -60,7 +60,7 @@ enum DateUnit: String, Sendable {
         } else {
             local.day += Int(amount) * (milliseconds / CivilTime.dayLength)
         }
-        return zone.time(of: local)
+        return zone.time(of: local, prefersEarlier: amount > 0)
     }
 
     /// How many boundaries of the unit lie between two times.
@@ -87,7 +87,7 @@ enum DateUnit: String, Sendable {
         let units =
             (number(of: zone.local(time), startOfWeek) - number(of: origin, startOfWeek)).floorDivided(by: size).quotient * size
         if let months { origin.month += units * months } else { origin.day += units * (milliseconds / CivilTime.dayLength) }
-        return zone.time(of: origin)
+        return zone.time(of: origin, prefersEarlier: true)
     }
 
     /// Numbers the calendar's units consecutively.

@@ -79,11 +79,12 @@ struct TimeZone: Sendable {
 
     /// Nil if out of range.
     ///
-    /// A local time that occurs twice is the later one; one that is skipped moves forward.
-    func time(of local: CivilTime) -> Int64? {
+    /// A local time that occurs twice is the later one by default; one that is skipped moves forward.
+    func time(of local: CivilTime, prefersEarlier: Bool = false) -> Int64? {
         guard let second = Int64(exactly: local.milliseconds).map({ Int($0).floorDivided(by: 1000).quotient }) else { return nil }
-        let later = offset(atSecond: second + 86400)
-        let offset = offset(atSecond: second - later) == later ? later : offset(atSecond: second - 86400)
+        let (before, after) = (offset(atSecond: second - 86400), offset(atSecond: second + 86400))
+        func holds(_ candidate: Int) -> Bool { self.offset(atSecond: second - candidate) == candidate }
+        let offset = holds(after) && !(prefersEarlier && holds(before)) ? after : before
         return Int64(exactly: local.milliseconds - Int128(offset) * 1000)
     }
 }

@@ -150,7 +150,7 @@ enum ArithmeticOperators {
             guard let value = try call[0].nonNull else { return .null }
             guard value.isNumber else { throw call.error(51081, "a number", got: value) }
             guard let place = try call.argument(1, or: .int32(0)) else { return .null }
-            _ = try call.truncatedInt64(place, notNumber: 16004)
+            if place.type == .double { _ = try call.truncatedInt64(place, notNumber: 16004) }
             let places = try call.int32(place, notNumber: 16004, notWhole: 51082)
             guard (-20...100).contains(places) else { throw call.error(51083, "a place from -20 to 100", got: place) }
             if places == 0, case .double(let number) = value { return .double(number.rounded(rule)) }

@@ -81,7 +81,7 @@ enum ArrayOperators {
         let end = try call.int32(call[1], notNumber: 34445, notWhole: 34446)
         let step = call.has(2) ? try call.int32(call[2], notNumber: 34447, notWhole: 34448) : 1
         guard step != 0 else { throw call.error(34449, "a step other than zero", got: .int32(0)) }
-        try ValueLimits.checkArraySize((end - start) / step * MemoryLayout<Value>.stride)
+        try ValueLimits.checkTotalSize((end - start) / step * MemoryLayout<Value>.stride)
         return .array(stride(from: start, to: end, by: step).map(Value.integer))
     }
 
@@ -127,7 +127,7 @@ enum ArrayOperators {
 
     private static func sortKeys(_ order: Value) throws -> [(path: [String], isDescending: Bool)] {
         func invalid(_ code: ErrorCode) -> DocumentError {
-            DocumentError(code, "sortBy of $sortArray", expected: "1, -1 or a document of them", got: order)
+            DocumentError(code, "sortBy of $sortArray", needs: "1, -1 or a document of them", got: order)
         }
         func isDescending(_ direction: Value, else code: ErrorCode) throws -> Bool {
             guard direction.asExactInt64?.magnitude == 1 else { throw invalid(code) }
@@ -147,13 +147,13 @@ enum ArrayOperators {
         let given = try Parameters(["inputs": 34465, "defaults": nil, "useLongestLength": nil], notDocument: 34460, unknown: 34464)
             .read(operand, of: name)
         guard let inputs = given[0]?.asArray else {
-            throw DocumentError(34461, name, expected: "an array of inputs", got: given[0])
+            throw DocumentError(34461, name, needs: "an array of inputs", got: given[0])
         }
         guard let defaults = (given[1] ?? []).asArray else {
-            throw DocumentError(34462, name, expected: "an array of defaults", got: given[1])
+            throw DocumentError(34462, name, needs: "an array of defaults", got: given[1])
         }
         guard let usesLongest = (given[2] ?? false).asBool else {
-            throw DocumentError(34463, "useLongestLength", expected: "true or false", got: given[2])
+            throw DocumentError(34463, "useLongestLength", needs: "true or false", got: given[2])
         }
         guard !inputs.isEmpty else { throw DocumentError(34465, "$zip needs at least one input") }
         guard usesLongest || defaults.isEmpty else { throw DocumentError(34466, "$zip takes defaults only with useLongestLength") }
@@ -161,12 +161,14 @@ enum ArrayOperators {
             throw DocumentError(34467, "$zip needs a default for each input")
         }
         return try parser.call(name, (inputs + defaults).map(parser.parse)) { call in
-            var columns: [[Value]] = []
+            var bounded = BoundedArray()
             for index in inputs.indices {
                 guard let input = try call[index].nonNull else { return .null }
-                columns.append(try call.array(input, else: 34468))
+                try bounded.append(.array(call.array(input, else: 34468)))
             }
-            let fillers = try inputs.indices.map { try call[inputs.count + $0] ?? .null }
+            for index in inputs.indices { try bounded.append(call[inputs.count + index]) }
+            let columns = bounded.elements.prefix(inputs.count).compactMap(\.asArray)
+            let fillers = bounded.elements.suffix(inputs.count)
             let counts = columns.map(\.count)
             var rows = BoundedArray()
             for row in 0..<((usesLongest ? counts.max() : counts.min()) ?? 0) {

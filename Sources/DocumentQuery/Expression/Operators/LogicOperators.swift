@@ -12,8 +12,8 @@ enum LogicOperators {
         "$gte": comparison(holdsFor: 0...1),
         "$lt": comparison(holdsFor: -1 ... -1),
         "$lte": comparison(holdsFor: -1...0),
-        "$and": ExpressionOperator(variadic: and),
-        "$or": ExpressionOperator(variadic: or),
+        "$and": connective(decidedBy: false),
+        "$or": connective(decidedBy: true),
         "$not": ExpressionOperator(1, not),
         "$cond": ExpressionOperator(parse: parseCondition),
         "$ifNull": ExpressionOperator(2...Int.max, wrongCount: 1_257_300, ifNull),
@@ -33,9 +33,18 @@ enum LogicOperators {
 
     private static func differs(_ call: Call) throws -> Value? { .bool(try order(call) != 0) }
 
-    private static func and(_ call: Call) throws -> Value? { .bool(try (0..<call.count).allSatisfy { try call[$0].isTruthy }) }
-
-    private static func or(_ call: Call) throws -> Value? { .bool(try (0..<call.count).contains { try call[$0].isTruthy }) }
+    /// `$and` and `$or`.
+    ///
+    /// A constant that decides the result spares the other arguments, wherever it stands.
+    private static func connective(decidedBy decisive: Bool) -> ExpressionOperator {
+        ExpressionOperator(parse: { name, operand, parser in
+            let arguments = try (operand.asArray ?? [operand]).map(parser.parse)
+            if arguments.contains(where: { $0.isLiteral && $0.constant.isTruthy == decisive }) { return .literal(.bool(decisive)) }
+            return try parser.call(name, arguments) { call in
+                .bool(try (0..<call.count).contains { try call[$0].isTruthy == decisive } == decisive)
+            }
+        })
+    }
 
     private static func not(_ call: Call) throws -> Value? { .bool(try !call[0].isTruthy) }
 
@@ -54,7 +63,7 @@ enum LogicOperators {
 
     private static func parseSwitch(_ name: String, _ operand: Value, _ parser: ExpressionParser) throws -> ExpressionNode {
         let given = try Parameters(["branches": 40068, "default": nil], notDocument: 40060, unknown: 40067).read(operand, of: name)
-        guard let branches = given[0]?.asArray else { throw DocumentError(40061, name, expected: "an array", got: given[0]) }
+        guard let branches = given[0]?.asArray else { throw DocumentError(40061, name, needs: "an array", got: given[0]) }
         guard !branches.isEmpty else { throw DocumentError(40068, "$switch needs at least one branch") }
         let branch = Parameters(["case": 40064, "then": 40065], notDocument: 40062, unknown: 40063)
         let values = try branches.flatMap { try branch.read($0, of: "a branch of $switch") } + [given[1]]

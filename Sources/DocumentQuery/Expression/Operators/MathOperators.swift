@@ -114,8 +114,7 @@ enum MathOperators {
             throw call.error(28759, "a positive base other than 1", got: b)
         }
         guard !a.isNaN, !b.isNaN, let (x, y) = ArithmeticOperators.decimals(a, b) else { return .double(log(number) / log(base)) }
-        if y.exactInt64 == 2 { return .decimal(x.applying(.log2)) }
-        return .decimal(y.exactInt64 == 10 ? x.applying(.log10) : x.applying(.log) / y.applying(.log))
+        return .decimal(x.applying(.log) / y.applying(.log))
     }
 
     private static func angle(_ call: Call) throws -> Value? {
@@ -135,9 +134,9 @@ enum MathOperators {
 
     private static func parseRandom(_ name: String, _ operand: Value, _ parser: ExpressionParser) throws -> ExpressionNode {
         guard let isEmpty = operand.asDocument?.isEmpty ?? operand.asArray?.isEmpty else {
-            throw DocumentError(10065, name, expected: "{}", got: operand)
+            throw DocumentError(10065, name, needs: "{}", got: operand)
         }
-        guard isEmpty else { throw DocumentError(3_040_501, name, expected: "{}", got: operand) }
+        guard isEmpty else { throw DocumentError(3_040_501, name, needs: "{}", got: operand) }
         // Not through `parser.call`, which would fold it into a constant.
         return .call(CallSite(name, [], parser.context) { .double(Double($0.site.context.random() >> 11) * 0x1p-53) })
     }

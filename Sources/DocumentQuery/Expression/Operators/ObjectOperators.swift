@@ -30,7 +30,7 @@ enum ObjectOperators {
     }
 
     private static func refuseMetadata(_ name: String, _ operand: Value, _: ExpressionParser) throws -> ExpressionNode {
-        guard let kind = operand.asString else { throw DocumentError(17307, name, expected: "a string", got: operand) }
+        guard let kind = operand.asString else { throw DocumentError(17307, name, needs: "a string", got: operand) }
         guard ["textScore", "geoNearDistance", "geoNearPoint", "searchScore", "vectorSearchScore", "score"].contains(kind) else {
             throw DocumentError(17308, "$meta does not support \(kind.excerpt)")
         }
@@ -72,7 +72,7 @@ enum ObjectOperators {
 
     private static func fieldName(_ given: Value, of name: String) throws -> String {
         func invalid(_ code: ErrorCode) -> DocumentError {
-            DocumentError(code, name, expected: "a constant string without NUL as its field", got: given)
+            DocumentError(code, name, needs: "a constant string without NUL as its field", got: given)
         }
         if given.asString?.startsWithDollar == true { throw invalid(4_161_108) }
         let literal = given.asDocument.flatMap { $0["$literal"] ?? $0["$const"] }
@@ -148,7 +148,7 @@ struct MergedDocument {
             fields.append(field)
         }
         size += field.size
-        try ValueLimits.checkArraySize(size)
+        try ValueLimits.checkTotalSize(size)
     }
 
     func document() throws -> Document { try ValueLimits.checked(Document(fields.lazy.map { ($0.name, $0.value) })) }

@@ -108,39 +108,21 @@ enum StringOperators {
         return .string(String(scalars.dropFirst(start).prefix(length)))
     }
 
-    /// The index of the first occurrence, by the method of Knuth, Morris and Pratt.
-    private static func find(_ needle: [UInt8], in bytes: ArraySlice<UInt8>) -> Int? {
-        if needle.isEmpty { return bytes.startIndex }
-        var fallbacks = [0, 0]
-        func advance(_ matched: Int, by byte: UInt8) -> Int {
-            var matched = matched
-            while matched > 0, needle[matched] != byte { matched = fallbacks[matched] }
-            return needle[matched] == byte ? matched + 1 : 0
-        }
-        for index in 1..<needle.count { fallbacks.append(advance(fallbacks[index], by: needle[index])) }
-        var matched = 0
-        for index in bytes.indices {
-            matched = advance(matched, by: bytes[index])
-            if matched == needle.count { return index + 1 - matched }
-        }
-        return nil
-    }
-
     private static func indexOfBytes(_ call: Call) throws -> Value? {
         guard let input = try call[0].nonNull else { return .null }
-        let (bytes, needle) = try (Array(call.string(input, else: 40091).utf8), Array(call.string(call[1], else: 40092).utf8))
+        let (bytes, needle) = try (Array(call.string(input, else: 40091).utf8), Needle(call.string(call[1], else: 40092)))
         let (start, end) = try call.searchBounds(notWhole: 40096, negative: 40097)
         guard start <= min(end, bytes.count) else { return .int32(-1) }
-        return .integer(find(needle, in: bytes[start..<min(end, bytes.count)]) ?? -1)
+        return .integer(needle.firstIndex(in: bytes[start..<min(end, bytes.count)]) ?? -1)
     }
 
     private static func indexOfCodePoints(_ call: Call) throws -> Value? {
         guard let input = try call[0].nonNull else { return .null }
-        let (text, needle) = try (call.string(input, else: 40093), Array(call.string(call[1], else: 40094).utf8))
+        let (text, needle) = try (call.string(input, else: 40093), Needle(call.string(call[1], else: 40094)))
         let (start, end) = try call.searchBounds(notWhole: 40096, negative: 40097)
         if text.isEmpty, needle.isEmpty, start == 0 { return .int32(0) }
         let bytes = Array(String(text.unicodeScalars.dropFirst(start)).utf8)
-        guard !bytes.isEmpty, let found = find(needle, in: bytes[...]) else { return .int32(-1) }
+        guard !bytes.isEmpty, let found = needle.firstIndex(in: bytes[...]) else { return .int32(-1) }
         let index = start + bytes[..<found].count { !isContinuation($0) }
         return .integer(index < end ? index : -1)
     }
@@ -148,10 +130,10 @@ enum StringOperators {
     private static func split(_ call: Call) throws -> Value? {
         guard case (let input?, let second?) = try (call[0].nonNull, call[1].nonNull) else { return .null }
         var rest = Array(try call.string(input, else: 40085).utf8)[...]
-        let separator = Array(try call.string(second, else: 40086).utf8)
+        let separator = Needle(try call.string(second, else: 40086))
         guard !separator.isEmpty else { throw call.error(40087, "a separator that is not empty", got: second) }
         var parts = BoundedArray()
-        while let found = find(separator, in: rest) {
+        while let found = separator.firstIndex(in: rest) {
             try parts.append(text(rest[..<found]))
             rest = rest[(found + separator.count)...]
         }
@@ -177,13 +159,13 @@ enum StringOperators {
     private static func replace(countMax: Int) -> ExpressionOperator {
         let parameters = Parameters(["input": 51749, "find": 51748, "replacement": 51747], notDocument: 51751, unknown: 51750)
         return ExpressionOperator(parameters) { call in
-            func bytes(_ index: Int, else code: ErrorCode) throws -> [UInt8]? {
-                try call[index].nonNull.map { Array(try call.string($0, else: code).utf8) }
+            let arguments = try zip(0..., [10_503_904, 10_503_901, 10_503_902] as [ErrorCode]).compactMap { index, code in
+                try call[index].nonNull.map { try call.string($0, else: code) }
             }
-            let arguments = try (bytes(0, else: 10_503_904), bytes(1, else: 10_503_901), bytes(2, else: 10_503_902))
-            guard case (let input?, let needle?, let replacement?) = arguments else { return .null }
-            var (result, rest, count) = ([UInt8](), input[...], 0)
-            while count < countMax, let found = find(needle, in: rest) {
+            guard arguments.count == 3 else { return .null }
+            let (needle, replacement) = (Needle(arguments[1]), Array(arguments[2].utf8))
+            var (result, rest, count) = ([UInt8](), ArraySlice(arguments[0].utf8), 0)
+            while count < countMax, let found = needle.firstIndex(in: rest) {
                 result += rest[..<found]
                 result += replacement
                 try ValueLimits.checkStringSize(result.count)
@@ -199,5 +181,36 @@ enum StringOperators {
             try ValueLimits.checkStringSize(result.count + rest.count)
             return text(result + rest)
         }
+    }
+}
+
+/// Finds a text in linear time, by the method of Knuth, Morris and Pratt.
+private struct Needle {
+    private let bytes: [UInt8]
+    /// For each length of a partial match, the length to go on with after a mismatch.
+    private var fallbacks = [0, 0]
+
+    init(_ text: String) {
+        bytes = Array(text.utf8)
+        for index in bytes.indices.dropFirst() { fallbacks.append(advance(fallbacks[index], by: bytes[index])) }
+    }
+
+    var count: Int { bytes.count }
+    var isEmpty: Bool { bytes.isEmpty }
+
+    func firstIndex(in text: ArraySlice<UInt8>) -> Int? {
+        var (index, matched) = (text.startIndex, 0)
+        while matched < bytes.count {
+            guard index < text.endIndex else { return nil }
+            matched = advance(matched, by: text[index])
+            index += 1
+        }
+        return index - matched
+    }
+
+    private func advance(_ matched: Int, by byte: UInt8) -> Int {
+        var matched = matched
+        while matched > 0, bytes[matched] != byte { matched = fallbacks[matched] }
+        return bytes[matched] == byte ? matched + 1 : 0
     }
 }

@@ -14,12 +14,18 @@ enum VariableOperators {
     private static func parseLet(_ name: String, _ operand: Value, _ parser: ExpressionParser) throws -> ExpressionNode {
         let given = try Parameters(["vars": 16876, "in": 16877], notDocument: 16874, unknown: 16875).read(operand, of: name)
         guard let variables = given[0]?.asDocument else {
-            throw DocumentError(10065, "vars of $let", expected: "a document", got: given[0])
+            throw DocumentError(10065, "vars of $let", needs: "a document", got: given[0])
         }
         let inner = try parser.defining(variables.map(\.name))
         return try parser.call(name, variables.map { try parser.parse($0.value) } + [given[1].map(inner.parse)]) { call in
             var body = call
-            for index in 0..<call.count - 1 { body.scope.variables.append(try call[index]) }
+            var size = 0
+            for index in 0..<call.count - 1 {
+                let value = try call[index]
+                size += try ValueLimits.size(of: value)
+                try ValueLimits.checkTotalSize(size)
+                body.scope.variables.append(value)
+            }
             return try body[call.count - 1]
         }
     }

@@ -29,7 +29,7 @@ struct GraphLookupStage: Stage {
         let given = try Self.parameters.read(operand, of: "$graphLookup")
         func path(_ value: Value?) throws -> ExpressionPath {
             guard let text = value?.asString else {
-                throw DocumentError(40103, "$graphLookup", expected: "field names", got: value)
+                throw DocumentError(40103, "$graphLookup", needs: "field names", got: value)
             }
             return try ExpressionPath(text)
         }
@@ -39,10 +39,10 @@ struct GraphLookupStage: Stage {
         let depth = given[6] ?? .int64(.max)
         guard let depthMax = depth.asExactInt64, depthMax >= 0 else {
             let code: ErrorCode = !depth.isNumber ? 40100 : depth.asClampedInt64 ?? 0 < 0 ? 40101 : 40102
-            throw DocumentError(code, "maxDepth", expected: "a whole number that is not negative", got: depth)
+            throw DocumentError(code, "maxDepth", needs: "a whole number that is not negative", got: depth)
         }
         guard let restriction = (given[7] ?? [:]).asDocument else {
-            throw DocumentError(40185, "restrictSearchWithMatch", expected: "a filter", got: given[7])
+            throw DocumentError(40185, "restrictSearchWithMatch", needs: "a filter", got: given[7])
         }
         _ = try Filter(restriction, context: context)
         (self.depthMax, self.restriction, self.context) = (depthMax, restriction, context)

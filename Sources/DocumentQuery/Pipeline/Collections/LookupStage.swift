@@ -33,13 +33,13 @@ struct LookupStage: Stage {
         func text(_ index: Int) throws -> String? {
             guard let value = given[index].nonNull else { return nil }
             guard let text = value.asString else {
-                throw DocumentError(.typeMismatch, "$lookup", expected: "field names", got: value)
+                throw DocumentError(.typeMismatch, "$lookup", needs: "field names", got: value)
             }
             return text
         }
         let (name, local, foreign) = try (text(1), text(2), text(3))
         guard given[4].nonNull?.type ?? .document == .document else {
-            throw DocumentError(.typeMismatch, "let of $lookup", expected: "a document", got: given[4])
+            throw DocumentError(.typeMismatch, "let of $lookup", needs: "a document", got: given[4])
         }
         let definitions = given[4]?.asDocument
         stages = try Pipeline.subpipeline(given[5], of: "$lookup", else: 51047)

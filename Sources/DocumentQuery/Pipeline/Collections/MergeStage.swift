@@ -34,13 +34,13 @@ struct MergeStage: Stage {
         update = matched.asArray ?? matched.asString.flatMap { Self.updates[$0] }
         guard update != nil || matched.asString == "fail" else {
             let expected = "replace, keepExisting, merge, fail or a pipeline"
-            throw DocumentError(matched.type == .string ? .badValue : 51191, "whenMatched", expected: expected, got: matched)
+            throw DocumentError(matched.type == .string ? .badValue : 51191, "whenMatched", needs: expected, got: matched)
         }
         guard let mode = unmatched.asString, ["insert", "discard", "fail"].contains(mode) else {
             throw DocumentError(
                 unmatched.type == .string ? .badValue : .typeMismatch,
                 "whenNotMatched",
-                expected: "insert, discard or fail",
+                needs: "insert, discard or fail",
                 got: unmatched
             )
         }
@@ -49,7 +49,7 @@ struct MergeStage: Stage {
         }
         whenNotMatched = mode
         guard let definitions = (given[4].nonNull ?? [:]).asDocument else {
-            throw DocumentError(.typeMismatch, "let", expected: "a document", got: given[4])
+            throw DocumentError(.typeMismatch, "let", needs: "a document", got: given[4])
         }
         guard given[4].nonNull == nil || matched.type == .array else {
             throw DocumentError(51199, "let needs a pipeline as whenMatched")
@@ -67,7 +67,7 @@ struct MergeStage: Stage {
 
     private static func keyPaths(_ given: Value) throws -> [ExpressionPath] {
         func invalid(_ code: ErrorCode) -> DocumentError {
-            DocumentError(code, "on of $merge", expected: "distinct field names", got: given)
+            DocumentError(code, "on of $merge", needs: "distinct field names", got: given)
         }
         let names = given.asArray ?? [given]
         guard names.allSatisfy({ $0.type == .string }) else { throw invalid(given.type == .array ? 51134 : 51186) }
@@ -108,7 +108,7 @@ struct MergeStage: Stage {
                     throw DocumentError(
                         value?.type == .array ? 51185 : 51132,
                         "$merge",
-                        expected: "one value in \(path.text.excerpt)",
+                        needs: "one value in \(path.text.excerpt)",
                         got: value
                     )
                 }

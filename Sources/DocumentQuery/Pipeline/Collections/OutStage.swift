@@ -10,13 +10,13 @@ struct OutStage: Stage {
 
     init(_ operand: Value, _ context: QueryContext) throws {
         guard operand.type == .string || operand.type == .document else {
-            throw DocumentError(16990, "$out", expected: "a collection name or {db, coll}", got: operand)
+            throw DocumentError(16990, "$out", needs: "a collection name or {db, coll}", got: operand)
         }
         if operand.asDocument?["timeseries"].nonNull != nil {
             throw DocumentError(.commandNotSupported, "time series collections are not supported")
         }
         if let fields = operand.asDocument, fields["db"].nonNull == nil || fields["coll"].nonNull == nil {
-            throw DocumentError(.missingField, "$out", expected: "both db and coll", got: operand)
+            throw DocumentError(.missingField, "$out", needs: "both db and coll", got: operand)
         }
         let name = operand.asDocument.map { Value.document($0.settingField("timeseries", to: nil)) } ?? operand
         target = try OutputCollection(name, of: "$out", system: 17385, reserved: 31321)
@@ -81,11 +81,11 @@ struct OutputCollection: Sendable {
         let parameters = Parameters(["db": nil, "coll": nil], notDocument: 51178, unknown: .unknownField)
         let parts = try parameters.read(given.type == .string ? ["coll": given] : given, of: stage).map(\.nonNull)
         guard parts.allSatisfy({ $0?.type ?? .string == .string }) else {
-            throw DocumentError(.typeMismatch, stage, expected: "names", got: given)
+            throw DocumentError(.typeMismatch, stage, needs: "names", got: given)
         }
         guard let name = parts[1]?.asString, !name.isEmpty else {
             let code: ErrorCode = stage == "$out" ? .invalidNamespace : given.type == .string ? 5_786_800 : 5_786_801
-            throw DocumentError(code, stage, expected: "a collection name", got: given)
+            throw DocumentError(code, stage, needs: "a collection name", got: given)
         }
         self.name = name
         database = parts[0]?.asString.flatMap { $0.isEmpty && stage != "$out" ? nil : $0 }

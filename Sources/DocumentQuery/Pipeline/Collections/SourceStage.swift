@@ -18,11 +18,11 @@ struct SourceStage: Sendable {
         return SourceStage(needsCollection: false) { _, _ in
             let value = try node.evaluate(Document())
             guard let elements = value?.asArray else {
-                throw DocumentError(5_858_203, "$documents", expected: "an array", got: value)
+                throw DocumentError(5_858_203, "$documents", needs: "an array", got: value)
             }
             return try elements.map { element in
                 guard let document = element.asDocument else {
-                    throw DocumentError(40228, "$documents", expected: "documents", got: element)
+                    throw DocumentError(40228, "$documents", needs: "documents", got: element)
                 }
                 return document
             }
@@ -38,11 +38,14 @@ struct SourceStage: Sendable {
         for (index, option) in given.enumerated() {
             guard let option else { continue }
             guard let fields = option.asDocument else {
-                throw DocumentError(.typeMismatch, "$collStats", expected: "documents as options", got: option)
+                throw DocumentError(.typeMismatch, "$collStats", needs: "documents as options", got: option)
             }
             guard index % 2 == 0 || fields.isEmpty else {
-                throw DocumentError(31170, "$collStats", expected: "{} for this option", got: option)
+                throw DocumentError(31170, "$collStats", needs: "{} for this option", got: option)
             }
+        }
+        if let flag = given[2]?.asDocument?["histograms"], flag.type != .bool {
+            throw DocumentError(.typeMismatch, "histograms", needs: "true or false", got: flag)
         }
         let scale = given[0]?.asDocument?["scale"].nonNull ?? 1
         return SourceStage(needsCollection: true) { collection, access in
@@ -65,7 +68,7 @@ struct SourceStage: Sendable {
     }
 
     private static func indexStatistics(_ operand: Value, _: QueryContext) throws -> SourceStage {
-        guard operand.asDocument?.isEmpty == true else { throw DocumentError(28803, "$indexStats", expected: "{}", got: operand) }
+        guard operand.asDocument?.isEmpty == true else { throw DocumentError(28803, "$indexStats", needs: "{}", got: operand) }
         return SourceStage(needsCollection: true) { collection, access in try access.indexStatistics(of: collection) }
     }
 }

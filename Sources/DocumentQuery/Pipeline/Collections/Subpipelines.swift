@@ -7,7 +7,7 @@ extension Pipeline {
     /// - Parameter code: for a stage that writes.
     static func subpipeline(_ given: Value?, of name: String, else code: ErrorCode) throws -> [Value] {
         guard let stages = (given ?? []).asArray else {
-            throw DocumentError(.typeMismatch, name, expected: "an array as pipeline", got: given)
+            throw DocumentError(.typeMismatch, name, needs: "an array as pipeline", got: given)
         }
         for case let stage? in stages.map({ $0.asDocument?.first?.name }) where stage == "$out" || stage == "$merge" {
             throw DocumentError(code, "\(stage) is not allowed within \(name)")
@@ -20,13 +20,13 @@ extension Pipeline {
         let hasDocuments = stages.first?.asDocument?.first?.name == "$documents"
         if given == nil, hasDocuments { return nil }
         guard let collection = given?.asString else {
-            throw DocumentError(.failedToParse, name, expected: "the name of a collection in the same database", got: given)
+            throw DocumentError(.failedToParse, name, needs: "the name of a collection in the same database", got: given)
         }
         guard !collection.isEmpty, !collection.utf8.contains(0), !hasDocuments else {
             throw DocumentError(
                 .invalidNamespace,
                 name,
-                expected: hasDocuments ? "no collection with $documents" : "a collection",
+                needs: hasDocuments ? "no collection with $documents" : "a collection",
                 got: given
             )
         }

@@ -12,7 +12,7 @@ struct UnionStage: Stage {
         let parameters = Parameters(["coll": nil, "pipeline": nil], notDocument: .failedToParse, unknown: .unknownField)
         let given = try parameters.read(operand.type == .string ? ["coll": operand] : operand, of: "$unionWith")
         if let name = given[0], name.type != .string {
-            throw DocumentError(.typeMismatch, "$unionWith", expected: "a string as coll", got: name)
+            throw DocumentError(.typeMismatch, "$unionWith", needs: "a string as coll", got: name)
         }
         let stages = try Pipeline.subpipeline(given[1], of: "$unionWith", else: 31441)
         collection = try Pipeline.collection(given[0], for: stages, of: "$unionWith")

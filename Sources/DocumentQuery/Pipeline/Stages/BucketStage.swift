@@ -21,10 +21,10 @@ enum BucketStage {
         }
         let fallback = try given[2].map { value in
             guard let constant = try parser.parse(value).constant else {
-                throw DocumentError(40195, "$bucket", expected: "a constant default", got: value)
+                throw DocumentError(40195, "$bucket", needs: "a constant default", got: value)
             }
             guard index(constant) == nil else {
-                throw DocumentError(40199, "$bucket", expected: "a default outside the boundaries", got: value)
+                throw DocumentError(40199, "$bucket", needs: "a default outside the boundaries", got: value)
             }
             return constant
         }
@@ -43,7 +43,7 @@ enum BucketStage {
 
     private static func boundaries(_ given: Value?, _ parser: ExpressionParser) throws -> [Value] {
         func invalid(_ code: ErrorCode) -> DocumentError {
-            DocumentError(code, "$bucket", expected: "two or more ascending constants of one type as boundaries", got: given)
+            DocumentError(code, "$bucket", needs: "two or more ascending constants of one type as boundaries", got: given)
         }
         guard let elements = given?.asArray else { throw invalid(40200) }
         let values = try elements.compactMap { try parser.parse($0).constant }
@@ -58,14 +58,14 @@ enum BucketStage {
 
     static func groupBy(_ given: Value?, _ parser: ExpressionParser, else code: ErrorCode) throws -> ExpressionNode {
         guard let given, (given.asString ?? given.asDocument?.first?.name)?.startsWithDollar == true else {
-            throw DocumentError(code, "groupBy", expected: "a path such as \"$field\" or an operator", got: given)
+            throw DocumentError(code, "groupBy", needs: "a path such as \"$field\" or an operator", got: given)
         }
         return try parser.parse(given)
     }
 
     static func output(_ given: Value?, _ context: QueryContext, else code: ErrorCode) throws -> AccumulatedFields {
         guard let fields = (given ?? ["count": ["$sum": 1]]).asDocument else {
-            throw DocumentError(code, "output", expected: "a document", got: given)
+            throw DocumentError(code, "output", needs: "a document", got: given)
         }
         return try AccumulatedFields(fields, context)
     }
@@ -90,7 +90,7 @@ struct BucketAutoStage: Stage {
         input = try BucketStage.groupBy(given[0], ExpressionParser(context), else: 40239)
         guard let count = given[1].asExactInt32, count > 0 else {
             let code: ErrorCode = given[1]?.isNumber != true ? 40241 : given[1].asExactInt32 == nil ? 40242 : 40243
-            throw DocumentError(code, "$bucketAuto", expected: "a positive whole number of buckets", got: given[1])
+            throw DocumentError(code, "$bucketAuto", needs: "a positive whole number of buckets", got: given[1])
         }
         self.count = count
         fields = try BucketStage.output(given[2]?.asDocument?.isEmpty == true ? nil : given[2], context, else: 40244)
@@ -110,7 +110,7 @@ struct BucketAutoStage: Stage {
         guard granularity != nil else { return value }
         guard value.isNumber, !value.isNaN, value.compare(.int32(0)) >= 0 else {
             let code: ErrorCode = !value.isNumber ? 40258 : value.isNaN ? 40259 : 40260
-            throw DocumentError(code, "a granularity", expected: "numbers that are not negative", got: value)
+            throw DocumentError(code, "a granularity", needs: "numbers that are not negative", got: value)
         }
         return value
     }
@@ -179,7 +179,7 @@ private struct Granularity: Sendable {
                 throw DocumentError(
                     name.type == .string ? 40257 : 40261,
                     "granularity",
-                    expected: "a series such as R5, E12 or POWERSOF2",
+                    needs: "a series such as R5, E12 or POWERSOF2",
                     got: name
                 )
             }
@@ -197,7 +197,7 @@ private struct Granularity: Sendable {
                 let factor = (0..<abs(power)).reduce(1.0) { factor, _ in power < 0 ? factor / 10 : factor * 10 }
                 return series.map {
                     value.type == .decimal
-                        ? Value.decimal(Decimal128("\($0)E\(power)") ?? Decimal128(number)) : Value.double(Double($0) * factor)
+                        ? Value.decimal(Decimal128(Double($0) * factor)) : Value.double(Double($0) * factor)
                 }
             }
         } else {

@@ -9,7 +9,7 @@ struct CountStage: Stage {
 
     init(_ operand: Value, _ context: QueryContext) throws {
         func invalid(_ code: ErrorCode) -> DocumentError {
-            DocumentError(code, "$count", expected: "a field name other than _id, without dots or a leading $", got: operand)
+            DocumentError(code, "$count", needs: "a field name other than _id, without dots or a leading $", got: operand)
         }
         guard let name = operand.asString else { throw invalid(40156) }
         if name.isEmpty { throw invalid(40157) }

@@ -13,16 +13,16 @@ struct FacetStage: Stage {
 
     init(_ operand: Value, _ context: QueryContext) throws {
         guard let document = operand.asDocument, !document.isEmpty else {
-            throw DocumentError(40169, "$facet", expected: "a document of pipelines", got: operand)
+            throw DocumentError(40169, "$facet", needs: "a document of pipelines", got: operand)
         }
         facets = try document.map { field in
             try ExpressionPath.checkName(field.name)
             guard let stages = field.value.asArray else {
-                throw DocumentError(40170, "$facet", expected: "pipelines", got: field.value)
+                throw DocumentError(40170, "$facet", needs: "pipelines", got: field.value)
             }
             for stage in stages {
                 guard stage.type == .document else {
-                    throw DocumentError(40171, "$facet", expected: "documents as stages", got: stage)
+                    throw DocumentError(40171, "$facet", needs: "documents as stages", got: stage)
                 }
                 if let name = stage.asDocument?.first?.name, Self.forbidden.contains(name) {
                     throw DocumentError(40600, "\(name) is not allowed within $facet")

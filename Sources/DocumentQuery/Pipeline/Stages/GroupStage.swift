@@ -39,12 +39,12 @@ struct GroupStage: Stage {
 
 extension GroupStage {
     init(_ operand: Value, _ context: QueryContext) throws {
-        guard let document = operand.asDocument else { throw DocumentError(15947, "$group", expected: "a document", got: operand) }
+        guard let document = operand.asDocument else { throw DocumentError(15947, "$group", needs: "a document", got: operand) }
         let fields = try AccumulatedFields(document.settingField("_id", to: nil), context)
         guard let id = document["_id"] else { throw DocumentError(15955, "$group needs an _id; null makes one group of all") }
         let parts = id.asDocument.map { $0.first?.name.startsWithDollar == true ? [] : Array($0) } ?? []
         if parts.contains(where: { $0.type.isNumber || $0.type == .bool }) {
-            throw DocumentError(17390, "the _id of $group", expected: "expressions such as \"$field\", not a projection", got: id)
+            throw DocumentError(17390, "the _id of $group", needs: "expressions such as \"$field\", not a projection", got: id)
         }
         // MongoDB keeps a key of one field as its bare value, so a missing value becomes null there too.
         let key: Value = parts.count == 1 ? [parts[0].name: ["$ifNull": [parts[0].value, .null]]] : id
@@ -54,7 +54,7 @@ extension GroupStage {
     static func sortByCount(_ operand: Value, _ context: QueryContext) throws -> [any Stage] {
         guard (operand.asString ?? operand.asDocument?.first?.name)?.startsWithDollar == true else {
             let code: ErrorCode = operand.type == .document ? 40147 : operand.type == .string ? 40148 : 40149
-            throw DocumentError(code, "$sortByCount", expected: "a path such as \"$field\" or an operator", got: operand)
+            throw DocumentError(code, "$sortByCount", needs: "a path such as \"$field\" or an operator", got: operand)
         }
         return [try GroupStage(["_id": operand, "count": ["$sum": 1]], context), try SortStage(["count": -1], context)]
     }
@@ -98,6 +98,7 @@ struct AccumulatedFields: Sendable {
             growth -= accumulator.size
             try accumulator.add(field.definition.argument.evaluate(document))
             growth += accumulator.size
+            try ValueLimits.checkTotalSize(growth)
         }
         return growth
     }

@@ -11,7 +11,7 @@ struct LimitStage: Stage {
             throw DocumentError(
                 operand.asExactInt64 == 0 ? 15958 : 5_107_201,
                 "$limit",
-                expected: "a positive whole number",
+                needs: "a positive whole number",
                 got: operand
             )
         }
@@ -29,7 +29,7 @@ struct SkipStage: Stage {
 
     init(_ operand: Value, _: QueryContext) throws {
         guard let count = operand.asExactInt64, count >= 0 else {
-            throw DocumentError(5_107_200, "$skip", expected: "a whole number that is not negative", got: operand)
+            throw DocumentError(5_107_200, "$skip", needs: "a whole number that is not negative", got: operand)
         }
         self.count = Int(count)
     }

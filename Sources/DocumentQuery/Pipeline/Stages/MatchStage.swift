@@ -8,7 +8,7 @@ struct MatchStage: Stage {
     var ordering: StageOrdering { .passes }
 
     init(_ operand: Value, _ context: QueryContext) throws {
-        guard let document = operand.asDocument else { throw DocumentError(15959, "$match", expected: "a document", got: operand) }
+        guard let document = operand.asDocument else { throw DocumentError(15959, "$match", needs: "a document", got: operand) }
         filter = try Filter(document, context: context)
         self.context = context
     }

@@ -32,7 +32,7 @@ struct RedactStage: Stage {
             return .document(
                 Document(try document.compactMap { field in try redact(field.value, root: root).map { (field.name, $0) } })
             )
-        default: throw DocumentError(17053, "$redact", expected: "$$DESCEND, $$PRUNE or $$KEEP", got: verdict)
+        default: throw DocumentError(17053, "$redact", needs: "$$DESCEND, $$PRUNE or $$KEEP", got: verdict)
         }
     }
 }

@@ -12,7 +12,7 @@ struct SortStage: Stage {
     var changedFields: [String]? { [] }
 
     init(_ operand: Value, _ context: QueryContext) throws {
-        guard let fields = operand.asDocument else { throw DocumentError(15973, "$sort", expected: "a document", got: operand) }
+        guard let fields = operand.asDocument else { throw DocumentError(15973, "$sort", needs: "a document", got: operand) }
         guard !fields.isEmpty else { throw DocumentError(15976, "$sort needs at least one field") }
         order = try SortOrder(fields, context: context, allowsNatural: false)
         self.context = context

@@ -11,14 +11,14 @@ struct TransformStage: Stage {
 
     static func addFields(_ operand: Value, _ context: QueryContext) throws -> TransformStage {
         guard let fields = operand.asDocument else {
-            throw DocumentError(40272, "$addFields", expected: "a document", got: operand)
+            throw DocumentError(40272, "$addFields", needs: "a document", got: operand)
         }
         let projection = try Projection(addFields: fields, context: context)
         return TransformStage(context: context, changedFields: fields.map(\.name.firstPathPart), transform: projection.apply)
     }
 
     static func project(_ operand: Value, _ context: QueryContext) throws -> TransformStage {
-        guard let fields = operand.asDocument else { throw DocumentError(15969, "$project", expected: "a document", got: operand) }
+        guard let fields = operand.asDocument else { throw DocumentError(15969, "$project", needs: "a document", got: operand) }
         return TransformStage(context: context, transform: try Projection(project: fields, context: context).apply)
     }
 
@@ -27,7 +27,7 @@ struct TransformStage: Stage {
         guard !paths.isEmpty else { throw DocumentError(31119, "$unset needs at least one field") }
         let fields = try paths.map { path -> (String, Value) in
             guard let text = path.asString else {
-                throw DocumentError(operand.type == .array ? 31120 : 31002, "$unset", expected: "field names", got: path)
+                throw DocumentError(operand.type == .array ? 31120 : 31002, "$unset", needs: "field names", got: path)
             }
             if text.utf8.contains(0) { try ExpressionPath.checkName(text) }
             return (text, false)
@@ -45,7 +45,7 @@ struct TransformStage: Stage {
         return TransformStage(context: context) { document in
             let value = try node.evaluate(document)
             guard let root = value?.asDocument else {
-                throw DocumentError(40228, "the new root", expected: "a document", got: value)
+                throw DocumentError(40228, "the new root", needs: "a document", got: value)
             }
             return root.detached
         }

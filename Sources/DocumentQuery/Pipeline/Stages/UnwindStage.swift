@@ -19,15 +19,15 @@ struct UnwindStage: Stage {
         let given = try parameters.read(operand.type == .string ? ["path": operand] : operand, of: "$unwind")
         guard let text = given[0]?.asString, text.startsWithDollar else {
             let code: ErrorCode = given[0]?.type != .string ? 28808 : given[0]?.asString == "" ? 28812 : 28818
-            throw DocumentError(code, "$unwind", expected: "a path that begins with $", got: given[0])
+            throw DocumentError(code, "$unwind", needs: "a path that begins with $", got: given[0])
         }
         guard let keepsEmpty = (given[2] ?? false).asBool else {
-            throw DocumentError(28809, "preserveNullAndEmptyArrays", expected: "true or false", got: given[2])
+            throw DocumentError(28809, "preserveNullAndEmptyArrays", needs: "true or false", got: given[2])
         }
         indexPath = try given[1].map { name in
             guard let text = name.asString, !text.isEmpty, !text.startsWithDollar else {
                 let code: ErrorCode = name.asString?.startsWithDollar == true ? 28822 : 28810
-                throw DocumentError(code, "includeArrayIndex", expected: "a field name without a leading $", got: name)
+                throw DocumentError(code, "includeArrayIndex", needs: "a field name without a leading $", got: name)
             }
             return try ExpressionPath(text)
         }

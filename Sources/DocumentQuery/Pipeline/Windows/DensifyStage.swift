@@ -36,7 +36,7 @@ struct DensifyStage: Stage {
         )
         .read(given[1] ?? .null, of: "the range of $densify")
         guard let field = given[0]?.asString else {
-            throw DocumentError(.typeMismatch, "$densify", expected: "a field name", got: given[0])
+            throw DocumentError(.typeMismatch, "$densify", needs: "a field name", got: given[0])
         }
         (path, partitionPaths) = try (ExpressionPath(field), WindowStage.partitionFields(given[2], of: "$densify"))
         let unit = try range[2].map { try DateUnit($0, of: "$densify") }
@@ -44,18 +44,18 @@ struct DensifyStage: Stage {
             throw DocumentError(
                 range[0]?.isNumber == true ? 5_733_401 : .typeMismatch,
                 "$densify",
-                expected: "a positive step",
+                needs: "a positive step",
                 got: range[0]
             )
         }
         guard unit == nil || step.asExactInt64 != nil else {
-            throw DocumentError(6_586_400, "$densify", expected: "a whole step with a unit", got: step)
+            throw DocumentError(6_586_400, "$densify", needs: "a whole step with a unit", got: step)
         }
         func invalid(_ code: ErrorCode) -> DocumentError {
             DocumentError(
                 code,
                 "$densify",
-                expected: "the bounds full, partition, two ascending numbers, or two dates and a unit",
+                needs: "the bounds full, partition, two ascending numbers, or two dates and a unit",
                 got: range[1]
             )
         }
@@ -91,7 +91,7 @@ struct DensifyStage: Stage {
         guard let value = path.value(in: document).nonNull else { return nil }
         guard unit == nil ? value.isNumber : value.type == .date else {
             let code: ErrorCode = value.isNumber || value.type == .date ? 6_053_600 : 5_733_201
-            throw DocumentError(code, "$densify", expected: "dates with a unit, or numbers without one", got: value)
+            throw DocumentError(code, "$densify", needs: "dates with a unit, or numbers without one", got: value)
         }
         return value
     }

@@ -27,7 +27,7 @@ struct WindowBounds: Sendable {
 
     init(_ given: Value?, sortBy: Document, _ parser: ExpressionParser) throws {
         func invalid(_ expected: String, _ code: ErrorCode = .failedToParse) -> DocumentError {
-            DocumentError(code, "a window", expected: expected, got: given)
+            DocumentError(code, "a window", needs: expected, got: given)
         }
         let parts = try Parameters(
             ["documents": nil, "range": nil, "unit": nil],
@@ -78,7 +78,7 @@ struct WindowBounds: Sendable {
                 throw DocumentError(
                     unit == nil ? 5_429_413 : 5_429_513,
                     "a range window",
-                    expected: unit == nil ? "numbers to sort by" : "dates to sort by",
+                    needs: unit == nil ? "numbers to sort by" : "dates to sort by",
                     got: position
                 )
             }

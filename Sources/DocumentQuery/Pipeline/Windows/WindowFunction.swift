@@ -118,7 +118,7 @@ extension WindowFunction {
             throw DocumentError(
                 .failedToParse,
                 "an output field",
-                expected: "one window function and perhaps a window",
+                needs: "one window function and perhaps a window",
                 got: specification
             )
         }
@@ -168,6 +168,7 @@ private final class CovarianceAccumulator: Accumulator {
 
     func result() -> Value {
         guard xs.count > correction else { return .null }
+        if xs.count == 1, nonFinite != nil { return .double(0) }
         return nonFinite ?? ArithmeticOperators.quotient(products.total, .integer(xs.count - correction))
     }
 }

@@ -39,7 +39,7 @@ enum WindowSeries {
             let positions = try partition.positions.map { position -> Value in
                 if case .date(let time) = position { return .int64(time) }
                 guard let position, position.isNumber else {
-                    throw DocumentError(.typeMismatch, "$linearFill", expected: "numbers or dates to sort by", got: position)
+                    throw DocumentError(.typeMismatch, "$linearFill", needs: "numbers or dates to sort by", got: position)
                 }
                 return position
             }
@@ -47,7 +47,7 @@ enum WindowSeries {
                 throw DocumentError(6_050_106, "$linearFill needs distinct values to sort by")
             }
             if let other = values.first(where: { !$0.isNumber && !$0.isNullish }) {
-                throw DocumentError(.typeMismatch, "$linearFill", expected: "numbers", got: other)
+                throw DocumentError(.typeMismatch, "$linearFill", needs: "numbers", got: other)
             }
             let known = values.indices.filter { values[$0].isNumber }
             for (start, end) in zip(known, known.dropFirst()) {
@@ -102,10 +102,10 @@ enum WindowSeries {
             let points = try zip(partition.positions, partition.values(of: input)).map { x, y -> Point in
                 guard let x, unit == nil ? x.isNumber : x.type == .date else {
                     let code: ErrorCode = unit != nil ? (isIntegral ? 5_423_901 : 5_624_900) : isIntegral ? 5_423_902 : 5_624_901
-                    throw DocumentError(code, name, expected: "dates to sort by with a unit, or numbers without one", got: x)
+                    throw DocumentError(code, name, needs: "dates to sort by with a unit, or numbers without one", got: x)
                 }
                 guard let y, y.isNumber else {
-                    throw DocumentError(isIntegral ? 5_423_900 : 5_624_903, name, expected: "numbers", got: y)
+                    throw DocumentError(isIntegral ? 5_423_900 : 5_624_903, name, needs: "numbers", got: y)
                 }
                 return (x.asTime.map(Value.int64) ?? x, y)
             }

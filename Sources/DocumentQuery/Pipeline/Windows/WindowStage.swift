@@ -18,7 +18,7 @@ struct WindowStage: Stage {
         )
         let given = try parameters.read(operand, of: "$setWindowFields")
         guard let fields = given[0]?.asDocument, let sortBy = (given[1].nonNull ?? [:]).asDocument else {
-            throw DocumentError(.typeMismatch, "$setWindowFields", expected: "documents as output and sortBy", got: operand)
+            throw DocumentError(.typeMismatch, "$setWindowFields", needs: "documents as output and sortBy", got: operand)
         }
         partitionKey = try ExpressionParser(context).parse(given[2] ?? .null)
         order = try SortOrder(sortBy, context: context, allowsNatural: false)
@@ -41,7 +41,7 @@ struct WindowStage: Stage {
             unknown: .unknownField
         ).read(operand, of: "$fill")
         guard let fields = given[0]?.asDocument else {
-            throw DocumentError(.typeMismatch, "$fill", expected: "a document as output", got: given[0])
+            throw DocumentError(.typeMismatch, "$fill", needs: "a document as output", got: given[0])
         }
         guard given[2] == nil || given[3] == nil else {
             throw DocumentError(6_050_204, "$fill takes partitionBy or partitionByFields, not both")
@@ -61,7 +61,7 @@ struct WindowStage: Stage {
                 throw DocumentError(
                     how[0] == nil ? 6_050_202 : 6_050_203,
                     "$fill",
-                    expected: "a value, or the method linear or locf",
+                    needs: "a value, or the method linear or locf",
                     got: field.value
                 )
             }
@@ -77,7 +77,7 @@ struct WindowStage: Stage {
 
     static func partitionFields(_ given: Value?, of name: String) throws -> [ExpressionPath] {
         guard let names = (given ?? []).asArray, names.allSatisfy({ $0.type == .string }) else {
-            throw DocumentError(.typeMismatch, name, expected: "field names as partitionByFields", got: given)
+            throw DocumentError(.typeMismatch, name, needs: "field names as partitionByFields", got: given)
         }
         return try names.compactMap(\.asString).map(ExpressionPath.init)
     }
@@ -93,7 +93,7 @@ struct WindowStage: Stage {
     private func partition(of document: Document) throws -> [UInt8] {
         let value = try partitionKey.evaluate(document).nonNull ?? .null
         guard value.type != .array else {
-            throw DocumentError(.typeMismatch, "partitionBy", expected: "a value that is no array", got: value)
+            throw DocumentError(.typeMismatch, "partitionBy", needs: "a value that is no array", got: value)
         }
         return OrderedKey.encode(value, collator: context.collator)
     }
