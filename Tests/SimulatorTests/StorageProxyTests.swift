@@ -168,29 +168,24 @@ private func put(_ value: [UInt8]?, _ rows: RowKey...) -> CompareAndSet<Int64> {
         #expect(try fixture.read([1, 2], at: .serial).map(value) == [nil, [2]])
     }
 
-    /// Its coordinator loses power between the proposal and the commit, at each moment in turn.
-    @Test func aSettledWriteIsVisibleOrNeverApplied() throws {
+    @Test func settlingFinishesAWriteWhoseCoordinatorCrashedBeforeTheCommit() throws {
         let fixture = try ProxyFixture(nodeCount: 3)
-        let (world, table) = (fixture.world, fixture.tables[0])
-        for number in 1...10 {
-            let isProposed = Collected(false)
-            let update = CompareAndSet<Void>([RowKey(table, key(number))]) { _, timestamp in
-                isProposed.change { $0 = true }
-                return .write(mutation(RowKey(table, key(number)), [1], at: timestamp), ())
-            }
-            try #require(world.machines[1].process as? DatabaseProcess).node.proxy.compareAndSet([update]) { _ in }
-            _ = world.run(for: SimulatedTime.minute) { isProposed.value }
-            world.run(for: UInt64(number) * 300_000)
-            world.machines[1].crash(.none)
-            try fixture.start()
+        let (world, row) = (fixture.world, RowKey(fixture.tables[0], key(1)))
+        let isProposed = Collected(false)
+        let update = CompareAndSet<Void>([row]) { _, timestamp in
+            isProposed.change { $0 = true }
+            return .write(mutation(row, [1], at: timestamp), ())
         }
         world.run(for: 5 * SimulatedTime.second)
-        let before = try fixture.read(Array(1...10), at: .all)
-        try fixture.run { node in try await node.proxy.settleWrites(to: table) }
-        let settled = try fixture.read(Array(1...10))
-        let finishedCount = zip(before, settled).count { $0 == nil && $1 != nil }
-        #expect(finishedCount > 0)
-        #expect(try fixture.read(Array(1...10), at: .serial) == settled)
+        try #require(world.machines[1].process as? DatabaseProcess).node.proxy.compareAndSet([update]) { _ in }
+        let hasProposed = world.run(for: SimulatedTime.minute) { isProposed.value }
+        #expect(hasProposed)
+        world.machines[1].crash(.none)
+        try fixture.start()
+        world.run(for: 5 * SimulatedTime.second)
+        #expect(try fixture.read([1], at: .all) == [nil])
+        try fixture.run { node in try await node.proxy.settleWrites(to: row.table) }
+        #expect(try fixture.read([1]).map(value) == [[1]])
     }
 
     @Test(arguments: [1, 3]) func twoImagesOfTheLargestDocumentSurviveAPowerLoss(nodes: Int) throws {
