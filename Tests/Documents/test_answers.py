@@ -7,6 +7,7 @@
 import gzip
 import json
 import pathlib
+import re
 import subprocess
 import sys
 
@@ -22,13 +23,12 @@ def categories(file):
         return sorted({json.loads(line)["category"] for line in lines} - INCOMPLETE)
 
 
-@pytest.mark.parametrize(
-    ("file", "category"), [(file, category) for file in ("practice.jsonl.gz", "reports.jsonl.gz") for category in categories(file)]
-)
-def test_98_percent_of_the_answers_agree(node, file, category):
-    command = [sys.executable, ANSWERS / "run.py", node.uri, ANSWERS / file, "--check", "--only", category]
+@pytest.mark.parametrize("file", ["practice.jsonl.gz", "reports.jsonl.gz"])
+def test_98_percent_of_the_answers_agree_in_each_category(node, file):
+    wanted = categories(file)
+    command = [sys.executable, ANSWERS / "run.py", node.uri, ANSWERS / file, "--check", *(f"--only={name}" for name in wanted)]
     done = subprocess.run(command, capture_output=True, text=True, check=False)
-    totals = [line.split() for line in done.stdout.splitlines() if line.startswith("agree ")]
-    assert totals, done.stdout + done.stderr
-    _, agreeing, _, steps, *_ = totals[0]
-    assert int(agreeing) >= 0.98 * int(steps), done.stdout
+    rows = re.findall(r"^(\S+) +(\d+) +(\d+) +[\d.]+$", done.stdout, re.MULTILINE)
+    shares = {name: int(agreeing) / int(steps) for name, steps, agreeing in rows}
+    assert sorted(shares) == wanted, done.stdout + done.stderr
+    assert {name: share for name, share in shares.items() if share < 0.98} == {}, done.stdout

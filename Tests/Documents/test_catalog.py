@@ -107,3 +107,15 @@ def test_cql_tables_are_listed_but_cannot_be_dropped_or_renamed(node, client):
     assert error_code(client.admin, "renameCollection", "wide.t", to="wide.u") == 166
     assert error_code(client.system_schema, "dropDatabase") == 166
     assert [(entry["name"], entry["info"]["readOnly"]) for entry in client.wide.list_collections()] == [("t", True)]
+
+
+def test_catalog_changes_show_on_the_other_nodes_at_once(cluster):
+    with cluster[0].connect() as first, cluster[1].connect() as second, cluster[2].connect() as third:
+        first.moved.a.insert_many([{"_id": n} for n in range(10)])
+        assert second.moved.list_collection_names() == ["a"]
+        second.admin.command("renameCollection", "moved.a", to="moved.b")
+        assert (third.moved.a.count_documents({}), third.moved.b.count_documents({})) == (0, 10)
+        third.admin.command("renameCollection", "moved.b", to="arrived.c")
+        assert (first.arrived.command("collStats", "c")["count"], first.arrived.validate_collection("c")["valid"]) == (10, True)
+        first.drop_database("arrived")
+        assert {"moved", "arrived"}.isdisjoint(second.list_database_names())
