@@ -74,6 +74,13 @@ def test_a_refused_command_changes_nothing(db, command, code):
     assert names(db.c) == ["_id_", "a", "sparse"]
 
 
+def test_partial_filters_are_compared_by_meaning(db):
+    db.c.create_index("a", partialFilterExpression={"a": 1, "b": {"$gt": 2}})
+    db.c.create_index("a", partialFilterExpression={"$and": [{"b": {"$gt": 2}}, {"a": {"$eq": 1}}]})
+    db.c.create_index("a", name="wider", partialFilterExpression={"a": 1})
+    assert names(db.c) == ["_id_", "a_1", "wider"]
+
+
 def test_a_hidden_index_is_kept_current(db):
     db.c.create_index("a")
     assert db.command("collMod", "c", index={"name": "a_1", "hidden": True})["hidden_new"] is True

@@ -100,6 +100,16 @@ package struct IndexDefinition: Sendable {
     /// Numbers compare by value.
     package func hasKeyPattern(_ other: Document) -> Bool { keyPattern.compare(other) == 0 }
 
+    /// Whether both have no partial filter, or ones that match the same documents however they are written.
+    package func hasSamePartialFilter(as other: IndexDefinition) -> Bool {
+        guard let own = partialFilter, let theirs = other.partialFilter else {
+            return partialFilter == nil && other.partialFilter == nil
+        }
+        let implication = FilterImplication(hasSameCollation: true)
+        return own.source.compare(theirs.source) == 0
+            || (implication.holds(from: own.root, to: theirs.root) && implication.holds(from: theirs.root, to: own.root))
+    }
+
     /// The definition with one option set, as `collMod` does.
     package func changing(_ option: String, to value: Value) throws(DocumentError) -> IndexDefinition {
         let others = specification.filter { $0.name != option }.map { ($0.name, $0.value) }

@@ -82,7 +82,6 @@ extension IndexDefinition {
     /// A collection can have only one of them.
     fileprivate func isEquivalent(to other: IndexDefinition) -> Bool {
         hasKeyPattern(other.keyPattern) && isUnique == other.isUnique && isSparse == other.isSparse
-            && Collation.areSame(collation, other.collation)
-            && (partialFilter?.source ?? Document()).compare(other.partialFilter?.source ?? Document()) == 0
+            && Collation.areSame(collation, other.collation) && hasSamePartialFilter(as: other)
     }
 }
