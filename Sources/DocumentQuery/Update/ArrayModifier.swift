@@ -36,7 +36,7 @@ enum ArrayModifier: Sendable {
         self = .pullAll(values)
     }
 
-    /// The new elements of a field that is `current` or missing; nil if it stays missing.
+    /// The new elements of a field that is `current` or missing; nil to leave it as it is.
     func elements(after current: Value?, at path: UpdatePath, collator: (any Collator)?) throws(DocumentError) -> [Value]? {
         if let current, current.type != .array {
             let code: ErrorCode = if case .pop = self { .typeMismatch } else { .badValue }
@@ -45,6 +45,7 @@ enum ArrayModifier: Sendable {
         let elements = current?.asArray
         func key(_ value: Value) -> [UInt8] { OrderedKey.encode(value, collator: collator) }
         switch self {
+        case .push(let push) where push.values.isEmpty && elements?.isEmpty == true: return nil
         case .push(let push): return push.apply(to: elements ?? [], collator: collator)
         case .addToSet(let values):
             let elements = elements ?? []
@@ -68,7 +69,7 @@ enum ArrayModifier: Sendable {
 
 /// `$push` with its modifiers, which apply in the order `$position`, `$sort`, `$slice`.
 struct Push: Sendable {
-    private var values: [Value]
+    private(set) var values: [Value]
     private var position: Int?
     /// Without a path, whole elements are compared.
     private var order: [(path: UpdatePath?, isDescending: Bool)] = []
