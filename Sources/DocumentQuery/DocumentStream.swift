@@ -2,7 +2,9 @@
 
 package import BSON
 
-/// Documents in batches: a scan, or a stage over another stream. One task at a time uses a stream.
+/// Documents in batches: a scan, or a stage over another stream.
+///
+/// One task at a time uses a stream.
 package protocol DocumentStream: AnyObject {
     /// The next documents; nil at the end. A batch may be empty.
     ///

@@ -14,7 +14,9 @@ package struct QueryContext: Sendable {
     package var now: Int64
     /// 64 random bits.
     package var random: @Sendable () -> UInt64
-    /// Throws when the command's time is up or it was cancelled. Call it once a batch, and in long loops.
+    /// Throws when the command's time is up or it was cancelled.
+    ///
+    /// Call it once a batch, and in long loops.
     package var checkDeadline: @Sendable () throws(DocumentError) -> Void = {}
     /// The TZif file of a time zone such as `Europe/Oslo`; nil if there is none.
     package var timeZoneFile: @Sendable (String) -> [UInt8]? = { _ in nil }
