@@ -91,6 +91,14 @@ final class Operation: Sendable {
         try checkDeadline()
     }
 
+    /// Call it between a schema change that fences writes and a scan that must see all earlier ones.
+    ///
+    /// A write that Paxos accepted just before the fence may not be committed yet.
+    func awaitEarlierWrites() async {
+        guard let coordinator = service.node.coordinator, !coordinator.view.isAlone else { return }
+        await pause(min(coordinator.options.casTimeout, 2_000_000_000))
+    }
+
     func pause(_ nanoseconds: UInt64) async {
         // Not a checked one, which would warn each time the simulator stops a node.
         await withUnsafeContinuation { continuation in

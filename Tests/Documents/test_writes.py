@@ -2,13 +2,16 @@
 """Retried writes, unique indexes and batches, on a lone node and across the nodes of a cluster."""
 
 import itertools
+import re
 import subprocess
 import uuid
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
+from pathlib import Path
 
 import pytest
 from bson import Int64
-from nodes import BINARY
+from nodes import BINARY, wait_for
 from pymongo import ReplaceOne, ReturnDocument, UpdateOne
 from pymongo.errors import BulkWriteError, DuplicateKeyError, ExecutionTimeout, OperationFailure
 
@@ -178,3 +181,40 @@ def test_a_new_database_gets_three_replicas_and_status_names_one_with_fewer(clus
         client.few.c.insert_one({})
         assert 'Warning: database "few" has 1 of 3 possible replicas' in cluster[0].admin("status")
         client.drop_database("few")
+
+
+def test_a_rename_into_another_database_loses_no_write_that_races_it(client, db):
+    target = client[f"{db.name}_target"]
+    db.c.insert_many({"_id": number, "n": 0} for number in range(2000))
+    with ThreadPoolExecutor(1) as pool:
+        rename = pool.submit(client.admin.command, "renameCollection", f"{db.name}.c", to=f"{target.name}.c")
+        applied = 0
+        while not rename.done():
+            with suppress(OperationFailure):
+                applied += db.c.update_one({"_id": applied}, {"$inc": {"n": 1}}).modified_count
+    assert rename.exception() is None or rename.exception().code == 117
+    kept = db if rename.exception() else target
+    assert (kept.c.count_documents({}), kept.c.count_documents({"n": 1})) == (2000, applied)
+    assert db.list_collection_names() + target.list_collection_names() == ["c"]
+    client.drop_database(target)
+
+
+def test_dropping_a_unique_index_does_not_fail_a_running_insert(db):
+    db.c.create_index("u", unique=True)
+    with ThreadPoolExecutor(1) as pool:
+        insert = pool.submit(db.c.insert_many, [{"u": number} for number in range(4000)])
+        wait_for(db.c.find_one, "the first documents")
+        db.c.drop_index("u_1")
+    assert len(insert.result().inserted_ids) == db.c.count_documents({}) == 4000
+
+
+def test_a_small_update_that_makes_many_large_documents_takes_bounded_memory(new_node):
+    def peak_megabytes():
+        return int(re.search(r"VmHWM:\s+(\d+)", Path(f"/proc/{node.process.pid}/status").read_text())[1]) >> 10
+
+    node = new_node(memtable_space="32MiB").start()
+    with node.connect() as client:
+        client.big.c.insert_many({} for _ in range(150))
+        before = peak_megabytes()
+        assert client.big.c.update_many({}, {"$set": {"s": "x" * (3 << 20)}}).modified_count == 150
+        assert peak_megabytes() - before < 400

@@ -126,6 +126,22 @@ final class Catalog: Sendable {
         return try parsed(table, in: schema)
     }
 
+    /// Lets a write go on in a collection that a rename is copying.
+    ///
+    /// The rename then fails, if it is still running.
+    func cancelMove(of collection: Collection) async throws(DocumentError) -> Collection {
+        let id = collection.table.id
+        let schema = try await change { (schema) throws(DocumentError) in
+            guard let table = schema.table(id: id), case let current = try Collection(table, in: schema), current.movingTo != nil
+            else { return [] }
+            return [.putTable(table.changing(collection: CollectionTables.definition(options: current.options)))]
+        }
+        guard let table = schema.table(id: id), case let current = try Collection(table, in: schema), current.movingTo == nil else {
+            throw DocumentError(.conflictingOperationInProgress, "\(collection.namespace) was renamed during the write")
+        }
+        return current
+    }
+
     /// The edits that create a collection which does not exist, and its table, which the last of them puts.
     func creating(
         _ namespace: Namespace,

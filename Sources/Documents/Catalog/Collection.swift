@@ -38,6 +38,10 @@ final class Collection: Sendable {
     /// The default of commands and new indexes.
     let collation: Collation?
     let validator: DocumentValidator?
+    /// The name of the copy that a rename into another database is making.
+    ///
+    /// A write cancels that rename.
+    let movingTo: String?
     /// `_id_` is the first.
     let indexes: [Index]
     /// Those with claims.
@@ -59,6 +63,7 @@ final class Collection: Sendable {
         options = definition["options"]?.asDocument ?? Document()
         collation = try Collation.ofCollection(options: options)
         validator = try DocumentValidator(options: options)
+        movingTo = definition["movingTo"]?.asString
         indexes = try table.indexes.map { (index) throws(DocumentError) in
             guard let definition = index.definition.flatMap(IndexDefinition.init(stored:)) else { throw unreadable }
             let claims = schema.table(table.keyspace, CollectionTables.claimsName(of: table, index: index.id))

@@ -34,8 +34,9 @@ struct ExpiryPass {
             let changes = page.rows.compactMap { ScanContext.document(in: $0.fragment) }.map { document in
                 // The scan's copy may be out of date, so the write decides again.
                 DocumentChange(id: DocumentRow.id(of: document)) { (current) throws(DocumentError) in
-                    // After a drop the writer goes on with whatever collection has the name.
-                    guard node.schema.table(id: id) != nil, let current, try expired.matches(current),
+                    // The index may have been changed since, or the collection replaced by another of its name.
+                    guard node.schema.table(id: id)?.indexes.contains(index.schema) == true, let current,
+                        try expired.matches(current),
                         try definition.partialFilter?.matches(current) ?? true
                     else {
                         return (.keep, WriteResult())

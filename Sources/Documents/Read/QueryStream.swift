@@ -119,13 +119,24 @@ final class QueryStream: DocumentStream {
 final class ProjectedStream: DocumentStream {
     private let input: any DocumentStream
     private let project: (Document) throws(DocumentError) -> Document
+    private var pending: ArraySlice<Document> = []
 
     init(_ input: any DocumentStream, _ project: @escaping (Document) throws(DocumentError) -> Document) {
         self.input = input
         self.project = project
     }
 
+    /// Expressions can make documents much larger, so a batch ends at 4 MiB.
     func next(wanted: Int) async throws(DocumentError) -> [Document]? {
-        try await input.next(wanted: wanted)?.map(project)
+        if pending.isEmpty {
+            guard let batch = try await input.next(wanted: wanted) else { return nil }
+            pending = batch[...]
+        }
+        var (batch, size) = ([Document](), 0)
+        while size < 4 << 20, let document = try pending.popFirst().map(project) {
+            batch.append(document)
+            size += document.size
+        }
+        return batch
     }
 }

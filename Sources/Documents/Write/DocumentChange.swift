@@ -99,6 +99,7 @@ struct ChangeUpdate: Sendable {
     /// It is the outcome unless a receipt or a new version says otherwise.
     var duplicate: DocumentError?
     var wasSent = false
+    var failures = 0
     var planted: PlantedBugs = []
     let key: [UInt8]
     private let receiptKey: [UInt8]?

@@ -19,6 +19,8 @@ final class DocumentWriter {
     private(set) var collection: Collection
     private let operation: Operation
     private static let batchMax = 1024
+    /// The bytes of old and new documents at which a batch ends.
+    private static let batchSizeMax = 32 << 20
 
     init(_ collection: Collection, _ operation: Operation) {
         self.collection = collection
@@ -64,51 +66,62 @@ final class DocumentWriter {
 
     /// Applies at least the first change, and returns the outcomes of those that it took.
     private func applyBatch(_ changes: ArraySlice<DocumentChange>, isOrdered: Bool) async throws(DocumentError) -> [Outcome] {
+        if collection.movingTo != nil { collection = try await operation.service.catalog.cancelMove(of: collection) }
         var ids: Set<[UInt8]> = []
         var updates = changes.prefix { changes.count == 1 || ids.insert($0.id).inserted }.map { ChangeUpdate($0, in: collection) }
-        let isUnique = !collection.uniqueIndexes.isEmpty
+        let (isUnique, isInsert) = (!collection.uniqueIndexes.isEmpty, updates[0].change.isInsert)
         let planted = operation.environment.planted
         if !planted.isEmpty { for index in updates.indices { updates[index].planted = planted } }
-        let needsPlan = updates.count > 1 ? isOrdered || isUnique : isUnique && updates[0].change.isInsert
+        let needsPlan = updates.count > 1 ? isOrdered || isUnique || !isInsert : isUnique && isInsert
         if needsPlan || planted.contains(.skipDocumentCondition) {
             try await plan(&updates, isOrdered: isOrdered)
         }
         var outcomes = [Outcome?](repeating: nil, count: updates.count)
-        var failures = 0
-        for round in 0... {
-            if !collection.uniqueIndexes.isEmpty { try await claim(&updates, &outcomes, isOrdered: isOrdered) }
-            guard let error = try await write(&updates, &outcomes) else {
-                if !outcomes.contains(where: { $0 == nil }) { break }
-                if round > 0 { try await operation.backOff(attempt: round) }
-                continue
-            }
-            failures += 1
-            if error.kind == .staleSchema || error.kind == .tableDropped {
-                try await refresh(failures: failures, after: error)
+        var rounds = 0
+        while outcomes.contains(where: { $0 == nil }) {
+            if rounds > 1 { try await operation.backOff(attempt: rounds - 1) }
+            rounds += 1
+            do throws(DocumentError) {
+                if !collection.uniqueIndexes.isEmpty { try await claim(&updates, &outcomes, isOrdered: isOrdered) }
+                try await write(&updates, &outcomes)
+            } catch {
+                // The collection has gained an index, or a table of it was dropped.
+                guard error.code == .queryPlanKilled, rounds < 50 else { throw error }
+                try await refresh()
                 updates = updates.map { ChangeUpdate($0.change, in: collection) }
-            } else {
-                guard error.isWorthRepeating(failures: failures) else { throw DocumentError(error) }
-                try await operation.backOff(attempt: failures)
+                guard updates.count > 1, outcomes.allSatisfy({ $0 == nil }) else { continue }
+                try await plan(&updates, isOrdered: isOrdered)
+                outcomes.removeLast(outcomes.count - updates.count)
             }
         }
         return outcomes.compactMap { $0 }
     }
 
-    /// Decides the changes on a plain read, and cuts the batch where later ones depend on earlier ones.
+    /// Decides the changes on a plain read, and cuts the batch where it grows large or later changes depend on earlier ones.
     ///
     /// It only predicts: each outcome comes from the compare-and-set.
     private func plan(_ updates: inout [ChangeUpdate], isOrdered: Bool) async throws(DocumentError) {
-        let (keys, table, proxy) = (updates.map(\.key), collection.table, operation.proxy)
-        let fragments = try await DocumentError.translating { () throws(ProxyError) in
-            try await proxy.read(keys, of: table, at: .quorum)
-        }
+        let (table, proxy) = (collection.table, operation.proxy)
         var terms: Set<Claim> = []
+        var fragments: ArraySlice<[UInt8]?> = []
+        var size = 0
         for index in updates.indices {
-            switch try? updates[index].evaluate(DocumentRow(fragments[index]), receipt: nil) {
+            guard size < Self.batchSizeMax else { return updates.removeSubrange(index...) }
+            if fragments.isEmpty {
+                // Pages grow only while the documents are small.
+                let keys = updates[index...].prefix(size < index << 16 ? min(index * 4, 256) : 8).map(\.key)
+                fragments = try await DocumentError.translating { () throws(ProxyError) in
+                    try await proxy.read(keys, of: table, at: .quorum)[...]
+                }
+            }
+            let fragment = fragments.removeFirst()
+            size += fragment?.count ?? 0
+            switch try? updates[index].evaluate(DocumentRow(fragment), receipt: nil) {
             case .decided(let plan), .needsClaims(let plan):
                 guard terms.isDisjoint(with: plan.gained) else { return updates.removeSubrange(index...) }
                 terms.formUnion(plan.gained + plan.lost)
                 updates[index].plan = plan
+                if case .put(let document) = plan.effect { size += document.size }
             case nil where isOrdered: return updates.removeSubrange((index + 1)...)
             default: break
             }
@@ -140,14 +153,14 @@ final class DocumentWriter {
 
     /// Runs the compare-and-sets that have no outcome yet.
     ///
-    /// Returns the failure of one that may be repeated.
-    private func write(_ updates: inout [ChangeUpdate], _ outcomes: inout [Outcome?]) async throws(DocumentError) -> ProxyError? {
+    /// Those that are worth repeating stay without one.
+    private func write(_ updates: inout [ChangeUpdate], _ outcomes: inout [Outcome?]) async throws(DocumentError) {
         let open = updates.indices.filter { outcomes[$0] == nil }
         var options = UpdateOptions()
         options.commit = operation.commitLevel
         options.durable = operation.isDurable
         options.fencesIndexes = true
-        var failure: ProxyError?
+        var stale: ProxyError?
         var lost: [Claims.Request] = []
         defer { if !lost.isEmpty { Claims(collection: collection, operation: operation).release(lost) } }
         for (index, result) in zip(
@@ -157,8 +170,15 @@ final class DocumentWriter {
             updates[index].wasSent = true
             switch result {
             case .failure(let error):
-                guard !error.mayHaveWritten || updates[index].change.attempt != nil else { throw DocumentError(error) }
-                failure = error
+                guard !error.mayHaveWritten || updates[index].change.attempt != nil else {
+                    throw DocumentError(.hostUnreachable, error.description)
+                }
+                updates[index].failures += 1
+                if error.kind == .staleSchema || error.kind == .tableDropped {
+                    stale = error
+                } else if !error.isWorthRepeating(failures: updates[index].failures) {
+                    throw DocumentError(error)
+                }
             case .success(let update):
                 if let error = update.unconfirmed { operation.note(unconfirmed: error) }
                 switch update.value {
@@ -172,16 +192,16 @@ final class DocumentWriter {
                 }
             }
         }
-        return failure
+        if let stale { throw DocumentError(.queryPlanKilled, stale.description) }
     }
 
-    /// Waits for the collection's new definition, which other nodes may have before this one.
-    private func refresh(failures: Int, after error: ProxyError) async throws(DocumentError) {
-        guard failures < 50 else { throw DocumentError(error) }
-        try await operation.backOff(attempt: failures - 1)
+    /// Takes the collection's current definition.
+    ///
+    /// Other nodes may have a newer one for a moment.
+    private func refresh() async throws(DocumentError) {
         guard let current = try operation.service.catalog.collection(collection.namespace) else {
             throw DocumentError(.queryPlanKilled, "\(collection.namespace) was dropped or renamed during the write")
         }
-        collection = current
+        collection = current.movingTo == nil ? current : try await operation.service.catalog.cancelMove(of: current)
     }
 }

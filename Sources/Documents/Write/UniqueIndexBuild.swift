@@ -17,9 +17,7 @@ struct UniqueIndexBuild {
     /// Marks the index as checked, or throws 11000; then the caller removes the index.
     func run() async throws(DocumentError) {
         guard let table = index.claims, !index.isUniquenessChecked else { return }
-        // A write that was accepted just before the index existed has no claims, and may not be committed yet.
-        try await DocumentError.translating { () throws(ProxyError) in try await operation.proxy.settleWrites(to: collection.table)
-        }
+        await operation.awaitEarlierWrites()
         var request = ScanRequest(collection.table, at: .quorum)
         request.rowsMax = 512
         while true {

@@ -111,6 +111,10 @@ final class ShardUpdates<Update: PartitionUpdate>: Sendable {
             let decision: UpdateDecision<Update.Value>
             do throws(Update.Failure) {
                 if options.fencesIndexes, shard.hasNewerIndexes(than: update.table) { throw update.failure(.staleSchema) }
+                // A table that is gone reads as empty, so the update would report that nothing matched.
+                if options.fencesIndexes, shard.store.table(storageID: update.table.storageID) == nil {
+                    throw update.failure(.tableDropped)
+                }
                 decision = try update.decide(.shard(shard), timestamp: timestamp)
             } catch {
                 guard chunk.results.isEmpty else { break }

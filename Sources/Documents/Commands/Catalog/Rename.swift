@@ -63,30 +63,41 @@ struct Rename: Sendable {
 
     /// Databases are replicated separately, so the documents are copied.
     ///
-    /// The source gets a temporary name first: writes that arrive during the copy must not go to what is dropped after it.
+    /// The source keeps its name until the copy is complete, so a crash leaves only a partial copy behind. It is marked, and
+    /// writers remove the mark before they write: a copy that may lack a write never replaces it.
     private func runAcrossDatabases() async throws(DocumentError) -> Document {
         let name = "tmp\(String(invocation.operation.environment.random.next(), radix: 36)).renameCollection"
-        let aside = try Namespace(database: source.database, collection: name)
         let copy = try Namespace(database: target.database, collection: name)
         let schema = try await catalog.change { (schema) throws(DocumentError) in
-            let options = try Catalog.existing(source, in: schema).options
+            let collection = try Catalog.existing(source, in: schema)
             _ = try Self.clearing(target, dropsTarget: dropsTarget, in: schema)
-            return try Self.renaming(source, to: aside, dropsTarget: false, in: schema)
-                + catalog.creating(copy, options: options, in: schema).edits
+            let mark: Document = [
+                "v": CollectionTables.version, "options": .document(collection.options), "movingTo": .string(name),
+            ]
+            // Like a new index, a higher `nextIndexID` refuses the writes that were planned before.
+            let marked = collection.table.changing(nextIndexID: collection.table.nextIndexID + 1, collection: mark.array)
+            return try [.putTable(marked)] + catalog.creating(copy, options: collection.options, in: schema).edits
         }
         do throws(DocumentError) {
-            try await fill(copy, from: Catalog.existing(aside, in: schema))
+            let copied = try Catalog.existing(source, in: schema)
+            await invocation.operation.awaitEarlierWrites()
+            try await fill(copy, from: copied)
             try await catalog.change { (schema) throws(DocumentError) in
-                try Self.renaming(copy, to: target, dropsTarget: dropsTarget, in: schema)
-                    + Self.clearing(aside, dropsTarget: true, in: schema)
+                let current = try Catalog.existing(source, in: schema)
+                guard current.movingTo == name, current.table.indexes == copied.table.indexes else {
+                    throw DocumentError(
+                        .conflictingOperationInProgress,
+                        "\(source) was changed during the rename; stop its writers and retry"
+                    )
+                }
+                return try Self.renaming(copy, to: target, dropsTarget: dropsTarget, in: schema)
+                    + Catalog.dropping(current.table, in: schema)
             }
             return Document()
         } catch {
-            let undone = try? await catalog.change { (schema) throws(DocumentError) in
-                try Self.renaming(aside, to: source, dropsTarget: false, in: schema)
-                    + Self.clearing(copy, dropsTarget: true, in: schema)
+            _ = try? await catalog.change { (schema) throws(DocumentError) in try Self.clearing(copy, dropsTarget: true, in: schema)
             }
-            throw undone == nil ? DocumentError(error.code, "\(error.message); the documents are in \(aside) or \(target)") : error
+            throw error
         }
     }
 
