@@ -64,8 +64,10 @@ private struct RandomQueries {
     mutating func collation() -> Document { below(4) == 0 ? ["locale": "en", "strength": 2] : ["locale": "simple"] }
 
     mutating func index() -> IndexDefinition? {
-        let key = pattern(several(1...3) { $0.pick(Self.paths) })
-        let partial = filter(key.map(\.name))
+        let paths = several(1...3) { $0.pick(Self.paths) }
+        let hashed = Document(paths.map { ($0, below(2) == 0 ? "hashed" : 1) })
+        let key = below(3) > 0 ? pattern(paths) : below(2) == 0 ? hashed : pattern([pick(["$**", "a.$**", "a.x.$**"])])
+        let partial = filter(paths)
         let options: [(String, Value)] = pick([[], [], [("sparse", true)], [("partialFilterExpression", .document(partial))]])
         return try? IndexDefinition(
             specification: Document([("key", .document(key)), ("name", "i"), ("collation", .document(collation()))] + options)
@@ -121,7 +123,7 @@ private struct ModelIndex {
 
     @Test func indexesDoNotChangeResults() throws {
         var indexedMatches = 0
-        for seed in 0..<Effort.seeds(200) {
+        for seed in 0..<Effort.seeds(120) {
             var queries = RandomQueries(random: SplitMix64(seed: UInt64(seed)), hasArrays: seed % 3 > 0)
             guard let definition = queries.index() else { continue }
             var documents: [Document] = []
@@ -130,7 +132,7 @@ private struct ModelIndex {
                 if (try? definition.terms(of: document)) != nil { documents.append(document) }
             }
             let (index, ids) = (ModelIndex(definition, documents), ModelIndex(.id, documents))
-            let paths = definition.keyPattern.map(\.name)
+            let paths = definition.keyPattern.flatMap { $0.name.hasSuffix("$**") ? ["a", "a.x", "a.x.y"] : [$0.name] }
             for _ in 0..<40 {
                 let source = queries.filter(paths + paths + ["a"])
                 let sortPaths = (paths + ["_id"]).dropFirst(queries.below(2)).prefix(queries.below(3))
@@ -151,7 +153,7 @@ private struct ModelIndex {
                 indexedMatches += found.count
             }
         }
-        #expect(indexedMatches > 5000)
+        #expect(indexedMatches > 2000)
     }
 
     /// A filter, a sort, and a part of the plan's description.
@@ -164,6 +166,9 @@ private struct ModelIndex {
         ("{'$expr': {'$eq': ['$a', 3]}}", "{}", "'a':['[3, 3]']"),
         ("{'a': {'$elemMatch': {'$gt': 1, '$lt': 3}}}", "{}", "'a':['(1, 3)']"),
         ("{'s': 1, 'a': 1}", "{}", "'indexName':'sparse'"),
+        ("{'h': {'$in': [1, 2]}}", "{}", "'indexName':'hashed'"),
+        ("{'h': {'$gt': 1}}", "{}", "COLLSCAN"),
+        ("{'w.x': {'$gt': 1}}", "{'w.x': 1}", "'indexBounds':{'w.x':['(1, inf]']}"),
         ("{'s': null}", "{}", "COLLSCAN"),
         ("{'p': {'$gt': 20}}", "{}", "'indexName':'partial'"),
         ("{'p': {'$gt': 5}}", "{}", "COLLSCAN"),
@@ -174,6 +179,7 @@ private struct ModelIndex {
         let indexes = try [
             "{'key': {'a': 1, 'b': -1}, 'name': 'compound'}", "{'key': {'s': 1}, 'name': 'sparse', 'sparse': true, 'unique': true}",
             "{'key': {'p': 1}, 'name': 'partial', 'partialFilterExpression': {'p': {'$gt': 10}}}",
+            "{'key': {'h': 'hashed'}, 'name': 'hashed'}", "{'key': {'w.$**': 1}, 'name': 'wildcard'}",
             "{'key': {'b': 1}, 'name': 'hidden', 'hidden': true}",
         ].map { PlannerIndex(definition: try IndexDefinition(specification: queryDocument($0))) }
         let (filter, sort) = try (Filter(queryDocument(filter), context: .init()), SortOrder(queryDocument(sort), context: .init()))

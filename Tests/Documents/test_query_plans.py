@@ -9,7 +9,7 @@ from bson import Decimal128, Int64, MaxKey, MinKey, Regex
 
 SEEDS = range(30 if "THOLOS_THOROUGH" in os.environ else 3)
 SCALARS = [0, 1, 1, 2, 2.5, Int64(3), Decimal128("2.0"), float("nan"), None, "", "a", "ab", "B", True, MinKey(), MaxKey()]
-# Only `a` holds arrays, so that no document has parallel ones.
+# Only `a` and `a.x` hold arrays, so that no document has parallel ones.
 INDEXES = [
     ([("a", 1)], {}),
     ([("b", -1), ("a", 1)], {}),
@@ -30,7 +30,7 @@ class Generator:
         if kind == 0 and self.has_arrays:
             return [self.value(depth - 1) for _ in range(self.random.randrange(4))]
         if kind == 1:
-            return {name: self.value(depth - 1) for name in "xy" if self.random.random() < 0.8}
+            return {name: self.value(depth - 1 if name == "x" else 0) for name in "xy" if self.random.random() < 0.8}
         return self.random.choice(SCALARS)
 
     def document(self):
@@ -69,6 +69,8 @@ def test_queries_return_the_same_with_and_without_indexes(db, node, seed):
     make = Generator(seed)
     for keys, options in INDEXES:
         db.indexed.create_index(keys, **options)
+    db.indexed.create_index([("c", "hashed")])
+    db.indexed.create_index([("a.$**", 1)])
     index_scans = 0
     for turn in range(4):
         # The first arrays arrive after plans have relied on their absence.

@@ -20,6 +20,7 @@ struct QueryPath: Sendable, Equatable {
 
     var text: String { String(decoding: Array(components.joined(separator: ".".utf8)), as: UTF8.self) }
     var isID: Bool { components.count == 1 && components[0].elementsEqual("_id".utf8) }
+    var isWildcard: Bool { components.last?.elementsEqual("$**".utf8) == true }
 
     /// Whether a component may name an array element by its position.
     var hasPosition: Bool { components.dropFirst().contains(where: Self.isPosition) }

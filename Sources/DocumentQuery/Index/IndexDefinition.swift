@@ -15,13 +15,14 @@ package struct IndexDefinition: Sendable {
     package let name: String
     package let keyPattern: Document
     package let isUnique: Bool
-    package let isSparse: Bool
+    package private(set) var isSparse: Bool
     package let isHidden: Bool
     package let expireAfterSeconds: Int?
     package let partialFilter: Filter?
     /// Nil compares strings by their bytes.
     package let collation: Collation?
-    let pattern: KeyPattern
+    private(set) var pattern: KeyPattern
+    let wildcard: WildcardPattern?
     /// The version of the collation keys that the index was built with; empty without a collation.
     private var keyVersion: [UInt8]
 
@@ -74,6 +75,15 @@ package struct IndexDefinition: Sendable {
         self.collation = collation
         keyVersion = collation?.keyVersion ?? []
         pattern = KeyPattern(parts: parts, collator: collation)
+        wildcard = WildcardPattern(pattern)
+    }
+
+    /// The part of a wildcard index that holds one path, as the planner sees it.
+    func restricted(to path: QueryPath) -> IndexDefinition {
+        var part = self
+        part.pattern = KeyPattern(parts: [KeyPattern.Part(path: path, isDescending: false)], collator: collation)
+        part.isSparse = true
+        return part
     }
 
     /// `specification` in a form that takes no default collation from the collection that it is given to.

@@ -26,10 +26,8 @@ struct IndexSpecification {
         guard let key = options["key"]?.asDocument, let name = options["name"]?.asString else {
             throw DocumentError(.failedToParse, "an index specification needs the fields key and name")
         }
-        if options["unique"] != nil, key.contains(where: { $0.value == "hashed" }) {
-            throw DocumentError(16764, "a hashed index cannot be unique; use 1 or -1 in its key")
-        }
         parts = try Self.parts(of: key)
+        try Self.checkKind(of: parts, options: options)
         let isOnID = parts.count == 1 && parts[0].path.isID
         if isOnID, parts[0].isDescending {
             throw DocumentError(.badValue, "the index on _id must be {_id: 1}; it serves both directions")
@@ -98,9 +96,8 @@ struct IndexSpecification {
         case "storageEngine":
             try require(value.asDocument?.isEmpty == false, "a document that is not empty", code: .cannotCreateIndex)
             return nil
-        case "wildcardProjection":
-            throw DocumentError(.badValue, "wildcardProjection needs a wildcard index, and those are not supported")
-        case "weights", "clustered", "prepareUnique": throw refusal("the option \(field.name) is not supported")
+        case "weights", "clustered", "prepareUnique", "wildcardProjection":
+            throw refusal("the option \(field.name) is not supported")
         case let name where ignoredOptions.contains(name): return nil
         default: throw DocumentError(.invalidIndexSpecificationOption, "unknown index option \(ExtendedJSON.quoted(field.name))")
         }
@@ -115,21 +112,37 @@ struct IndexSpecification {
                 throw DocumentError(13103, "an index has at most \(KeyPattern.fieldsMax) fields")
             }
             let (path, value, name) = (QueryPath(field.nameBytes), field.value, ExtendedJSON.quoted(field.name))
-            if let kind = value.asString, ["text", "hashed", "2d", "2dsphere"].contains(kind) {
+            if let kind = value.asString, ["text", "2d", "2dsphere"].contains(kind) {
                 throw refusal("\(kind) indexes are not supported; use 1 or -1 for \(name)")
             }
-            if path.components.last == Array("$**".utf8) { throw refusal("wildcard indexes are not supported; name the fields") }
-            guard value.isNumber, value.isTruthy, !value.isNaN else { throw field.unexpected("1 or -1", code: .cannotCreateIndex) }
-            guard path.components[0].first != UInt8(ascii: "$"),
-                !path.components.contains(where: { $0.isEmpty || QueryPath.isOperator($0) })
+            let isHashed = value == "hashed" && !path.isWildcard
+            guard isHashed || (value.isNumber && value.isTruthy && !value.isNaN) else {
+                throw field.unexpected("1 or -1", code: .cannotCreateIndex)
+            }
+            let names = path.components.dropLast(path.isWildcard ? 1 : 0)
+            guard names.first?.first != UInt8(ascii: "$"), !names.contains(where: { $0.isEmpty || QueryPath.isOperator($0) })
             else { throw refusal("the path \(name) has a field name that is empty or begins with $") }
             guard path.components.count <= QueryPath.depthMax else {
                 throw refusal("the path \(name) has over \(QueryPath.depthMax) components")
             }
             guard !parts.contains(where: { $0.path == path }) else { throw refusal("its key has \(name) twice") }
-            parts.append(KeyPattern.Part(path: path, isDescending: value.compare(0) < 0))
+            parts.append(KeyPattern.Part(path: path, isDescending: value.compare(0) < 0, isHashed: isHashed))
         }
         return parts
+    }
+
+    /// The restrictions of hashed and wildcard indexes.
+    private static func checkKind(of parts: [KeyPattern.Part], options: [String: Value]) throws(DocumentError) {
+        let hashedCount = parts.count(where: \.isHashed)
+        guard hashedCount < 2 else { throw DocumentError(31303, "an index can have only one hashed field") }
+        guard hashedCount == 0 || options["unique"] == nil else {
+            throw DocumentError(16764, "a hashed index cannot be unique; use 1 or -1 in its key")
+        }
+        guard parts.contains(where: \.path.isWildcard) else { return }
+        guard parts.count == 1 else { throw refusal("a wildcard beside other fields is not supported") }
+        guard options["unique"] == nil, options["sparse"] != true, options["expireAfterSeconds"] == nil else {
+            throw refusal("a wildcard index cannot have unique, sparse or expireAfterSeconds")
+        }
     }
 
     private static func checkPartialFilter(_ node: FilterNode, depth: Int) throws(DocumentError) {

@@ -15,6 +15,12 @@ struct KeyPattern: Sendable {
     struct Part: Sendable {
         let path: QueryPath
         let isDescending: Bool
+        var isHashed = false
+
+        /// What a hashed field has in the place of a value's key: the key of its hash.
+        static func hashed(_ key: [UInt8]) -> [UInt8] {
+            OrderedKey.encode(.int64(Int64(bitPattern: key.withView { Checksum.xxh3($0) })))
+        }
     }
 
     /// How far a path has led.
@@ -39,6 +45,7 @@ struct KeyPattern: Sendable {
         case parallelArrays(QueryPath, QueryPath)
         /// A component names both an element of an array and a field of an element.
         case ambiguousPosition(QueryPath)
+        case arrayInHashedIndex
         case tooLarge
     }
 
@@ -47,7 +54,8 @@ struct KeyPattern: Sendable {
         /// Bit `n` is set if the path of part `n` meets an array.
         var multikeyFields: UInt32 = 0
         var fault: Fault?
-        fileprivate var bytes = 0
+        /// Of all keys so far.
+        var bytes = 0
     }
 
     let parts: [Part]
@@ -60,6 +68,7 @@ struct KeyPattern: Sendable {
         var summary = Summary()
         let places = parts.indices.map { advance($0, in: document, step: 0, &summary) }
         expand(places, &key, &summary, body)
+        if summary.multikeyFields != 0, parts.contains(where: \.isHashed) { summary.fault = .arrayInHashedIndex }
         return summary
     }
 
@@ -73,9 +82,17 @@ struct KeyPattern: Sendable {
             let place = advance(index, in: document, step: 0, &summary)
             guard summary.multikeyFields == 0 else { return nil }
             if case .value = place { isPresent = true }
-            OrderedKey.append(place.value, descending: parts[index].isDescending, collator: collator, to: &key)
+            append(place.value, as: parts[index], to: &key)
         }
         return isPresent
+    }
+
+    private func append(_ value: Value, as part: Part, to key: inout [UInt8]) {
+        if part.isHashed {
+            key += Part.hashed(OrderedKey.encode(value, collator: collator))
+        } else {
+            OrderedKey.append(value, descending: part.isDescending, collator: collator, to: &key)
+        }
     }
 
     private func expand(_ places: [Place], _ key: inout [UInt8], _ summary: inout Summary, _ body: ([UInt8], [Place]) -> Void) {
@@ -94,9 +111,7 @@ struct KeyPattern: Sendable {
         }
         guard let array = shared?.array else {
             key.removeAll(keepingCapacity: true)
-            for (part, place) in zip(parts, places) {
-                OrderedKey.append(place.value, descending: part.isDescending, collator: collator, to: &key)
-            }
+            for (part, place) in zip(parts, places) { append(place.value, as: part, to: &key) }
             summary.bytes += key.count
             return body(key, places)
         }
@@ -149,6 +164,7 @@ extension KeyPattern.Fault {
         case .ambiguousPosition(let path):
             let problem = "a number in it names both an array element and a field of an element"
             return DocumentError(16746, "cannot \(action) \(ExtendedJSON.quoted(path.text)): \(problem)")
+        case .arrayInHashedIndex: return DocumentError(16766, "a hashed index cannot hold arrays; use 1 or -1 in its key")
         case .tooLarge:
             let problem = "its keys take over \(KeyPattern.bytesMax >> 20) MiB; use shorter arrays or values"
             return DocumentError(.keyTooLong, "cannot \(action) the fields of a document: \(problem)")

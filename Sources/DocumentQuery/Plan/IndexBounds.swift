@@ -29,7 +29,7 @@ struct IndexBounds {
         for (number, part) in parts.enumerated() {
             let isMultikey = index.isMultikey(number)
             let usable = constraints.filter {
-                $0.path == part.path && !(isMultikey && $0.needsSingleValue)
+                $0.path == part.path && !(isMultikey && $0.needsSingleValue) && (!part.isHashed || $0.bounds.hasOnlyPoints)
                     && (hasSameCollation || $0.bounds.ignoresCollation || $0.bounds.isAll)
             }
             guard let best = usable.min(by: { Self.cost($0) < Self.cost($1) }) else { break }
@@ -86,16 +86,26 @@ struct IndexBounds {
         return isWeak ? 1 : fields.reduce(0) { $0 + ($1.hasOnlyPoints ? 8 : 4) }
     }
 
-    func ranges(in pattern: KeyPattern) -> [TermRange] {
-        var prefixes: [[UInt8]] = [[]]
+    private func key(of point: ValueInterval, as part: KeyPattern.Part) -> [UInt8] {
+        let key = point.lower.prefix
+        return part.isHashed ? KeyPattern.Part.hashed(key) : part.isDescending ? key.map(~) : key
+    }
+
+    func ranges(in index: IndexDefinition) -> [TermRange] {
+        let pattern = index.pattern
+        var prefixes = [index.wildcard == nil ? [] : WildcardPattern.termPrefix(pattern.parts[0].path)]
         let bounded = fields.isEmpty ? [.all] : fields
         for (bounds, part) in zip(bounded.dropLast(), pattern.parts) {
-            let keys = bounds.intervals.map { part.isDescending ? $0.lower.prefix.map(~) : $0.lower.prefix }
+            let keys = bounds.intervals.map { key(of: $0, as: part) }
             prefixes = prefixes.flatMap { prefix in keys.map { prefix + $0 } }
         }
-        let isDescending = pattern.parts[bounded.count - 1].isDescending
-        let last = bounded[bounded.count - 1].intervals.map {
-            isDescending ? ($0.upper.invertedPosition, $0.lower.invertedPosition) : ($0.lower.position, $0.upper.position)
+        let part = pattern.parts[bounded.count - 1]
+        let last = bounded[bounded.count - 1].intervals.map { interval in
+            if part.isHashed, interval.isPoint, case let key = key(of: interval, as: part) {
+                return (key, ValueBoundary.successor(of: key))
+            }
+            let (lower, upper) = (interval.lower, interval.upper)
+            return part.isDescending ? (upper.invertedPosition, lower.invertedPosition) : (lower.position, upper.position)
         }
         return prefixes.flatMap { prefix in last.map { TermRange(lower: prefix + $0, upper: prefix + $1) } }
     }

@@ -10,6 +10,15 @@ struct AnalyzedFilter {
     /// For each `$or` that must match, the further constraints of each of its branches.
     let choices: [[[FieldConstraint]]]
 
+    /// The ways to use an index: itself, or the parts of a wildcard index for the first paths of the filter.
+    func parts(of index: PlannerIndex) -> [PlannerIndex] {
+        guard let wildcard = index.definition.wildcard else { return [index] }
+        let paths = (constraints + choices.flatMap { $0.first ?? [] }).map(\.path).filter(wildcard.covers)
+        return paths.prefix(IndexBounds.intersectionsMax).map {
+            PlannerIndex(definition: index.definition.restricted(to: $0), multikeyFields: index.multikeyFields)
+        }
+    }
+
     init(_ filter: Filter) {
         func branches(_ node: FilterNode) -> [FilterNode] {
             if case .or(let children) = node { children.flatMap(branches) } else { [node] }
@@ -65,6 +74,11 @@ struct IndexCandidate {
         if let required = index.definition.partialFilter, let query = analyzed?.filter {
             isComplete = FilterImplication(hasSameCollation: hasSameCollation).holds(from: query.root, to: required.root)
         }
+        if index.definition.wildcard != nil {
+            // It has no terms for missing fields or for documents.
+            isComplete =
+                isComplete && alternatives.allSatisfy { $0.suitsSparseIndex && $0.fields.first?.overlaps(.document) == false }
+        }
         if let sort { order = self.order(for: sort) }
     }
 
@@ -91,7 +105,7 @@ struct IndexCandidate {
             let keys = ValueBounds(alternatives.flatMap { $0.fields[0].intervals }).intervals.map(\.lower.prefix)
             return .ids(isReversed ? keys.reversed() : keys)
         }
-        let ranges = keyRange.map { [$0] } ?? TermRange.merged(alternatives.flatMap { $0.ranges(in: pattern) })
+        let ranges = keyRange.map { [$0] } ?? TermRange.merged(alternatives.flatMap { $0.ranges(in: index.definition) })
         var singleValued = alternatives.reduce(order?.singleValuedFields ?? 0) { $0 | $1.singleValuedFields }
         if index.definition.isID { singleValued = 0 }
         guard ranges.isEmpty else {
@@ -144,6 +158,7 @@ struct IndexCandidate {
             while number < constantFields, parts[number].path != wanted.path { number += 1 }
             guard number < parts.count, parts[number].path == wanted.path else { return nil }
             if number >= constantFields {
+                if parts[number].isHashed { return nil }
                 let isOpposite = parts[number].isDescending != wanted.isDescending
                 guard isReversed ?? isOpposite == isOpposite else { return nil }
                 isReversed = isOpposite

@@ -65,20 +65,27 @@ package struct QueryPlanner {
             + indexes.filter { !$0.definition.isID && !$0.definition.isHidden && !$0.definition.isOutdated }
         if let hint {
             let index = try Self.index(for: hint, among: usable)
+            guard index.definition.wildcard == nil else {
+                if !hasKeyLimits, let best = best(of: [index]) { return plan(best) }
+                throw DocumentError(.noQueryExecutionPlans, "the hinted wildcard index cannot serve this query; remove the hint")
+            }
             var candidate = IndexCandidate(index, filter: hasKeyLimits ? nil : AnalyzedFilter(filter), sort: sort)
             if hasKeyLimits { try candidate.limit(min: min, max: max) }
             return plan(candidate)
         }
+        return best(of: usable).map(plan) ?? QueryPlan(access: .collection, isSorted: sort == nil, filter: filter, sort: sort)
+    }
+
+    /// Nil if none is better than a collection scan.
+    private func best(of indexes: [PlannerIndex]) -> IndexCandidate? {
         let analyzed = AnalyzedFilter(filter)
         var best: (candidate: IndexCandidate, score: Int)?
-        for index in usable {
+        for index in indexes.flatMap(analyzed.parts) {
             let candidate = IndexCandidate(index, filter: analyzed, sort: sort)
-            guard candidate.isComplete, case let score = candidate.score(hasLimit: hasLimit), score > best?.score ?? 0 else {
-                continue
-            }
-            best = (candidate, score)
+            let score = candidate.isComplete ? candidate.score(hasLimit: hasLimit) : 0
+            if score > best?.score ?? 0 { best = (candidate, score) }
         }
-        return best.map { plan($0.candidate) } ?? QueryPlan(access: .collection, isSorted: sort == nil, filter: filter, sort: sort)
+        return best?.candidate
     }
 
     private func plan(_ candidate: IndexCandidate) -> QueryPlan {
