@@ -73,7 +73,7 @@ extension PaxosProposer {
         yes = ReplicaList()
         no = ReplicaList()
         rejections = 0
-        roundDeadline = moment.now + (settings.roundTimeout << roundDoublings)
+        roundDeadline = moment.now + (isSlow ? settings.slowRoundTimeout : settings.roundTimeout)
     }
 
     /// A majority has promised.
@@ -145,6 +145,8 @@ extension PaxosProposer {
 
     mutating func propose(_ value: PaxosValue, _ purpose: Purpose, _ moment: PaxosMoment) {
         begin(.proposing(value, purpose), moment)
+        // A microsecond for four bytes.
+        if settings.expectsLargeValues { roundDeadline += Int64(value.bytes.count / 4) }
         if purpose == .own { hasProposed = true }
         let vote = PaxosVote(ballot: ballot, value: value)
         actions.append(.send(.propose(vote), to: request.alive))

@@ -155,8 +155,10 @@ package struct PaxosProposer: Sendable {
     package struct Settings: Sendable {
         /// How long one round waits for a majority before it is tried anew.
         package var roundTimeout: Int64 = 500_000
-        /// How often that time may double, once for each round that has run out of it.
-        package var roundDoublingsMax = 0
+        /// Whether values may be so large that a round takes seconds, and repeating it would only add to the load. Then a proposal
+        /// gets more time by its size, and all rounds get `slowRoundTimeout` once one has run out of time.
+        package var expectsLargeValues = false
+        package var slowRoundTimeout: Int64 = 6_000_000
         /// Pause before another attempt; up to twice as long with each.
         package var backoffMin: Int64 = 2_000
         package var backoffMax: Int64 = 200_000
@@ -203,7 +205,7 @@ package struct PaxosProposer: Sendable {
     /// Whether a value of one's own was ever proposed: if not, nothing of the request will ever be applied.
     package internal(set) var hasProposed = false
     var attempts = 0
-    var roundDoublings = 0
+    var isSlow = false
     var contended = 0
     private var randomState: UInt64
     var actions: [PaxosAction] = []
@@ -321,7 +323,7 @@ package struct PaxosProposer: Sendable {
         if case .waiting(let time) = phase {
             if time <= moment.now { prepare(moment) }
         } else if roundDeadline <= moment.now {
-            roundDoublings = min(roundDoublings + 1, settings.roundDoublingsMax)
+            isSlow = settings.expectsLargeValues
             retry(moment)
         }
         return takeActions()

@@ -148,8 +148,7 @@ final class PaxosDriver: @unchecked Sendable {  // Owner: the shard's executor.
             )
         )
         var settings = PaxosProposer.Settings()
-        // A round with a large document may take seconds.
-        if operation.table.collection != nil { settings.roundDoublingsMax = 3 }
+        settings.expectsLargeValues = operation.table.collection != nil
         proposer = PaxosProposer(request, seed: environment.random.next(), settings: settings)
     }
 
