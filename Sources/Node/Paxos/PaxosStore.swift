@@ -130,7 +130,7 @@ package enum PaxosStore {
         schema.storageID.bytes.withView { PostingKey.appendComponent($0, type: .uuid, to: &term) }
         let anyValue = KeyBounds(lower: [0, 0, 0, 2], upper: [0, 0, 0, 2, 0xFF])
         return [
-            RowCondition(data, terms: [term.array], ranges: []),
+            RowCondition(data, terms: [term.array + [PostingKey.endTerm]], ranges: []),
             RowCondition(IndexSchema(id: 2, name: "", column: Column.proposal, part: .whole), terms: [], ranges: [anyValue]),
         ]
     }
