@@ -13,7 +13,7 @@ package struct QueryContext: Sendable {
     /// `$$NOW` and `$currentDate`, in milliseconds since 1970.
     package var now: Int64
     /// 64 random bits.
-    package var random: @Sendable () -> UInt64
+    package var randomBits: @Sendable () -> UInt64
     /// Throws when the command's time is up or it was cancelled.
     ///
     /// Call it once a batch, and in long loops.
@@ -27,6 +27,6 @@ package struct QueryContext: Sendable {
 
     package init(now: Int64 = 0, random: @escaping @Sendable () -> UInt64 = { 0 }) {
         self.now = now
-        self.random = random
+        randomBits = random
     }
 }

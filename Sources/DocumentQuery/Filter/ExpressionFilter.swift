@@ -18,7 +18,7 @@ enum ExpressionFilter {
         try parser.require(.expressions, for: operand)
         guard let rate = operand.value.asDouble, rate >= 0, rate <= 1 else { throw operand.unexpected("a number from 0 to 1") }
         return .document(
-            DocumentTest(source: operand) { [random = parser.context.random] _ in Double(random() >> 11) * 0x1p-53 < rate }
+            DocumentTest(source: operand) { [random = parser.context.randomBits] _ in Double(random() >> 11) * 0x1p-53 < rate }
         )
     }
 

@@ -37,7 +37,7 @@ package struct SortOrder: Sendable {
             if !isRandom { parts.append(KeyPattern.Part(path: path, isDescending: direction < 0)) }
         }
         pattern = KeyPattern(parts: parts, collator: context.collator)
-        random = isRandom ? context.random : nil
+        random = isRandom ? context.randomBits : nil
     }
 
     package var isEmpty: Bool { source.isEmpty }

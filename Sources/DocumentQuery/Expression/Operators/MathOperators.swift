@@ -138,6 +138,6 @@ enum MathOperators {
         }
         guard isEmpty else { throw DocumentError(3_040_501, name, needs: "{}", got: operand) }
         // Not through `parser.call`, which would fold it into a constant.
-        return .call(CallSite(name, [], parser.context) { .double(Double($0.site.context.random() >> 11) * 0x1p-53) })
+        return .call(CallSite(name, [], parser.context) { .double(Double($0.site.context.randomBits() >> 11) * 0x1p-53) })
     }
 }

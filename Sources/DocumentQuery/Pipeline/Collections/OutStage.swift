@@ -26,7 +26,7 @@ struct OutStage: Stage {
     func stream(over input: any DocumentStream, access: any CollectionAccess) -> any DocumentStream {
         DeferredStream {
             let database = target.database ?? access.database
-            let temporary = "tmp.agg_out.\(String(context.random(), radix: 16))"
+            let temporary = "tmp.agg_out.\(String(context.randomBits(), radix: 16))"
             do {
                 try await fill(temporary, in: database, from: input, access)
                 let (from, to) = (database + "." + temporary, database + "." + target.name)

@@ -22,7 +22,7 @@ struct SampleStage: Stage {
         BlockingStream(
             input,
             context,
-            Sorter(limit: size, context: context) { _ in withUnsafeBytes(of: context.random()) { Array($0) } }
+            Sorter(limit: size, context: context) { _ in withUnsafeBytes(of: context.randomBits()) { Array($0) } }
         )
     }
 }
