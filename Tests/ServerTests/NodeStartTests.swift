@@ -25,7 +25,7 @@ import Transport
         try await NodeServer.start(configuration, processorCount: 2).stop()
         let table = folder.appendingPathComponent("data/k/t-1")
         try FileManager.default.createDirectory(at: table, withIntermediateDirectories: true)
-        try Data([1]).write(to: table.appendingPathComponent("0000000009.sst"))
+        try Data([1]).write(to: table.appendingPathComponent("0000000009.sst.tmp"))
         let notices = Notices()
         let server = try await NodeServer.start(configuration, processorCount: 2) { notice in
             notices.all.withLock { $0.append(notice) }
