@@ -24,7 +24,7 @@ private final class ProxyFixture {
     init(nodeCount: Int) throws {
         for _ in 0..<nodeCount { _ = world.addMachine() }
         try start()
-        let replication = ["class": "SimpleStrategy", "replication_factor": "\(nodeCount)"]
+        let replication = ["class": "org.apache.cassandra.locator.SimpleStrategy", "replication_factor": "\(nodeCount)"]
         try change([.putKeyspace(name: "k", replication: replication, durableWrites: true)] + tables.map { .putTable($0) })
     }
 
@@ -38,6 +38,8 @@ private final class ProxyFixture {
         _ = world.run(for: SimulatedTime.minute) { [world] in
             world.machines.allSatisfy { ($0.process as? DatabaseProcess)?.isReady == true }
         }
+        // Until gossip has told each node that the others are up.
+        world.run(for: 5 * SimulatedTime.second)
     }
 
     /// Runs an async call on a shard of the first node, under virtual time.
@@ -176,13 +178,11 @@ private func put(_ value: [UInt8]?, _ rows: RowKey...) -> CompareAndSet<Int64> {
             isProposed.change { $0 = true }
             return .write(mutation(row, [1], at: timestamp), ())
         }
-        world.run(for: 5 * SimulatedTime.second)
         try #require(world.machines[1].process as? DatabaseProcess).node.proxy.compareAndSet([update]) { _ in }
         let hasProposed = world.run(for: SimulatedTime.minute) { isProposed.value }
         #expect(hasProposed)
         world.machines[1].crash(.none)
         try fixture.start()
-        world.run(for: 5 * SimulatedTime.second)
         #expect(try fixture.read([1], at: .all) == [nil])
         try fixture.run { node in try await node.proxy.settleWrites(to: row.table) }
         #expect(try fixture.read([1]).map(value) == [[1]])
