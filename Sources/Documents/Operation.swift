@@ -93,10 +93,11 @@ final class Operation: Sendable {
 
     /// Call it between a schema change that fences writes and a scan that must see all earlier ones.
     ///
+    /// It needs every node.
+    ///
     /// A write that Paxos accepted just before the fence may not be committed yet.
-    func awaitEarlierWrites() async {
-        guard let coordinator = service.node.coordinator, !coordinator.view.isAlone else { return }
-        await pause(min(coordinator.options.casTimeout, 2_000_000_000))
+    func settleWrites(to table: TableSchema) async throws(DocumentError) {
+        try await DocumentError.translating { () throws(ProxyError) in try await proxy.settleWrites(to: table) }
     }
 
     func pause(_ nanoseconds: UInt64) async {

@@ -19,6 +19,9 @@ struct WriteConcern: Sendable {
         }
         let concern = Arguments(document, of: "writeConcern")
         try concern.allow(only: Self.fields)
+        guard document["wtimeout"]?.asClampedInt64 ?? 0 <= Int32.max else {
+            throw DocumentError(.failedToParse, "writeConcern.wtimeout must be at most \(Int32.max)")
+        }
         isDurable = try [concern.flag("j"), concern.flag("fsync"), document["w"] == "majority"].contains(true)
         switch document["w"] {
         case nil, .string("majority")?: break
@@ -36,6 +39,8 @@ struct WriteConcern: Sendable {
             } else if count > replicas / 2 + 1 {
                 level = .all
             }
+        case .document(let tags)? where tags.isEmpty || !tags.allSatisfy(\.type.isNumber):
+            throw DocumentError(.failedToParse, "writeConcern.w must name tags with numbers, if it is a document")
         case .string?, .document?:
             unsatisfiable = DocumentError(.unknownReplWriteConcern, "tags are not supported; use a number or \"majority\" for w")
         case let w?: throw DocumentError(.failedToParse, "writeConcern.w must be a number or \"majority\", got \(w.type.name)")

@@ -17,7 +17,7 @@ struct UniqueIndexBuild {
     /// Marks the index as checked, or throws 11000; then the caller removes the index.
     func run() async throws(DocumentError) {
         guard let table = index.claims, !index.isUniquenessChecked else { return }
-        await operation.awaitEarlierWrites()
+        try await operation.settleWrites(to: collection.table)
         var request = ScanRequest(collection.table, at: .quorum)
         request.rowsMax = 512
         while true {

@@ -80,7 +80,7 @@ struct Rename: Sendable {
         }
         do throws(DocumentError) {
             let copied = try Catalog.existing(source, in: schema)
-            await invocation.operation.awaitEarlierWrites()
+            try await invocation.operation.settleWrites(to: copied.table)
             try await fill(copy, from: copied)
             try await catalog.change { (schema) throws(DocumentError) in
                 let current = try Catalog.existing(source, in: schema)
