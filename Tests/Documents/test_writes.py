@@ -173,7 +173,7 @@ def test_a_validator_refuses_documents_unless_it_is_bypassed(db):
 def test_a_new_database_gets_three_replicas_and_status_names_one_with_fewer(cluster):
     with cluster[0].connect() as client:
         client.few.c.insert_one({})
-        assert "Warning" not in cluster[0].admin("status")
+        assert '"few"' not in cluster[0].admin("status")
         assert cluster[0].admin("status", "few").count("100.0") == 3
         client.drop_database("few")
         cql = "CREATE KEYSPACE few WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1}"
