@@ -84,10 +84,10 @@ package struct Document: @unchecked Sendable {  // The bytes never change, and `
     package var size: Int { bytes.count }
     package var isEmpty: Bool { bytes.count == 5 }
     package var array: [UInt8] { withExtendedLifetime(owner) { bytes.array } }
-    package var first: Field? { first { _ in true } }
+    package var first: Field? { Field(in: self, at: 4) }
 
     /// The first field of a name.
-    package func field(_ name: ByteView) -> Field? { first { $0.nameBytes.equals(name) } }
+    package func field(_ name: ByteView) -> Field? { Field.offset(of: name, in: bytes).flatMap { Field(in: self, at: $0) } }
 
     /// The first field of a name.
     package func field(_ name: String) -> Field? {

@@ -78,7 +78,10 @@ package struct DocumentBuilder: Sendable {
     }
 
     private mutating func appendCString(_ text: String) {
-        for byte in text.utf8 where byte != 0 { bytes.append(byte) }
+        var text = text
+        text.withUTF8 { utf8 in
+            if utf8.contains(0) { bytes += utf8.filter { $0 != 0 } } else { bytes.append(contentsOf: utf8) }
+        }
         bytes.append(0)
     }
 

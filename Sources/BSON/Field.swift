@@ -23,6 +23,21 @@ package struct Field: @unchecked Sendable {  // The views are into `parent`, whi
         bytes = rest.prefix(nameLength + 2 + Field.payloadSize(type, rest.dropFirst(nameLength + 2)))
     }
 
+    /// The offset of the first element of a name.
+    ///
+    /// It makes no `Field` of the others, since most lookups pass many.
+    static func offset(of name: ByteView, in document: ByteView) -> Int? {
+        var offset = 4
+        while let type = BSONType(rawValue: document[offset]) {
+            let rest = document.dropFirst(offset + 1)
+            let nameLength = rest.cStringLength
+            if nameLength == name.count, rest.hasPrefix(name) { return offset }
+            offset += nameLength + 2 + payloadSize(type, rest.dropFirst(nameLength + 1))
+        }
+        return nil
+    }
+
+    @inline(__always)
     private static func payloadSize(_ type: BSONType, _ payload: ByteView) -> Int {
         switch type {
         case .undefined, .null, .minKey, .maxKey: return 0

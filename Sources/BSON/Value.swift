@@ -86,7 +86,10 @@ package enum Value: Sendable {
 }
 
 extension Value: Equatable {
-    package static func == (a: Value, b: Value) -> Bool { (["": a] as Document) == ["": b] }
+    package static func == (a: Value, b: Value) -> Bool {
+        guard a.type == b.type else { return false }
+        return a.type == .string || a.type == .bool || a.type == .int32 ? a.compare(b) == 0 : (["": a] as Document) == ["": b]
+    }
 }
 
 extension Value: ExpressibleByStringInterpolation, ExpressibleByIntegerLiteral, ExpressibleByFloatLiteral,

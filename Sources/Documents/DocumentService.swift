@@ -34,6 +34,10 @@ package final class DocumentService: Sendable {
     package let node: Node
     package let settings: DocumentSettings
     package let activity: Activity
+    // Parts of the node's environment, which is costly to copy for each request.
+    let clock: any Clock
+    let random: any RandomSource
+    let planted: PlantedBugs
     let catalog: Catalog
     let cursors: CursorRegistry
     package let indexMaintenance = IndexMaintenance()
@@ -42,6 +46,7 @@ package final class DocumentService: Sendable {
     package init(node: Node, settings: DocumentSettings = DocumentSettings()) {
         self.node = node
         self.settings = settings
+        (clock, random, planted) = (node.environment.clock, node.environment.random, node.environment.planted)
         activity = Activity(start: node.environment.clock.monotonicNanoseconds())
         catalog = Catalog(node: node)
         cursors = CursorRegistry(node.environment, timeout: settings.cursorTimeout)
@@ -76,7 +81,7 @@ package final class DocumentService: Sendable {
     ///
     /// Those of one node ascend.
     func newObjectID(count: Int = 1) -> ObjectID {
-        let seconds = UInt32(truncatingIfNeeded: node.environment.clock.secondsSinceEpoch())
+        let seconds = UInt32(truncatingIfNeeded: clock.secondsSinceEpoch())
         return ObjectID(seconds: seconds, rest: nextID.wrappingAdd(UInt64(count), ordering: .relaxed).oldValue)
     }
 }

@@ -46,17 +46,17 @@ final class Operation: Sendable {
         self.retry = retry
         self.bypassesValidation = bypassesValidation
         self.isWrite = isWrite
-        deadline = Atomic(timeLimit.map { service.node.environment.clock.monotonicNanoseconds() + $0 } ?? .max)
+        deadline = Atomic(timeLimit.map { service.clock.monotonicNanoseconds() + $0 } ?? .max)
     }
 
     var environment: Environment { service.node.environment }
     var proxy: StorageProxy { service.node.proxy }
 
     /// In milliseconds since 1970.
-    var now: Int64 { environment.clock.microsecondsSinceEpoch() / 1000 }
+    var now: Int64 { service.clock.microsecondsSinceEpoch() / 1000 }
 
     var context: QueryContext {
-        let random = environment.random
+        let random = service.random
         var context = QueryContext(now: now) { random.next() }
         context.checkDeadline = { [self] () throws(DocumentError) in try checkDeadline() }
         context.timeZoneFile = { [self] in timeZoneFile($0) }
@@ -75,7 +75,7 @@ final class Operation: Sendable {
     func checkDeadline() throws(DocumentError) {
         if !isWrite, Task.isCancelled { throw DocumentError(.interrupted, "the operation was interrupted") }
         let deadline = deadline.load(ordering: .relaxed)
-        guard deadline == .max || environment.clock.monotonicNanoseconds() < deadline else {
+        guard deadline == .max || service.clock.monotonicNanoseconds() < deadline else {
             throw DocumentError(.maxTimeMSExpired, "operation exceeded time limit (maxTimeMS)")
         }
     }
@@ -87,7 +87,7 @@ final class Operation: Sendable {
 
     /// Waits a random time that grows with the number of failed attempts, up to 0.1 s.
     func backOff(attempt: Int) async throws(DocumentError) {
-        await pause(environment.random.next() % min(UInt64(1_000_000) << UInt64(min(attempt, 7)), 100_000_000))
+        await pause(service.random.next() % min(UInt64(1_000_000) << UInt64(min(attempt, 7)), 100_000_000))
         try checkDeadline()
     }
 

@@ -33,6 +33,7 @@ package final class Node: Sendable {
     private let state: Mutex<State>
     /// The schema for readers, who don't wait for a change that is being made durable.
     private let published: Mutex<Schema>
+    private let publishedEpoch: Atomic<UInt64>
 
     /// Written once, before `isInCluster` is set, and read only after that: each request asks.
     private nonisolated(unsafe) var clusterPart: ClusterMember?  // Published by `isInCluster`.
@@ -72,6 +73,7 @@ package final class Node: Sendable {
         nonisolated(unsafe) let owned = State(schema: schema, metadata: metadata)
         state = Mutex(owned)
         published = Mutex(schema)
+        publishedEpoch = Atomic(schema.epoch)
     }
 
     /// Opens the data folder: reads the schema and the manifest, removes what a crash left behind,
@@ -123,6 +125,9 @@ package final class Node: Sendable {
 
     /// The schema as of the last change for which the stores of all shards are ready.
     package var schema: Schema { published.withLock { $0 } }
+
+    /// The epoch of `schema`, without its lock: for caches that each request checks.
+    package var schemaEpoch: UInt64 { publishedEpoch.load(ordering: .acquiring) }
 
     /// How far an index of a table is built.
     package func progress(of index: IndexSchema, _ table: TableSchema) -> IndexBuilds.Progress {
@@ -242,7 +247,10 @@ package final class Node: Sendable {
             finish(nil)
         }, done: { [self] _ in
             // Another that came after it may have overtaken it.
-            published.withLock { if new.epoch > $0.epoch { $0 = new } }
+            published.withLock { schema in
+                if new.epoch > schema.epoch { schema = new }
+                publishedEpoch.store(schema.epoch, ordering: .releasing)
+            }
             let all = Countdown<Never>(shards.count) { _ in done() }
             let gates = shards.map { shard in
                 Countdown<Never>(shards.count) { _ in

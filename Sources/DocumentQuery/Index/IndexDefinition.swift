@@ -105,6 +105,13 @@ package struct IndexDefinition: Sendable {
     /// It is unique without `isUnique`, since `_id` is the partition key.
     package var isID: Bool { name == "_id_" }
 
+    /// Whether `terms(of:)` can refuse a document of this size.
+    ///
+    /// One plain field has no parallel arrays, and small keys.
+    package func mayRefuse(size: Int) -> Bool {
+        size > 1 << 20 || wildcard != nil || pattern.parts.count > 1 || pattern.parts.contains(where: \.isHashed)
+    }
+
     /// Whether the index has this key pattern.
     ///
     /// Numbers compare by value.

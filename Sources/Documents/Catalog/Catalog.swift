@@ -21,14 +21,15 @@ final class Catalog: Sendable {
     private let node: Node
     /// In each data center, for a new database.
     private static let replicasMax = 3
-    /// The collections that were parsed in one state of the schema, by table id.
-    private let cache = Mutex<(epoch: UInt64, collections: [UUID: Collection])>((0, [:]))
+    /// The collections that were parsed in one state of the schema, by name.
+    private let cache = Mutex<(epoch: UInt64, collections: [Namespace: Collection])>((0, [:]))
 
     init(node: Node) { self.node = node }
 
     // MARK: Lookup
 
     func source(_ namespace: Namespace) throws(DocumentError) -> Source? {
+        if let known = cached(namespace, epoch: node.schemaEpoch) { return .collection(known) }
         let schema = node.schema
         guard let table = Self.table(namespace, in: schema) else { return nil }
         return table.collection == nil ? .table(table) : .collection(try parsed(table, in: schema))
@@ -84,12 +85,15 @@ final class Catalog: Sendable {
             && ["", "_schema", "_auth", "_distributed", "_traces", "_views", "_virtual_schema"].contains(database.dropFirst(6))
     }
 
+    private func cached(_ namespace: Namespace, epoch: UInt64) -> Collection? {
+        cache.withLock { $0.epoch == epoch ? $0.collections[namespace] : nil }
+    }
+
     private func parsed(_ table: TableSchema, in schema: Schema) throws(DocumentError) -> Collection {
-        if let known = cache.withLock({ $0.epoch == schema.epoch ? $0.collections[table.id] : nil }) { return known }
         let collection = try Collection(table, in: schema, loadTime: node.environment.clock.microsecondsSinceEpoch() / 1000)
         cache.withLock { cache in
             if cache.epoch < schema.epoch { cache = (schema.epoch, [:]) }
-            if cache.epoch == schema.epoch { cache.collections[table.id] = collection }
+            if cache.epoch == schema.epoch { cache.collections[collection.namespace] = collection }
         }
         return collection
     }

@@ -26,12 +26,24 @@ struct Namespace: Hashable, Sendable, CustomStringConvertible {
         try self.init(database: String(decoding: database, as: UTF8.self), collection: String(decoding: collection, as: UTF8.self))
     }
 
+    /// Names are equal if their bytes are; `String` would also equate different spellings of one letter.
+    static func == (a: Namespace, b: Namespace) -> Bool {
+        Value.string(a.collection) == .string(b.collection) && Value.string(a.database) == .string(b.database)
+    }
+
     var description: String { "\(database).\(collection)" }
 
     static func validate(database: String) throws(DocumentError) {
-        guard (1...63).contains(database.utf8.count), !database.utf8.contains(where: "/\\. \"\0".utf8.contains) else {
+        guard (1...63).contains(database.utf8.count), !database.utf8.contains(where: isForbidden) else {
             let rule = "it has 1 to 63 bytes and none of / \\ . \" space and NUL"
             throw DocumentError(.invalidNamespace, "invalid database name '\(database)': \(rule)")
+        }
+    }
+
+    private static func isForbidden(inDatabase byte: UInt8) -> Bool {
+        switch Unicode.Scalar(byte) {
+        case "/", "\\", ".", " ", "\"", "\0": true
+        default: false
         }
     }
 

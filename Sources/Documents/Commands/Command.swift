@@ -5,7 +5,7 @@ internal import BSON
 /// A command that clients can send.
 ///
 /// To add one, define it and list it in its group.
-struct Command: Sendable {
+final class Command: Sendable {
     /// The name, then its aliases.
     let names: [String]
     /// The fields that it takes besides its name and the generic ones; nil if it ignores unknown fields.

@@ -22,8 +22,9 @@ struct WriteConcern: Sendable {
         guard document["wtimeout"]?.asClampedInt64 ?? 0 <= Int32.max else {
             throw DocumentError(.failedToParse, "writeConcern.wtimeout must be at most \(Int32.max)")
         }
-        isDurable = try [concern.flag("j"), concern.flag("fsync"), document["w"] == "majority"].contains(true)
-        switch document["w"] {
+        let (w, isJournaled, isSynced) = try (document["w"], concern.flag("j"), concern.flag("fsync"))
+        isDurable = isJournaled == true || isSynced == true || w == "majority"
+        switch w {
         case nil, .string("majority")?: break
         case let w? where w.isNumber:
             guard let count = w.asClampedInt64, (0...50).contains(count), !w.isNaN else {
@@ -53,11 +54,12 @@ struct WriteConcern: Sendable {
 /// A command's `readConcern` and `$readPreference` as a consistency level.
 enum ReadConcern {
     static func level(_ generic: Arguments) throws(DocumentError) -> (level: Consistency, isDurable: Bool) {
-        let mode = try generic.document("$readPreference")?["mode"]?.asString ?? "primary"
-        guard ["primary", "primaryPreferred", "secondary", "secondaryPreferred", "nearest"].contains(mode) else {
-            throw DocumentError(.failedToParse, "unknown read preference '\(mode)'")
-        }
-        let preferred: Consistency = mode.hasPrefix("primary") ? .quorum : .one
+        let preferred: Consistency =
+            switch try generic.document("$readPreference")?["mode"]?.asString {
+            case nil, "primary", "primaryPreferred": .quorum
+            case "secondary", "secondaryPreferred", "nearest": .one
+            case let mode?: throw DocumentError(.failedToParse, "unknown read preference '\(mode)'")
+            }
         guard let document = try generic.document("readConcern") else { return (preferred, false) }
         let concern = Arguments(document, of: "readConcern")
         try concern.allow(only: ["level", "afterClusterTime", "atClusterTime", "afterOpTime", "provenance"])

@@ -29,29 +29,29 @@ final class Invocation: Sendable {
         let name = request.body.first?.name ?? ""
         guard let command = Command.byName[name] else { throw DocumentError(.commandNotFound, "no such command: '\(name)'") }
         let arguments = Arguments(request.body, of: command.names[0])
-        let generic = try Self.genericArguments(of: request, command, arguments)
-        guard let database = try generic.string("$db") else { throw DocumentError(40571, "a command needs the field $db") }
+        try Self.refuseUnknownFields(of: request, command, arguments)
+        guard let database = try arguments.string("$db") else { throw DocumentError(40571, "a command needs the field $db") }
         try Namespace.validate(database: database)
         guard !command.isAdminOnly || database == "admin" else {
             throw DocumentError(.unauthorized, "\(name) may only be run against the admin database")
         }
-        try Self.checkAPIVersion(generic)
+        try Self.checkAPIVersion(arguments)
         self.service = service
         self.connection = connection
         self.command = command
         self.arguments = arguments
         self.database = database
         sequences = request.sequences
-        session = try generic.document("lsid").map(Self.sessionID)
-        writeConcern = try WriteConcern(generic, isWrite: command.isWrite, replicas: service.catalog.replicas(of: database))
-        let read = try ReadConcern.level(generic)
+        session = try arguments.document("lsid").map(Self.sessionID)
+        writeConcern = try WriteConcern(arguments, isWrite: command.isWrite, replicas: service.catalog.replicas(of: database))
+        let read = try ReadConcern.level(arguments)
         operation = Operation(
             service,
-            timeLimit: try Self.timeLimit(generic),
+            timeLimit: try Self.timeLimit(arguments),
             readLevel: read.level,
             commitLevel: writeConcern.level,
             isDurable: writeConcern.isDurable || read.isDurable,
-            retry: try Self.retry(generic, session: session),
+            retry: try Self.retry(arguments, session: session),
             isWrite: command.isWrite,
             bypassesValidation: try arguments.flag("bypassDocumentValidation") == true
         )
@@ -89,23 +89,19 @@ final class Invocation: Sendable {
         return context
     }
 
-    /// Refuses unknown fields, and gathers the generic ones so that looking them up doesn't walk the whole command.
-    private static func genericArguments(
+    private static func refuseUnknownFields(
         of request: CommandRequest,
         _ command: Command,
         _ arguments: Arguments
-    ) throws(DocumentError) -> Arguments {
-        var generic = DocumentBuilder()
+    ) throws(DocumentError) {
+        guard let fields = command.fields else { return }
         for field in request.body.dropFirst() {
             let name = field.name
-            if genericFields.contains(name) {
-                generic.append(field)
-            } else if command.fields?.contains(name) == false {
+            guard name == "$db" || name == "lsid" || fields.contains(name) || genericFields.contains(name) else {
                 throw arguments.unknown(name)
             }
         }
-        for (name, _) in request.sequences where command.fields?.contains(name) == false { throw arguments.unknown(name) }
-        return Arguments(generic.finish(), of: arguments.owner)
+        for (name, _) in request.sequences where !fields.contains(name) { throw arguments.unknown(name) }
     }
 
     static func sessionID(_ lsid: Document) throws(DocumentError) -> UUID {
@@ -116,9 +112,9 @@ final class Invocation: Sendable {
         return uuid
     }
 
-    private static func checkAPIVersion(_ generic: Arguments) throws(DocumentError) {
-        let isStrict = try generic.bool("apiStrict") != nil || generic.value("apiDeprecationErrors") != nil
-        guard let version = try generic.string("apiVersion") else {
+    private static func checkAPIVersion(_ arguments: Arguments) throws(DocumentError) {
+        let isStrict = try arguments.bool("apiStrict") != nil || arguments.value("apiDeprecationErrors") != nil
+        guard let version = try arguments.string("apiVersion") else {
             if isStrict { throw DocumentError(4_886_600, "apiStrict and apiDeprecationErrors need apiVersion") }
             return
         }
@@ -126,9 +122,9 @@ final class Invocation: Sendable {
     }
 
     /// In nanoseconds; nil for no limit.
-    private static func timeLimit(_ generic: Arguments) throws(DocumentError) -> UInt64? {
-        guard let value = generic.value("maxTimeMS") else { return nil }
-        guard value.isNumber else { throw generic.wrongType("maxTimeMS", value, expected: "number") }
+    private static func timeLimit(_ arguments: Arguments) throws(DocumentError) -> UInt64? {
+        guard let value = arguments.value("maxTimeMS") else { return nil }
+        guard value.isNumber else { throw arguments.wrongType("maxTimeMS", value, expected: "number") }
         guard let limit = value.asExactInt64 else { throw DocumentError(.failedToParse, "maxTimeMS must be a whole number") }
         guard (0...Int64(Int32.max)).contains(limit) else {
             throw DocumentError(.badValue, "maxTimeMS must be between 0 and \(Int32.max), got \(limit)")
@@ -136,17 +132,17 @@ final class Invocation: Sendable {
         return limit == 0 ? nil : UInt64(limit) * 1_000_000
     }
 
-    private static func retry(_ generic: Arguments, session: UUID?) throws(DocumentError) -> RetryID? {
-        guard generic.value("autocommit") == nil, generic.value("startTransaction") == nil else {
+    private static func retry(_ arguments: Arguments, session: UUID?) throws(DocumentError) -> RetryID? {
+        guard arguments.value("autocommit") == nil, arguments.value("startTransaction") == nil else {
             throw DocumentError(
                 .illegalOperation,
                 "multi-document transactions are not supported; each document is written atomically"
             )
         }
-        guard let number = try generic.count("txnNumber") else { return nil }
+        guard let number = try arguments.count("txnNumber") else { return nil }
         guard let session else { throw DocumentError(.invalidOptions, "txnNumber needs a session: add lsid") }
-        guard retryable.contains(generic.owner) else {
-            throw DocumentError(50768, "\(generic.owner) is not a retryable write and takes no txnNumber")
+        guard retryable.contains(arguments.owner) else {
+            throw DocumentError(50768, "\(arguments.owner) is not a retryable write and takes no txnNumber")
         }
         return RetryID(session: session, number: Int64(number))
     }

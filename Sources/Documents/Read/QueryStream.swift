@@ -72,7 +72,8 @@ final class QueryStream: DocumentStream {
     private func open(_ collection: Collection, wanted: Int) async throws(DocumentError) -> any DocumentStream {
         let scan = ScanContext(collection.table, filter: query.filter, operation)
         self.scan = scan
-        var indexes = collection.indexes
+        // A lookup by `_id` needs no index, and offering them to the planner costs more than the lookup.
+        var indexes = query.hint == nil && query.filter.idKey != nil ? [] : collection.indexes
         while true {
             let plan = try query.plan(with: indexes)
             self.plan = plan

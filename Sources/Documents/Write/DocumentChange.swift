@@ -62,7 +62,9 @@ struct PlannedChange: Sendable {
                 )
             }
             // Extractors run after the commit log has the write, so what cannot be indexed is refused here.
-            for index in collection.indexes.dropFirst() { _ = try index.definition.terms(of: document) }
+            for index in collection.indexes where index.definition.mayRefuse(size: document.size) {
+                _ = try index.definition.terms(of: document)
+            }
             new = document
         }
         for index in collection.uniqueIndexes {
@@ -111,7 +113,14 @@ struct ChangeUpdate: Sendable {
         receiptKey = change.attempt?.receiptKey(change.id, isInsert: change.isInsert)
     }
 
-    var compareAndSet: CompareAndSet<Verdict> {
+    /// The value of the compare-and-set.
+    final class Box: Sendable {
+        let verdict: Verdict
+
+        init(_ verdict: Verdict) { self.verdict = verdict }
+    }
+
+    var compareAndSet: CompareAndSet<StorageProxy.Boxed> {
         var rows = [RowKey(collection.table, key)]
         if let receiptKey { rows.append(RowKey(collection.receipts, receiptKey)) }
         return CompareAndSet(rows) { fragments, timestamp in
@@ -120,11 +129,11 @@ struct ChangeUpdate: Sendable {
                 let row = try DocumentRow(fragments[0])
                 let verdict = try evaluate(row, receipt: receipt.map(Receipt.init))
                 guard case .decided(let plan) = verdict, let mutation = mutation(plan, row, timestamp) else {
-                    return .keep(verdict)
+                    return .keep(Box(verdict))
                 }
-                return .write(mutation, verdict)
+                return .write(mutation, Box(verdict))
             } catch {
-                return .keep(.failed(error))
+                return .keep(Box(.failed(error)))
             }
         }
     }

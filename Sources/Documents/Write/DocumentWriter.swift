@@ -55,7 +55,7 @@ final class DocumentWriter {
     /// A receipt settles it, so in a cluster every change gets an attempt.
     private func identified(_ changes: [DocumentChange]) -> [DocumentChange] {
         guard operation.service.node.coordinator?.view.isAlone == false else { return changes }
-        let random = operation.environment.random
+        let random = operation.service.random
         let id = RetryID(session: UUID(random: random.next(), random.next()), number: Attempt.internalNumber)
         return changes.enumerated().map { position, change in
             var change = change
@@ -70,7 +70,7 @@ final class DocumentWriter {
         var ids: Set<[UInt8]> = []
         var updates = changes.prefix { changes.count == 1 || ids.insert($0.id).inserted }.map { ChangeUpdate($0, in: collection) }
         let (isUnique, isInsert) = (!collection.uniqueIndexes.isEmpty, updates[0].change.isInsert)
-        let planted = operation.environment.planted
+        let planted = operation.service.planted
         if !planted.isEmpty { for index in updates.indices { updates[index].planted = planted } }
         let needsPlan = updates.count > 1 ? isOrdered || isUnique || !isInsert : isUnique && isInsert
         if needsPlan || planted.contains(.skipDocumentCondition) {
@@ -165,7 +165,7 @@ final class DocumentWriter {
         defer { if !lost.isEmpty { Claims(collection: collection, operation: operation).release(lost) } }
         for (index, result) in zip(
             open,
-            await operation.proxy.compareAndSet(open.map { updates[$0].compareAndSet }, options: options)
+            await operation.proxy.compareAndSet(boxed: open.map { updates[$0].compareAndSet }, options: options)
         ) {
             updates[index].wasSent = true
             switch result {
@@ -181,7 +181,7 @@ final class DocumentWriter {
                 }
             case .success(let update):
                 if let error = update.unconfirmed { operation.note(unconfirmed: error) }
-                switch update.value {
+                switch unsafeDowncast(update.value as AnyObject, to: ChangeUpdate.Box.self).verdict {
                 case .decided(let plan):
                     outcomes[index] = .done(plan.result)
                     lost += plan.lost.map { Claims.Request(claim: $0, owner: updates[index].change.id, version: plan.version) }

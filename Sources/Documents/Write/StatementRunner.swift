@@ -83,12 +83,13 @@ struct StatementRunner {
 
     /// The change of a statement whose filter names one `_id`.
     private func direct(_ statement: WriteStatement) -> DocumentChange? {
-        let filter = statement.query.filter
-        guard statement.query.hint == nil, let id = filter.idKey, id.count <= DocumentRow.idSizeMax else { return nil }
+        guard statement.query.hint == nil, let id = statement.query.filter.idKey, id.count <= DocumentRow.idSizeMax else {
+            return nil
+        }
         guard let update = statement.upsert else { return statement.change(id, in: namespace) }
         let service = operation.service
         return statement.change(id, in: namespace) { () throws(DocumentError) in
-            try update.upserted(from: filter) { service.newObjectID() }
+            try update.upserted(from: statement.query.filter) { service.newObjectID() }
         }
     }
 

@@ -4,7 +4,7 @@ internal import BSON
 internal import DocumentQuery
 
 /// One statement of an update, delete or findAndModify.
-struct WriteStatement: Sendable {
+final class WriteStatement: Sendable {
     enum Action: Sendable {
         case update(Update, isUpsert: Bool)
         case delete
@@ -18,9 +18,17 @@ struct WriteStatement: Sendable {
     let query: Query
     let action: Action
     /// Whether it applies to all matches, or to the first.
-    var isMulti = false
-    var image: Image?
-    var projection: Projection?
+    let isMulti: Bool
+    private let image: Image?
+    private let projection: Projection?
+
+    init(query: Query, action: Action, isMulti: Bool = false, image: Image? = nil, projection: Projection? = nil) {
+        self.query = query
+        self.action = action
+        self.isMulti = isMulti
+        self.image = image
+        self.projection = projection
+    }
 
     /// The query for the documents that it applies to.
     var selection: Query {
@@ -40,7 +48,7 @@ struct WriteStatement: Sendable {
         in namespace: Namespace,
         inserting: (@Sendable () throws(DocumentError) -> Document)? = nil
     ) -> DocumentChange {
-        DocumentChange(id: id) { (current) throws(DocumentError) in
+        DocumentChange(id: id) { [self] (current) throws(DocumentError) in
             if let current, try query.filter.matches(current) { return try apply(to: current) }
             guard let new = try inserting?() else { return (.keep, WriteResult()) }
             guard current == nil else { throw .duplicateID(of: new, in: namespace) }

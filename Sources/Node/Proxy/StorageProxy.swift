@@ -130,6 +130,18 @@ extension StorageProxy {
             compareAndSet(updates, options: options) { continuation.resume(returning: $0) }
         }
     }
+
+    package typealias Boxed = any AnyObject & Sendable
+
+    /// `compareAndSet` for hot paths in other modules, which would run the generic form unspecialized.
+    package func compareAndSet(
+        boxed updates: [CompareAndSet<Boxed>],
+        options: UpdateOptions
+    ) async -> [Result<UpdateResult<Boxed>, ProxyError>] {
+        await withUnsafeContinuation { continuation in
+            compareAndSet(updates, options: options) { continuation.resume(returning: $0) }
+        }
+    }
 }
 
 extension Node {
