@@ -236,7 +236,7 @@ package final class Simulation {
                 }
                 if let failure = outcome.failure {
                     violate("the repair of node \(machine.index) failed: \(failure)", of: "repair")
-                } else if round == 2, outcome.bytes > 0 {
+                } else if round == 2, outcome.bytes > 0, context.keepsReceipts {
                     violate("after a repair, replicas lacked \(outcome.bytes) bytes", of: "repair")
                 }
             }

@@ -164,16 +164,16 @@ struct ChangeUpdate: Sendable {
             mutation.delete(at: key, in: collection.table)
             // The insert may still be retried, and must not bring the document back.
             if let origin = row.origin, let insert = Attempt(origin: origin.attempt),
-                timestamp - origin.timestamp < Int64(insert.lifetime) * 1_000_000
+                timestamp - origin.timestamp < Int64(Attempt.lifetime) * 1_000_000
             {
                 let receipt = Receipt(number: insert.id.number, result: WriteResult(count: 1)).document
                 let key = insert.receiptKey(change.id, isInsert: true)
-                mutation.put(receipt, at: key, in: collection.receipts, lifetime: insert.lifetime)
+                mutation.put(receipt, at: key, in: collection.receipts, lifetime: Attempt.lifetime)
             }
         }
         if let attempt = change.attempt, let receiptKey, !change.isInsert {
             let receipt = Receipt(number: attempt.id.number, result: plan.result).document
-            mutation.put(receipt, at: receiptKey, in: collection.receipts, lifetime: attempt.lifetime)
+            mutation.put(receipt, at: receiptKey, in: collection.receipts, lifetime: Attempt.lifetime)
         }
         return mutation.bytes
     }

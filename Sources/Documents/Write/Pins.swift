@@ -39,7 +39,7 @@ struct Pins {
     /// Call it again only when the attempt that it returned has certainly not been applied.
     mutating func pin(_ id: [UInt8]?, in collection: Collection) async throws(DocumentError) -> Outcome {
         let (attempt, settled) = (attempt, settled)
-        let update = RowUpdate<Found>(row: Self.row(attempt, collection), lifetime: attempt.lifetime) {
+        let update = RowUpdate<Found>(row: Self.row(attempt, collection), lifetime: Attempt.lifetime) {
             (row, version) throws(DocumentError) in
             var generation = 0
             if let pin = row.document, try attempt.isSame(as: pin["txn"]?.asExactInt64 ?? 0) {
@@ -71,7 +71,7 @@ struct Pins {
     func firstID(proposing proposed: ObjectID, in collection: Collection) async throws(DocumentError) -> ObjectID {
         let attempt = attempt
         return try await operation.perform(
-            RowUpdate<ObjectID>(row: Self.row(attempt, collection), lifetime: attempt.lifetime) { (row, _) throws(DocumentError) in
+            RowUpdate<ObjectID>(row: Self.row(attempt, collection), lifetime: Attempt.lifetime) { (row, _) throws(DocumentError) in
                 if let pin = row.document, try attempt.isSame(as: pin["txn"]?.asExactInt64 ?? 0),
                     case .objectID(let id)? = pin["id"]
                 {
@@ -88,7 +88,7 @@ struct Pins {
         let update = RowUpdate<WriteResult?>(
             row: RowKey(collection.receipts, attempt.receiptKey(id)),
             orderedBy: RowKey(collection.table, DocumentRow.key(id)),
-            lifetime: attempt.lifetime
+            lifetime: Attempt.lifetime
         ) { (row, _) throws(DocumentError) in
             if let receipt = row.document.map(Receipt.init), try attempt.isSame(as: receipt.number),
                 receipt.result != nil || receipt.stoppedGeneration >= generation

@@ -26,10 +26,11 @@ struct Attempt: Sendable {
         statement = origin.withView { $0.loadBigEndian(16, as: UInt32.self) }
     }
 
-    /// How long its receipt is kept, in seconds.
+    /// How long receipts are kept, in seconds.
     ///
-    /// For clients that is the session timeout.
-    var lifetime: UInt32 { id.number == Self.internalNumber ? 300 : 1800 }
+    /// A replica whose clock is ahead drops them early, so this is far more than the 30 minutes in which a client may retry. Paxos
+    /// states last as long.
+    static let lifetime: UInt32 = 3 * 3600
 
     /// The value of the column `origin`: session, statement, `txnNumber`.
     var origin: [UInt8] {

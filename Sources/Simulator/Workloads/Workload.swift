@@ -106,8 +106,8 @@ final class WorkloadContext {
     /// Whether all clocks show about the same time, so that values expire, and deletions are purged, when clients expect it.
     var hasCloseClocks: Bool { clockError < 3000 }
 
-    /// Whether clocks differ by much less than the five minutes for which the shortest receipts of document writes are kept.
-    var keepsReceipts: Bool { !isCluster || clockError < 200_000 }
+    /// Whether clocks differ by less than the three hours for which receipts of document writes are kept.
+    var keepsReceipts: Bool { !isCluster || clockError < 9_000_000 }
 
     /// Whether there are several nodes, and so replicas.
     var isCluster: Bool { nodeCount > 1 }
