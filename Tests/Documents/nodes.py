@@ -1,32 +1,19 @@
 # SPDX-License-Identifier: Apache-2.0
 """Starts, stops, kills and restarts `tholos serve` for tests that use the document port.
 
-THOLOS_BINARY names the program. THOLOS_FIRST_PORT makes the nodes take ports from that one up, instead of any free ones.
+THOLOS_BINARY names the program.
 """
 
-import itertools
 import os
 import pathlib
-import socket
 import subprocess
 import time
 
 import pymongo
+from ports import free_port
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 BINARY = os.environ.get("THOLOS_BINARY", str(ROOT / ".build/debug/tholos"))
-# Below the range from which the system takes the ports of outgoing connections: a killed node must get its own back.
-CANDIDATE_PORTS = itertools.count(int(os.environ.get("THOLOS_FIRST_PORT", 10_000 + os.getpid() % 100 * 100)))
-
-
-def free_port():
-    for port in CANDIDATE_PORTS:
-        with socket.socket() as probe:
-            try:
-                probe.bind(("127.0.0.1", port))
-            except OSError:
-                continue
-            return port
 
 
 def wait_for(condition, what, seconds=60):
