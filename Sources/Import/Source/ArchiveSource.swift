@@ -21,6 +21,8 @@ final class ArchiveSource: ByteSource {
     private var listed: Entry?
     private var produced: Int = 0
     private var isAtEnd: Bool = false
+    /// How many bytes were read from `source`, and how many of them precede its trailing zeros.
+    private var (inputCount, unpaddedCount): (Int, Int) = (0, 0)
 
     /// Opens the archive; `nextEntry` must be called before `read`.
     private init(_ source: any ByteSource, packing: Packing) throws(ImportError) {
@@ -58,6 +60,7 @@ final class ArchiveSource: ByteSource {
         var entry: Entry?
         for _ in 0...(index ?? 0) { entry = try nextEntry() }
         isAtEnd = entry == nil
+        if isAtEnd { try checkNothingIsLeft() }
         if index != nil { listed = entry }
     }
 
@@ -83,6 +86,7 @@ final class ArchiveSource: ByteSource {
         let count = archive_read_data(archive, buffer.baseAddress, buffer.count)
         guard count >= 0 else { throw failure }
         produced += count
+        if count == 0 { try checkNothingIsLeft() }
         isAtEnd = count == 0
         if isAtEnd, packing == .zip, listed == nil, let other = try nextEntry() {
             throw .usage("\(name) has a second file, \(other.name); save the archive and import it by its name")
@@ -91,6 +95,17 @@ final class ArchiveSource: ByteSource {
     }
 
     func skip(to offset: Int) throws(ImportError) { try skipByReading(offset) }
+
+    /// libarchive ends without an error at bytes that start no stream, such as the first few of a stream that was cut off.
+    private func checkNothingIsLeft() throws(ImportError) {
+        guard packing != .zip else { return }
+        let used: Int = Int(archive_filter_bytes(archive, -1))
+        // Tapes and block devices pad a file with zeros.
+        while unpaddedCount <= used, refill(nil) > 0 {}
+        if let sourceError { throw sourceError }
+        guard unpaddedCount > used else { return }
+        throw .failure("\(name): the \(packing) data is damaged or cut off after byte \(used): no complete stream follows")
+    }
 
     /// Moves to the next regular file that is not hidden.
     private func nextEntry() throws(ImportError) -> Entry? {
@@ -118,7 +133,10 @@ final class ArchiveSource: ByteSource {
     private func refill(_ buffer: UnsafeMutablePointer<UnsafeRawPointer?>?) -> Int {
         buffer?.pointee = UnsafeRawPointer(input.baseAddress)
         do throws(ImportError) {
-            return try source.read(into: input)
+            let count: Int = try source.read(into: input)
+            if let last = input[..<count].lastIndex(where: { $0 != 0 }) { unpaddedCount = inputCount + last + 1 }
+            inputCount += count
+            return count
         } catch {
             sourceError = error
             return -1
