@@ -281,7 +281,7 @@ let package = Package(
         .target(
             name: "Server",
             dependencies: [
-                "Access", "Admission", "Assembly", "BSON", "CConsoleFiles", "Client", "Documents", "ShellLanguage",
+                "Access", "Admission", "Assembly", "BSON", "CConsoleFiles", "Client", "ClientOptions", "Documents", "ShellLanguage",
                 "AdminProtocol", "Bytes", "CQL", "CQLProtocol", "Environment", "Model", "Node", "Storage",
                 "Transport",
                 .product(name: "ArgumentParser", package: "swift-argument-parser"),
@@ -360,6 +360,7 @@ let package = Package(
         .testTarget(
             name: "SimulatorTests",
             dependencies: [
+                "Assembly", "BSON", "Documents",
                 "Bytes", "CQL", "CQLProtocol", "Cluster", "Environment", "Model", "Node", "Simulator", "Storage", "TestEffort",
             ],
             swiftSettings: settings
@@ -428,7 +429,7 @@ let package = Package(
             name: "SSTableTool",
             dependencies: [
                 "Assembly", "BSON", "Bytes", "CQL", "CQLProtocol", "Documents", "Environment", "Model", "Node", "Shell", "Storage",
-                "ShellLanguage",
+                "ClientOptions", "ShellLanguage",
                 .product(name: "ArgumentParser", package: "swift-argument-parser"),
             ],
             swiftSettings: settings
@@ -443,7 +444,7 @@ let package = Package(
         .target(
             name: "Bench",
             dependencies: [
-                "Bytes", "Client", "Cluster", "Environment", "Model", "Node", "Simulator", "Storage",
+                "Bytes", "Client", "ClientOptions", "Cluster", "Environment", "Model", "Node", "Simulator", "Storage",
                 .product(name: "ArgumentParser", package: "swift-argument-parser"),
             ],
             swiftSettings: settings

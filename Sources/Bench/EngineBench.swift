@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import ArgumentParser
+internal import ClientOptions
 internal import Environment
 internal import Storage
 
@@ -37,7 +38,7 @@ struct EngineBench: AsyncParsableCommand {
             """
     )
 
-    @Option(help: "The data folder; created if missing.")
+    @Option(help: "The data folder; created if missing.", transform: LocalPath.parse)
     var dir: String
 
     @Option(help: "The number of keys, and of operations of lines that write.")

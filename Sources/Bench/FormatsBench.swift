@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import ArgumentParser
+internal import ClientOptions
 internal import Environment
 
 /// `tholos bench formats`: what SSTables cost in bytes and processor time.
@@ -31,13 +32,13 @@ struct FormatsBench: AsyncParsableCommand {
         case codecs, cells, memory, start
     }
 
-    @Option(help: "The data folder; created if missing.")
+    @Option(help: "The data folder; created if missing.", transform: LocalPath.parse)
     var dir: String
 
     @Option(help: ArgumentHelp("Run only these benchmarks, in this order.", valueName: "line,line"))
     var only: String?
 
-    @Option(help: ArgumentHelp("Also the rows of this file under 'codecs'.", valueName: "path"))
+    @Option(help: ArgumentHelp("Also the rows of this file under 'codecs'.", valueName: "path"), transform: LocalPath.parse)
     var csv: String?
 
     @Option(help: "The number of rows of 'codecs', 'cells' and 'memory'.")

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import ArgumentParser
+internal import ClientOptions
 
 /// `tholos bench partitions`: what reads of one shard cost by the size of their partition and over deletions.
 struct PartitionsBench: AsyncParsableCommand {
@@ -32,7 +33,7 @@ struct PartitionsBench: AsyncParsableCommand {
             """
     )
 
-    @Option(help: "The data folder; created if missing.")
+    @Option(help: "The data folder; created if missing.", transform: LocalPath.parse)
     var dir: String
 
     @Option(help: "The rows of the large partition.")

@@ -19,7 +19,8 @@ package struct SecurityArguments: ParsableArguments {
         help: ArgumentHelp(
             "A file whose first line is the password. (default: THOLOS_PASSWORD, or else a prompt)",
             valueName: "file"
-        )
+        ),
+        transform: LocalPath.parse
     )
     var passwordFile: String?
 
@@ -30,13 +31,19 @@ package struct SecurityArguments: ParsableArguments {
     @Flag(name: [.long, .customLong("ssl")], help: "Connect with TLS and verify the node's name. The options below imply it.")
     var tls: Bool = false
 
-    @Option(help: ArgumentHelp("The CA certificates to trust, as PEM. (default: the system's)", valueName: "file"))
+    @Option(
+        help: ArgumentHelp("The CA certificates to trust, as PEM. (default: the system's)", valueName: "file"),
+        transform: LocalPath.parse
+    )
     var tlsAuthority: String?
 
-    @Option(help: ArgumentHelp("A client certificate, as PEM.", valueName: "file"))
+    @Option(help: ArgumentHelp("A client certificate, as PEM.", valueName: "file"), transform: LocalPath.parse)
     var tlsCertificate: String?
 
-    @Option(help: ArgumentHelp("Its private key. (default: in the certificate's file)", valueName: "file"))
+    @Option(
+        help: ArgumentHelp("Its private key. (default: in the certificate's file)", valueName: "file"),
+        transform: LocalPath.parse
+    )
     var tlsKey: String?
 
     @Option(help: ArgumentHelp("The name that nodes' certificates must have. (default: the host)", valueName: "name"))

@@ -44,7 +44,10 @@ package struct ExportCommand: AsyncParsableCommand {
     @Option(name: .shortAndLong, help: ArgumentHelp("Another way to name the file.", valueName: "file"))
     var output: String?
 
-    @Option(help: ArgumentHelp("Read the database in this folder, without a server.", valueName: "folder"))
+    @Option(
+        help: ArgumentHelp("Read the database in this folder, without a server.", valueName: "folder"),
+        transform: LocalPath.parse
+    )
     var embedded: String?
 
     @Option(help: "The node to read through, as host or host:port. (default: 127.0.0.1)")
@@ -123,6 +126,7 @@ package struct ExportCommand: AsyncParsableCommand {
         try security.check(host: host, isEmbedded: embedded != nil)
         try require(isStatement || first != nil, "Name a table as KEYSPACE.TABLE, or pass --query.")
         try require(!isStatement || second == nil, "--query replaces the table; name only the file.")
+        if let problem = path.flatMap(LocalPath.problem) { throw ValidationError(problem) }
         try require(output == nil || (isStatement ? first : second) == nil, "The file is named twice; omit --output.")
         try require(path?.isEmpty != true, "The file name is empty.")
         try require(

@@ -5,7 +5,10 @@ internal import ClientOptions
 
 /// The arguments of `tholos import`.
 package struct ImportArguments: ParsableArguments {
-    @Option(help: ArgumentHelp("Write into the database in this folder, without a server.", valueName: "dir"))
+    @Option(
+        help: ArgumentHelp("Write into the database in this folder, without a server.", valueName: "dir"),
+        transform: LocalPath.parse
+    )
     package var embedded: String?
 
     @Option(help: "Write through the node at this address.")
@@ -52,7 +55,8 @@ package struct ImportArguments: ParsableArguments {
             "The file for rejected records. (default: KEYSPACE.TABLE.rejects.csv, and in a dry run "
                 + "KEYSPACE.TABLE.dry-run.rejects.csv; /dev/null keeps none)",
             valueName: "path"
-        )
+        ),
+        transform: LocalPath.parse
     )
     package var rejects: String?
 
@@ -63,7 +67,8 @@ package struct ImportArguments: ParsableArguments {
         help: ArgumentHelp(
             "The state file; an import resumes from it if it exists. (default: KEYSPACE.TABLE.import-state)",
             valueName: "path"
-        )
+        ),
+        transform: LocalPath.parse
     )
     package var resume: String?
 
@@ -85,7 +90,10 @@ package struct ImportArguments: ParsableArguments {
     @Argument(help: ArgumentHelp("The table, or with --documents the collection.", valueName: "keyspace.table"))
     package var table: String
 
-    @Argument(help: "Files, folders or pipes; - is standard input. gzip, zstd, xz, bzip2 and zip are unpacked.")
+    @Argument(
+        help: "Files, folders or pipes; - is standard input. gzip, zstd, xz, bzip2 and zip are unpacked.",
+        transform: LocalPath.parse
+    )
     package var files: [String]
 
     package init() {}

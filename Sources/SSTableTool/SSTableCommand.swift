@@ -2,6 +2,7 @@
 
 package import ArgumentParser
 internal import Bytes
+internal import ClientOptions
 internal import Environment
 
 /// `tholos sstable`: looks into SSTables, with or without a node that runs.
@@ -38,7 +39,7 @@ package struct SSTableCommand: ParsableCommand {
 
     /// What every subcommand takes.
     struct Common: ParsableArguments {
-        @Argument(help: "SSTables, or folders to search for them.")
+        @Argument(help: "SSTables, or folders to search for them.", transform: LocalPath.parse)
         var paths: [String]
 
         @Flag(help: "Print one JSON object per line.")
@@ -146,14 +147,15 @@ package struct SSTableCommand: ParsableCommand {
         )
         @OptionGroup var common: Common
 
-        @Option(help: ArgumentHelp("Write the readable rows to this new file.", valueName: "path"))
+        @Option(help: ArgumentHelp("Write the readable rows to this new file.", valueName: "path"), transform: LocalPath.parse)
         var output: String?
 
         @Option(
             help: ArgumentHelp(
                 "An intact SSTable of the same table, or a folder of them, for a file that has lost its schema.",
                 valueName: "path"
-            )
+            ),
+            transform: LocalPath.parse
         )
         var schemaFrom: String?
 

@@ -44,7 +44,10 @@ package struct ShellCommand: AsyncParsableCommand {
     @Option(help: ArgumentHelp("The node's document port. (default: THOLOS_DOCUMENT_PORT, or else 27017)", valueName: "port"))
     var documentPort: UInt16?
 
-    @Option(help: ArgumentHelp("Open or create the database in this folder, without a server.", valueName: "folder"))
+    @Option(
+        help: ArgumentHelp("Open or create the database in this folder, without a server.", valueName: "folder"),
+        transform: LocalPath.parse
+    )
     var embedded: String?
 
     @Option(
@@ -57,7 +60,8 @@ package struct ShellCommand: AsyncParsableCommand {
 
     @Option(
         name: .shortAndLong,
-        help: ArgumentHelp("Run a script and exit; - is standard input.", valueName: "file")
+        help: ArgumentHelp("Run a script and exit; - is standard input.", valueName: "file"),
+        transform: LocalPath.parse
     )
     var file: [String] = []
 

@@ -2,6 +2,7 @@
 
 internal import ArgumentParser
 internal import CQL
+internal import ClientOptions
 internal import Documents
 internal import Environment
 internal import Model
@@ -23,7 +24,7 @@ struct RecoverCommand: ParsableCommand {
             """
     )
 
-    @Argument(help: "The node's data folder.")
+    @Argument(help: "The node's data folder.", transform: LocalPath.parse)
     var folder: String
 
     @Flag(help: "Also make live the SSTables that a start has set aside (*.orphan). Old ones can bring deleted rows back.")

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import ClientOptions
+
 /// One setting: its name, what it means, and how text becomes its value and back.
 package struct Setting: Sendable {
     /// A value is not one of those that the setting allows.
@@ -286,6 +288,7 @@ extension Setting {
     }
 
     @Sendable private static func parsePath(_ text: String) throws(Refusal) -> String {
+        if let problem = LocalPath.problem(with: text) { throw Refusal(hint: problem) }
         guard let path = HomeFolder.expand(try nonEmpty(text)) else { throw Refusal(hint: "there is no such home folder") }
         return path
     }

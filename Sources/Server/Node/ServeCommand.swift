@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 package import ArgumentParser
+internal import ClientOptions
 internal import Environment
 import Foundation
 internal import Node
@@ -21,7 +22,7 @@ package struct ServeCommand: AsyncParsableCommand {
             """
     )
 
-    @Option(name: .long, help: "The data folder; created if missing. (default: tholos-data)")
+    @Option(name: .long, help: "The data folder; created if missing. (default: tholos-data)", transform: LocalPath.parse)
     var data: String?
 
     @Option(name: .long, help: "The address to listen on for clients. (default: 127.0.0.1)")
@@ -48,7 +49,10 @@ package struct ServeCommand: AsyncParsableCommand {
     @Option(name: .long, help: "The address to listen on for other nodes. (default: the same as --host)")
     var listen: String?
 
-    @Option(name: .long, help: "A YAML configuration file; conf/tholos.yaml lists every setting. (default: none)")
+    @Option(
+        name: .long, help: "A YAML configuration file; conf/tholos.yaml lists every setting. (default: none)",
+        transform: LocalPath.parse
+    )
     var config: String?
 
     @Option(name: .long, help: "The lowest level that is logged: info, warning or error. (default: info)")

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import ClientOptions
 import Glibc
 
 /// Reads a file or standard input line by line. Used by one task.
@@ -26,7 +27,7 @@ package final class LineReader {
     ///
     /// - Throws: `InputError` that names the file and the reason.
     package init(path: String) throws(InputError) {
-        let descriptor = open(HomeFolder.expand(path), O_RDONLY | O_CLOEXEC)
+        let descriptor = open(try HomeFolder.localPath(path), O_RDONLY | O_CLOEXEC)
         if descriptor < 0 {
             throw InputError("cannot open \(path): \(String(cString: strerror(errno)))")
         }
@@ -104,5 +105,11 @@ enum HomeFolder {
     static func expand(_ path: String) -> String {
         guard path.hasPrefix("~/"), let home = getenv("HOME") else { return path }
         return String(cString: home) + path.dropFirst(1)
+    }
+
+    /// The same for a path that a statement names, which must not be a URL.
+    static func localPath(_ path: String) throws(InputError) -> String {
+        if let problem = LocalPath.problem(with: path) { throw InputError(problem) }
+        return expand(path)
     }
 }

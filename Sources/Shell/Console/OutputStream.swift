@@ -19,7 +19,7 @@ package final class OutputStream {
     ///
     /// - Throws: `InputError` that names the file and the reason.
     package init(appendingTo path: String) throws(InputError) {
-        descriptor = open(HomeFolder.expand(path), O_WRONLY | O_APPEND | O_CREAT | O_CLOEXEC, 0o644)
+        descriptor = open(try HomeFolder.localPath(path), O_WRONLY | O_APPEND | O_CREAT | O_CLOEXEC, 0o644)
         if descriptor < 0 {
             throw InputError("cannot open \(path): \(String(cString: strerror(errno)))")
         }

@@ -65,7 +65,7 @@ struct CopyOptions {
         options.maxRecords = try limit("MAXROWS")
         options.maxRejects = try limit("MAXPARSEERRORS") ?? .max
         options.rejectsPath =
-            values["ERRFILE"].map(HomeFolder.expand) ?? "import_\(options.table.keyspace)_\(options.table.table).err"
+            try values["ERRFILE"].map(HomeFolder.localPath) ?? "import_\(options.table.keyspace)_\(options.table.table).err"
         let skipped = list("SKIPCOLS")
         options.columns = options.columns?.map { skipped.contains($0) ? "-" : $0 }
         options.values.dateFormats = values["DATETIMEFORMAT"].map { [$0] } ?? []

@@ -66,7 +66,7 @@ final class CopyRunner {
         var selection = TableSelection(table: command.table)
         selection.columns = command.columns.map(CQLIdentifier.quoted)
         try options.apply(to: &export, &selection)
-        let path = command.path.map(HomeFolder.expand)
+        let path = try command.path.map(HomeFolder.localPath)
         shell.console.flush()
         let file = try path.map { try ExportFile(path: $0) }
         var (count, scan) = (0, QuotingScan(delimiter: export.style.delimiter, quote: export.style.quote))
@@ -149,8 +149,8 @@ final class CopyRunner {
     /// The files of a comma-separated list of paths and patterns.
     private static func expand(_ list: String) throws(InputError) -> [String] {
         var paths: [String] = []
-        let whole = HomeFolder.expand(list)
-        for pattern in access(whole, F_OK) == 0 ? [whole] : CopyOptions.split(list).map(HomeFolder.expand) {
+        let whole = try HomeFolder.localPath(list)
+        for pattern in access(whole, F_OK) == 0 ? [whole] : try CopyOptions.split(list).map(HomeFolder.localPath) {
             var found = glob_t()
             defer { globfree(&found) }
             if access(pattern, F_OK) == 0 {
