@@ -8,7 +8,7 @@ internal import Synchronization
 
 /// What an operator can set for documents.
 package struct DocumentSettings: Sendable {
-    /// A cursor that is not used for this many nanoseconds is closed.
+    /// A cursor without a session that is not used for this many nanoseconds is closed.
     package var cursorTimeout: UInt64 = 600_000_000_000
     /// The most bytes of memory for one blocking stage, and of temporary files for all of them.
     package var stageMemory: Int = 100 << 20
@@ -39,6 +39,7 @@ package final class DocumentService: Sendable {
     let workspace: QueryWorkspace
     let slowQueries: SlowQueryLog
     let admission: CommandAdmission
+    let temporaries: TemporaryCollections
     package let indexMaintenance = IndexMaintenance()
     private let nextID: Atomic<UInt64>
 
@@ -48,6 +49,7 @@ package final class DocumentService: Sendable {
         (clock, random, planted) = (node.environment.clock, node.environment.random, node.environment.planted)
         activity = Activity(start: node.environment.clock.monotonicNanoseconds())
         catalog = Catalog(node: node)
+        temporaries = TemporaryCollections(node: node)
         self.admission = CommandAdmission(node, admission ?? AdmissionControl(clock: clock, executors: node.shards.map(\.executor)))
         cursors = CursorRegistry(node.environment, timeout: settings.cursorTimeout)
         workspace = QueryWorkspace(node, settings)
@@ -67,6 +69,7 @@ package final class DocumentService: Sendable {
             try await admission.admit(request, on: connection)
             let started = try Invocation(request, connection: connection, service: self)
             invocation = started
+            if let session = started.session { cursors.refresh(session) }
             let result = try await admission.run(started)
             var reply = DocumentBuilder(capacity: result.size + 16)
             reply.append(contentsOf: result)
@@ -76,7 +79,7 @@ package final class DocumentService: Sendable {
             reply.append("ok", 1.0)
             return reply.finish()
         } catch {
-            return error.reply(isRetryableWrite: invocation?.operation.retry != nil)
+            return error.reply(isRetryableWrite: invocation?.operation.retry != nil, isRead: invocation?.isRepeatableRead == true)
         }
     }
 
@@ -96,11 +99,19 @@ package final class DocumentService: Sendable {
 
 extension DocumentError {
     /// The reply of a command that failed.
-    package func reply(isRetryableWrite: Bool = false) -> Document {
+    ///
+    /// After an overload, drivers back off. `RetryableError` makes them send any command again, so it needs one that is safe to repeat.
+    package func reply(isRetryableWrite: Bool = false, isRead: Bool = false) -> Document {
         var reply = DocumentBuilder()
         reply.append("ok", 0.0)
         reply.append(contentsOf: fields)
-        if isRetryableWrite && isTransient { reply.append("errorLabels", ["RetryableWriteError"]) }
+        var labels: [Value] = isRetryableWrite && isTransient ? ["RetryableWriteError"] : []
+        if code == .temporarilyUnavailable {
+            labels.append("SystemOverloadedError")
+            if isRetryableWrite || isRead { labels.append("RetryableError") }
+            if isRead { labels.append("NoWritesPerformed") }
+        }
+        if !labels.isEmpty { reply.append("errorLabels", .array(labels)) }
         return reply.finish()
     }
 

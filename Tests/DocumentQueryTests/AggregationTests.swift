@@ -124,6 +124,10 @@ import Testing
             throw DocumentError(.commandNotFound, "no commands here")
         }
 
+        func reserveTemporaryName() -> String { "tmp" }
+
+        func release(temporaryName: String) {}
+
         func findNearest(_: VectorSearchStage, in _: String) -> [(document: Document, score: Double)] { [] }
 
         func indexStatistics(of collection: String) -> [Document] { [] }

@@ -103,6 +103,18 @@ package struct IndexDefinition: Sendable {
     /// Queries do not use it then.
     package var isOutdated: Bool { keyVersion != collation?.keyVersion ?? [] }
 
+    /// The version of the collation keys that this ICU gives, in hexadecimal; empty without a collation.
+    package var collationVersion: String {
+        (collation?.keyVersion ?? []).map { ($0 < 16 ? "0" : "") + String($0, radix: 16) }.joined()
+    }
+
+    /// The definition for building the index again with this ICU.
+    package var renewed: IndexDefinition {
+        var renewed: IndexDefinition = self
+        renewed.keyVersion = collation?.keyVersion ?? []
+        return renewed
+    }
+
     /// Whether this is the index `_id_`.
     ///
     /// It is unique without `isUnique`, since `_id` is the partition key.

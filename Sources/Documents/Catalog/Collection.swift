@@ -12,6 +12,10 @@ final class Collection: Sendable {
         let definition: IndexDefinition
         /// The table of claims of a unique index other than `_id_`.
         let claims: TableSchema?
+        /// Whether it has the sort keys of another ICU than this node's.
+        let isOutdated: Bool
+        /// The node that is filling its claims after a change of ICU.
+        let rebuilder: UUID?
         /// The fields that scans have found to be multikey, a bit for each.
         ///
         /// Only a cache: scans verify what plans assume.
@@ -23,7 +27,12 @@ final class Collection: Sendable {
             self.schema = schema
             self.definition = definition
             self.claims = claims
+            isOutdated = definition.isOutdated
+            rebuilder = claims.flatMap(CollectionTables.rebuilder)
         }
+
+        /// Whether `CollationRebuild` has yet to make it usable on this node.
+        var awaitsRebuild: Bool { isOutdated || rebuilder != nil }
 
         /// False while existing documents are still being checked against a new unique index.
         var isUniquenessChecked: Bool { claims.map { CollectionTables.definition(of: $0)["complete"] == true } ?? true }

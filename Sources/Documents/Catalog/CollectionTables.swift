@@ -19,8 +19,12 @@ package enum CollectionTables {
     static let originColumn: UInt32 = 3
 
     /// For `NodeOptions`: computes the terms of collections' indexes.
+    ///
+    /// An index with the sort keys of another ICU gets none, so that its postings never mix two versions.
     package static let extractors: TermExtractorFactory = { definition in
-        if let vectors = VectorExtractor(definition) { vectors } else { IndexDefinition(stored: definition).map(Extractor.init) }
+        if let vectors = VectorExtractor(definition) { return vectors }
+        guard let index = IndexDefinition(stored: definition), !index.isOutdated else { return nil }
+        return Extractor(index)
     }
 
     private final class Extractor: TermExtractor {
@@ -55,6 +59,16 @@ package enum CollectionTables {
 
     package static func isHidden(_ table: TableSchema) -> Bool { table.name.utf8.first == UInt8(ascii: "$") }
 
+    /// The claims of a collection's unique indexes; none for any other table.
+    package static func claims(of table: TableSchema, in schema: Schema) -> [TableSchema] {
+        table.indexes.compactMap { schema.table(table.keyspace, claimsName(of: table, index: $0.id)) }
+    }
+
+    /// The receipts of a collection, which it shares with the others of its database; nil for any other table.
+    package static func receipts(of table: TableSchema, in schema: Schema) -> TableSchema? {
+        table.collection == nil || table.isDocumentView || isHidden(table) ? nil : schema.table(table.keyspace, receiptsName)
+    }
+
     static func definition(of table: TableSchema) -> Document {
         table.collection?.withView { try? Document(validating: $0) } ?? Document()
     }
@@ -68,6 +82,21 @@ package enum CollectionTables {
     static func definition(options: Document) -> [UInt8] { (["v": version, "options": .document(options)] as Document).array }
 
     static func claimsDefinition(isComplete: Bool) -> [UInt8] { (["v": version, "complete": .bool(isComplete)] as Document).array }
+
+    /// The node that is filling a table of claims after a change of ICU.
+    static func rebuilder(of claims: TableSchema) -> UUID? { definition(of: claims)["rebuilder"]?.asString.flatMap { UUID($0) } }
+
+    /// A saved table for a restore that writes its rows, and so builds its indexes with this node's ICU.
+    package static func renewingCollations(of table: TableSchema) -> TableSchema {
+        table.changing(
+            indexes: table.indexes.map { saved in
+                guard let definition = saved.definition.flatMap(IndexDefinition.init(stored:)), definition.isOutdated else {
+                    return saved
+                }
+                return index(definition.renewed, id: saved.id)
+            }
+        )
+    }
 
     static func claimsName(of collection: TableSchema, index: UInt32) -> String { "$claims.\(collection.id.digits).\(index)" }
 

@@ -93,6 +93,14 @@ final class Invocation: Sendable {
         return try await service.catalog.change(recording: connection.event(kind, action: action, resource: resource), plan)
     }
 
+    /// Whether a failure leaves everything as it was.
+    ///
+    /// That of a `getMore` closes its cursor, and that of a login ends it.
+    var isRepeatableRead: Bool {
+        !command.isWrite && !["getMore", "saslContinue"].contains(arguments.owner)
+            && PipelineReferences(arguments.body["pipeline"]?.asArray ?? []).outputs.isEmpty
+    }
+
     /// The value of the command's first field.
     var subject: Value { arguments.body.first?.value ?? .null }
 

@@ -17,8 +17,8 @@ extension DocumentService {
         let schema = try await catalog.change { [catalog] schema in
             var tables = CollectionTables.missingTables(in: schema, newID: catalog.newID)
             if all, let table = schema.table(id: id) {
-                tables += table.indexes
-                    .compactMap { schema.table(table.keyspace, CollectionTables.claimsName(of: table, index: $0.id)) }
+                tables += CollectionTables.claims(of: table, in: schema)
+                    .filter { CollectionTables.rebuilder(of: $0) == nil }
                     .map { $0.changing(collection: CollectionTables.claimsDefinition(isComplete: false)) }
             }
             return tables.map(SchemaEdit.putTable)
@@ -26,7 +26,8 @@ extension DocumentService {
         guard let table = schema.table(id: id), !table.isDocumentView else { return }
         let build = IndexBuild(collection: try Collection(table, in: schema), operation: Operation(self))
         var violations: [String] = []
-        for index in build.collection.uniqueIndexes {
+        indexMaintenance.catalog.wake(self)
+        for index in build.collection.uniqueIndexes where !index.isOutdated && (all || index.rebuilder == nil) {
             do throws(DocumentError) {
                 try await UniqueIndexBuild(index: index, collection: build.collection, operation: build.operation).run()
             } catch {

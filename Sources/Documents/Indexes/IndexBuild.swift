@@ -19,6 +19,8 @@ struct IndexBuild {
     ///
     /// - Parameter new: the ids of those that the caller has added. They are removed again if the build fails.
     func finish(_ indexes: [Collection.Index], new: [UInt32]) async throws(DocumentError) {
+        // Applications create their indexes at each start, which must not wait for a rolling upgrade.
+        let indexes: [Collection.Index] = indexes.filter { !$0.awaitsRebuild }
         do throws(DocumentError) {
             try await checkDocuments(indexes.filter { new.contains($0.schema.id) }.map(\.definition))
             for index in indexes { try await UniqueIndexBuild(index: index, collection: collection, operation: operation).run() }
@@ -72,6 +74,8 @@ struct IndexBuild {
         for attempt in 0... {
             guard let table = node.schema.table(id: collection.table.id), table.indexes.contains(where: { $0.id == probe.index })
             else { throw Self.aborted(collection.namespace) }
+            // A replica with another ICU will never build it.
+            if CollationRebuild.hasVotes(on: probe.index, of: table) { return }
             let result = try await DocumentError.translating { () throws(ProxyError) in
                 try await operation.proxy.scanIndex(probe, of: table, at: .quorum)
             }

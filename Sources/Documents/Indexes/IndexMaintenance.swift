@@ -25,10 +25,12 @@ package final class IndexMaintenance: Sendable {
     }
 
     private let state = Mutex(State())
+    let catalog: CatalogMaintenance = CatalogMaintenance()
 
     /// Starts the passes; `notice` writes to the node's log.
     package func start(_ service: DocumentService, notice: @escaping @Sendable (String) -> Void) {
         state.withLock { $0.host = Host(service: service, notice: notice) }
+        catalog.wake(service)
         schedule()
     }
 
@@ -38,6 +40,7 @@ package final class IndexMaintenance: Sendable {
             return state.pass
         }
         pass?.cancel()
+        catalog.stop()
     }
 
     /// The time between two passes: MongoDB's parameter `ttlMonitorSleepSecs`.
@@ -72,6 +75,7 @@ package final class IndexMaintenance: Sendable {
 
     private static func runPass(_ host: Host) async {
         let (service, operation) = (host.service, Operation(host.service))
+        service.indexMaintenance.catalog.wake(service)
         for table in service.node.schema.tables where table.collection != nil && !CollectionTables.isHidden(table) {
             guard table.indexes.count > 1, !Task.isCancelled else { continue }
             do throws(DocumentError) {
@@ -79,7 +83,7 @@ package final class IndexMaintenance: Sendable {
                 guard let collection = try service.catalog.collection(namespace) else { continue }
                 for index in collection.indexes { try await ExpiryPass(collection: collection, operation: operation).run(index) }
                 let isUnfinished = collection.indexes.contains {
-                    $0.definition.isUnique && ($0.claims == nil || !$0.isUniquenessChecked)
+                    $0.definition.isUnique && !$0.awaitsRebuild && ($0.claims == nil || !$0.isUniquenessChecked)
                 }
                 if isUnfinished, isFirstLiveNode(service.node) { try await service.rebuildClaims(of: table.id, all: false) }
             } catch {

@@ -79,9 +79,16 @@ final class CursorRegistry: Sendable {
         var idleSince: UInt64?
     }
 
+    private struct State {
+        var entries: [Int64: Entry] = [:]
+        /// When each session with a cursor was last used, on the monotonic clock.
+        var sessions: [UUID: UInt64] = [:]
+        var isSweepScheduled: Bool = false
+    }
+
     private let environment: Environment
     private let timeout: UInt64
-    private let state = Mutex<(entries: [Int64: Entry], isSweepScheduled: Bool)>(([:], false))
+    private let state: Mutex<State> = Mutex(State())
 
     init(_ environment: Environment, timeout: UInt64) {
         self.environment = environment
@@ -112,6 +119,11 @@ final class CursorRegistry: Sendable {
             state.withLock { $0.entries[id] = nil }
             throw error
         }
+    }
+
+    /// Notes that a session is in use, which keeps its cursors open.
+    func refresh(_ session: UUID) {
+        state.withLock { if $0.sessions[session] != nil { $0.sessions[session] = environment.clock.monotonicNanoseconds() } }
     }
 
     /// Whether there was such a cursor.
@@ -150,6 +162,7 @@ final class CursorRegistry: Sendable {
                 throw DocumentError(.temporarilyUnavailable, "this node has \(Self.countMax) open cursors, its limit; close some")
             }
             state.entries[id] = Entry(cursor: cursor, idleSince: now)
+            if let session = cursor.session { state.sessions[session] = now }
             defer { state.isSweepScheduled = true }
             return !state.isSweepScheduled
         }
@@ -179,15 +192,22 @@ final class CursorRegistry: Sendable {
 
     /// Closes idle cursors as long as any are open.
     ///
-    /// Those without a timeout end with their session's, three times as long.
+    /// A cursor of a session lives until the session times out, which takes three times as long. So does one without a timeout.
     private func scheduleSweep() {
         environment.background.schedule(after: timeout / 10) { [weak self] in
             guard let self else { return }
             let now = environment.clock.monotonicNanoseconds()
             let hasCursors = state.withLock { state in
+                let sessions: [UUID: UInt64] = state.sessions
+                state.sessions = [:]
                 state.entries = state.entries.filter { _, entry in
-                    entry.idleSince.map { $0 + (entry.cursor.timesOut ? timeout : timeout * 3) > now } ?? true
+                    guard let idleSince = entry.idleSince else { return true }
+                    guard let session = entry.cursor.session else {
+                        return idleSince + (entry.cursor.timesOut ? timeout : timeout * 3) > now
+                    }
+                    return max(idleSince, sessions[session] ?? 0) + timeout * 3 > now
                 }
+                for case let session? in state.entries.values.map(\.cursor.session) { state.sessions[session] = sessions[session] }
                 state.isSweepScheduled = !state.entries.isEmpty
                 return state.isSweepScheduled
             }

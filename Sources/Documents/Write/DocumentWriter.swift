@@ -177,6 +177,9 @@ final class DocumentWriter {
             requests += plan.gained.map { Claims.Request(claim: $0, owner: update.change.id, version: plan.version) }
             owners += repeatElement(index, count: plan.gained.count)
         }
+        for index in collection.uniqueIndexes where index.awaitsRebuild && requests.contains(where: { $0.claim.index === index }) {
+            try await operation.waitForRebuild(of: index, in: collection)
+        }
         let errors = try await Claims(collection: collection, operation: operation).take(requests)
         for index in owners { updates[index].isClaimed = true }
         for case (let index, let error?) in zip(owners, errors) where index < updates.count && updates[index].duplicate == nil {

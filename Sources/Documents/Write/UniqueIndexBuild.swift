@@ -30,6 +30,7 @@ struct UniqueIndexBuild {
 
     /// Passes error 11000 to `onDuplicate` for each term that another document has too.
     func claimAll(onDuplicate: (DocumentError) throws(DocumentError) -> Void) async throws(DocumentError) {
+        guard !index.isOutdated else { throw .awaitingRebuild(index, collection) }
         try await operation.settleWrites(to: collection.table)
         var request = ScanRequest(collection.table, at: .quorum)
         request.rowsMax = 512

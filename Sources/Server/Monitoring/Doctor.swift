@@ -169,6 +169,10 @@ struct Doctor {
                 "'tholos admin listbreakers' shows them. Fix the statements, then run resetbreakers."
             )
         }
+        for problem in context.documents.collationProblems {
+            let kind: String = problem.hasDuplicates ? "index_duplicates" : "index_outdated"
+            add(kind, problem.isCritical ? .critical : .warning, problem.text, problem.advice)
+        }
         for warning in context.documents.replicationWarnings {
             let fact: Substring = warning[..<(warning.lastIndex(of: ";") ?? warning.endIndex)]
             add("under_replicated", .warning, "The \(fact).", "Raise its replication factor with ALTER KEYSPACE, then repair it.")

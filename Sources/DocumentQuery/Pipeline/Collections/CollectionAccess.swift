@@ -15,6 +15,10 @@ package protocol CollectionAccess: Sendable {
     /// Runs a command as the pipeline's client, and throws if it fails as a whole.
     func run(_ command: Document, in database: String) async throws(DocumentError) -> Document
 
+    /// A name for the temporary collection of `$out`. The node drops a collection of that name after `release` or a restart.
+    func reserveTemporaryName() -> String
+    func release(temporaryName: String)
+
     /// The result of `$indexStats`.
     func indexStatistics(of collection: String) throws(DocumentError) -> [Document]
 

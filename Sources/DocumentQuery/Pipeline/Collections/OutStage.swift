@@ -28,7 +28,8 @@ struct OutStage: Stage {
     func stream(over input: any DocumentStream, access: any CollectionAccess) -> any DocumentStream {
         DeferredStream {
             let database = target.database ?? access.database
-            let temporary = "tmp.agg_out.\(String(context.randomBits(), radix: 16))"
+            let temporary = access.reserveTemporaryName()
+            defer { access.release(temporaryName: temporary) }
             do {
                 try await fill(temporary, in: database, from: input, access)
                 let (from, to) = (database + "." + temporary, database + "." + target.name)

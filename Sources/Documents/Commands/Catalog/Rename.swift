@@ -69,7 +69,8 @@ struct Rename: Sendable {
     /// The source keeps its name until the copy is complete, so a crash leaves only a partial copy behind. It is marked, and
     /// writers remove the mark before they write: a copy that may lack a write never replaces it.
     private func runAcrossDatabases() async throws(DocumentError) -> Document {
-        let name = "tmp\(String(invocation.operation.environment.random.next(), radix: 36)).renameCollection"
+        let name = invocation.service.temporaries.reserve(for: .rename)
+        defer { invocation.service.temporaries.release(name) }
         let copy = try Namespace(database: target.database, collection: name)
         let schema = try await catalog.change { (schema) throws(DocumentError) in
             let collection = try Catalog.existing(source, in: schema)

@@ -147,7 +147,7 @@ struct ValidateCommand {
         for (index, found) in zip(collection.indexes, findings) {
             let name: String = index.definition.name
             if found.missingCount > 0 { errors.append("index \(name) lacks \(found.missingCount) entries; drop and create it") }
-            if index.definition.isOutdated { warnings.append("index \(name) has an older collation version; drop and create it") }
+            if index.definition.isOutdated { warnings.append("index \(name) awaits its rebuild for a changed ICU") }
             if !found.isBuilt || (index.definition.isUnique && !index.isUniquenessChecked) {
                 warnings.append("index \(name) is being built and was not fully checked")
             }

@@ -40,6 +40,10 @@ struct DatabaseAccess: CollectionAccess {
         return reply
     }
 
+    func reserveTemporaryName() -> String { invocation.service.temporaries.reserve(for: .out) }
+
+    func release(temporaryName: String) { invocation.service.temporaries.release(temporaryName) }
+
     func indexStatistics(of name: String) throws(DocumentError) -> [Document] {
         try invocation.permissions?.require(.inspect, on: name, in: database)
         if case .view(let view) = try source(name) { throw Catalog.notCollection(view.namespace) }

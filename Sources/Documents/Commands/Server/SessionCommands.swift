@@ -19,7 +19,7 @@ enum SessionCommands {
             return ["id": ["id": .binary(subtype: 4, id.bytes)], "timeoutMinutes": timeoutMinutes]
         },
         Command("refreshSessions", needs: .login, fields: []) { (invocation) throws(DocumentError) in
-            _ = try sessions(invocation)
+            for session in try sessions(invocation) { invocation.service.cursors.refresh(session) }
             return Document()
         },
         Command("endSessions", needs: .login, fields: []) { (invocation) throws(DocumentError) in
