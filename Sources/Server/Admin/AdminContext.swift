@@ -97,6 +97,18 @@ final class AdminContext: Sendable {
         return own.filter { names.contains($0.name) }
     }
 
+    /// The tables that a command which works on stored data covers: those named, and the hidden tables of named collections.
+    ///
+    /// - Parameter withReceipts: false leaves out the receipts, which all collections of a database share.
+    func tablesWithHidden(_ arguments: AdminArguments, withReceipts: Bool = true) throws(AdminFailure) -> [TableSchema] {
+        let named: [TableSchema] = try tables(keyspace: arguments.text("keyspace"), names: arguments.texts("tables"))
+        let schema: Schema = node.schema
+        let claims: [TableSchema] = named.flatMap { CollectionTables.claims(of: $0, in: schema) }
+        let receipts: [TableSchema] = withReceipts ? named.compactMap { CollectionTables.receipts(of: $0, in: schema) } : []
+        var seen: Set<UUID> = []
+        return (named + claims + receipts).filter { seen.insert($0.id).inserted }
+    }
+
     /// The tables of several names, each a keyspace or `keyspace.table`.
     ///
     /// - Throws: names a keyspace or table that there isn't, and those that there are.

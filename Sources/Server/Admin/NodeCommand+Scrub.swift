@@ -2,6 +2,7 @@
 
 import AdminProtocol
 internal import Cluster
+internal import Documents
 internal import Environment
 import Model
 internal import Node
@@ -30,7 +31,7 @@ extension NodeCommand {
     ) async throws(AdminFailure) -> ScrubReport {
         let node = context.node
         let begin = node.environment.clock.monotonicNanoseconds()
-        let tables = try context.tables(keyspace: arguments.text("keyspace"), names: arguments.texts("tables"))
+        let tables = try context.tablesWithHidden(arguments)
         var report = ScrubReport(
             tables: tables.map { "\($0.keyspace).\($0.name)" },
             isDryRun: arguments.flag("dry_run", default: false)
@@ -47,7 +48,8 @@ extension NodeCommand {
                 node.scrub(paths) { continuation.resume(returning: ($0, $1)) }
             }
             found = scrubbed
-            report.failure = failure?.description
+            let lostIndexes: String? = await restoreClaims(in: damaged, context)
+            report.failure = failure?.description ?? lostIndexes
         }
         for table in damaged {
             let reports = found[table.storageID] ?? []
@@ -56,6 +58,19 @@ extension NodeCommand {
         }
         report.milliseconds = context.millisecondsSince(begin)
         return report
+    }
+
+    /// Derives lost claims from the documents where no repair can bring them back; returns why that failed.
+    private static func restoreClaims(in damaged: [TableSchema], _ context: AdminContext) async -> String? {
+        let (schema, ids): (Schema, Set<UUID>) = (context.node.schema, Set(damaged.map(\.id)))
+        let owners: [TableSchema] = schema.tables.filter { table in
+            CollectionTables.claims(of: table, in: schema).contains { ids.contains($0.id) } && !hasReplicas(table, context)
+        }
+        do throws(AdminFailure) {
+            return try await RestoreTarget(context: context).rebuildUniqueIndexes(of: owners).first
+        } catch {
+            return error.error
+        }
     }
 
     /// Refuses if rows would be lost that must not be missing even until they are brought back.

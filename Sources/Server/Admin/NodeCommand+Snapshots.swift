@@ -76,6 +76,7 @@ extension NodeCommand {
         }
         // They are made of the others.
         tables.removeAll { $0.view != nil || CollectionTables.isHidden($0) }
+        if names.isEmpty { tables.removeAll(where: CollectionTables.isTemporary) }
         let parts = tables.map { Snapshots.Table(schema: $0, statements: statements(of: $0)) }
         let error = await withCheckedContinuation { continuation in
             context.node.takeSnapshot(name, of: parts) { continuation.resume(returning: $0) }

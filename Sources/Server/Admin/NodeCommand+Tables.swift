@@ -203,10 +203,7 @@ extension NodeCommand {
             Node, [UUID], @escaping @Sendable (StorageError?) -> Void
         ) -> Void
     ) async throws(AdminFailure) -> TableWork {
-        let tables = try context.tables(
-            keyspace: arguments.text("keyspace"),
-            names: arguments.texts("tables")
-        )
+        let tables = try context.tablesWithHidden(arguments)
         let (ids, node) = (tables.map(\.storageID), context.node)
         let begin = node.environment.clock.monotonicNanoseconds()
         let before = await size(of: ids, context)
@@ -286,7 +283,7 @@ extension NodeCommand {
     /// - Parameter isOn: what is to be so from now on; nil if it is only asked.
     private static func autoCompaction(_ name: String, _ meaning: String, isOn: Bool?) -> NodeCommand {
         NodeCommand(name, isOn == nil ? .look : .change, meaning, [keyspace, tables]) { (arguments, context) throws(AdminFailure) in
-            let tables = try context.tables(keyspace: arguments.text("keyspace"), names: arguments.texts("tables"))
+            let tables = try context.tablesWithHidden(arguments, withReceipts: false)
             if let isOn {
                 await withCheckedContinuation { continuation in
                     context.node.setCompaction(of: tables.map(\.storageID), isOn: isOn) { continuation.resume() }

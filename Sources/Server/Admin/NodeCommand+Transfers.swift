@@ -47,8 +47,8 @@ extension NodeCommand {
         _ context: AdminContext
     ) async throws(AdminFailure) -> RepairFacts {
         let keyspace = arguments.text("keyspace")
-        let tables = arguments.texts("tables")
-        _ = try context.tables(keyspace: keyspace, names: tables)
+        let covered = try context.tablesWithHidden(arguments)
+        let tables = arguments.texts("tables").isEmpty ? [] : covered.map(\.name)
         guard context.node.member != nil else {
             return RepairFacts(ranges: 0, repairedBytes: 0, comparedBytes: 0, milliseconds: 0)
         }
