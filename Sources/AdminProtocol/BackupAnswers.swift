@@ -6,6 +6,12 @@ package struct BackupSchema: Codable, Sendable, Equatable {
     package var schema: String
     /// The same as CQL, for people.
     package var statements: String
+    /// The roles as encoded schema edits, in base64; nil if the backup may not hold them.
+    package var roles: String?
+    /// What the backup leaves out.
+    ///
+    /// Nodes of release 0.1.0 send none.
+    package var warnings: [String]?
 
     package init(schema: String, statements: String) {
         self.schema = schema
@@ -32,6 +38,8 @@ package struct BackupRows: Codable, Sendable, Equatable {
 /// The answer to the steps of a restore.
 package struct RestoreStep: Codable, Sendable, Equatable {
     package var warnings: [String]
+    /// The roles that `restoreroles` creates.
+    package var roles: [String]?
 
     package init(warnings: [String] = []) { self.warnings = warnings }
 }

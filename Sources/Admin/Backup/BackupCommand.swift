@@ -1,8 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import AdminProtocol
 internal import ArgumentParser
-internal import Bytes
+internal import ClientOptions
 import Environment
 import Foundation
 import Model
@@ -19,10 +18,12 @@ struct BackupCommand: ConnectedCommand {
 
     static let configuration: CommandConfiguration = CommandConfiguration(
         commandName: "backup",
-        abstract: "Back up the schema and data of the whole cluster to a folder.",
+        abstract: "Back up the schema, data and roles of the whole cluster to a folder.",
         discussion: """
             Run it once, against any node. The folder is on the machine that runs this command, and holds one copy of each row and \
             document, with timestamps, TTLs and tombstones. The cluster stays online; writes made during the backup may be missing from it.
+
+            Unless keyspaces are named, a superuser's backup also holds the users, roles, grants and password verifiers.
 
             EXAMPLES
               tholos admin backup /backups/friday
@@ -30,7 +31,7 @@ struct BackupCommand: ConnectedCommand {
             """
     )
 
-    @Argument(help: "A new or empty folder, or that of an interrupted backup.", completion: .directory)
+    @Argument(help: "A new or empty folder, or that of an interrupted backup.", completion: .directory, transform: LocalPath.parse)
     var folder: String
 
     @Argument(help: ArgumentHelp("The keyspaces or databases. (default: all)", valueName: "keyspace"))
@@ -59,48 +60,19 @@ struct BackupCommand: ConnectedCommand {
     private func write(_ client: AdminClient, _ progress: ProgressText, state: inout String?) async throws -> BackupReport {
         let (clock, random): (SystemClock, SystemRandom) = (SystemClock(), SystemRandom())
         let start: UInt64 = clock.monotonicNanoseconds()
-        let answer: BackupSchema = try await client.call("backupschema", ["keyspaces": .texts(keyspaces)])
-        let encoded: [UInt8] = try Self.bytes(answer.schema)
-        let schema: Schema = try Schema(encoded)
+        let created: String = Date(timeIntervalSince1970: Double(clock.secondsSinceEpoch())).formatted(.iso8601)
         let output: BackupFolder = BackupFolder(path: folder, fileSystem: POSIXFileSystem())
+        var scan: BackupScan = try await BackupScan(keyspaces, at: consistency.rawValue, from: client, to: output)
         let lock: any FileLock = try output.prepare()
         defer { lock.close() }
         state = "The backup in \(folder) is incomplete. Run the command again."
-        var manifest: BackupManifest = try output.write(
-            schema: encoded,
-            statements: answer.statements,
+        try await scan.saveTables(progress)
+        let (manifest, schema): (BackupManifest, Schema) = try scan.commit(
             id: Model.UUID(random: random.next(), random.next()),
-            created: Date(timeIntervalSince1970: Double(clock.secondsSinceEpoch())).formatted(.iso8601)
+            created: created
         )
-        let tables: [TableSchema] = schema.baseTables
-        for (index, table) in tables.enumerated() {
-            var writer: BlockFile.Writer = try output.writer(for: table)
-            var arguments: [String: AdminRequest.Value] = [
-                "table": .encoded(table.encode), "consistency": .text(consistency.rawValue),
-            ]
-            var rows: Int = 0
-            repeat {
-                progress.value = "Backing up \(table.title), table \(index + 1) of \(tables.count): \(rows) rows"
-                let page: BackupRows = try await client.call("backuprows", arguments)
-                for block in page.blocks { try writer.append(Self.bytes(block)) }
-                rows += page.rows
-                arguments["from"] = page.next.map { .text($0) }
-            } while arguments["from"] != nil
-            manifest.tables[BackupFolder.fileName(of: table)] = BackupManifest.Table(
-                keyspace: table.keyspace,
-                name: table.name,
-                rows: rows,
-                data: try writer.finish()
-            )
-        }
-        try output.commit(manifest)
         var report: BackupReport = BackupReport(manifest, schema, folder: folder)
         report.milliseconds = Int((clock.monotonicNanoseconds() - start) / 1_000_000)
         return report
-    }
-
-    private static func bytes(_ base64: String) throws(AdminFailure) -> [UInt8] {
-        guard let data = Data(base64Encoded: base64) else { throw AdminFailure(.failed, "the node's answer is not base64") }
-        return Array(data)
     }
 }

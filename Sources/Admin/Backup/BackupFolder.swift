@@ -25,7 +25,7 @@ struct BackupManifest: Codable {
         var data: BlockFile.Summary
     }
 
-    static let currentFormat: Int = 1
+    static let currentFormat: Int = 2
 
     var format: Int = currentFormat
     var id: String
@@ -36,6 +36,8 @@ struct BackupManifest: Codable {
     var statements: String
     /// By file name.
     var tables: [String: Table] = [:]
+    /// What the backup leaves out; nil in format 1.
+    var warnings: [String]?
 }
 
 /// The folder of a backup (docs/formats/backup.md).
@@ -104,10 +106,18 @@ struct BackupFolder {
         try BlockFile.Writer(file(Self.fileName(of: table)).path, fileSystem)
     }
 
-    /// Marks the backup as complete.
+    /// Gives the file of a table the name that it has after a rename.
+    func move(_ old: TableSchema, to new: TableSchema) throws {
+        try fileSystem.rename(file(Self.fileName(of: old)).path, to: file(Self.fileName(of: new)).path)
+    }
+
+    /// Marks the backup as complete, and removes the files of tables that are not in its manifest.
     ///
     /// All other files must be durable.
     func commit(_ manifest: BackupManifest) throws {
+        for name in try fileSystem.list(path) where name.hasSuffix(".rows") && manifest.tables[name] == nil {
+            try fileSystem.remove(file(name).path)
+        }
         let encoder: JSONEncoder = JSONEncoder()
         encoder.outputFormatting = [.prettyPrinted, .sortedKeys, .withoutEscapingSlashes]
         let json: [UInt8] = Array(try encoder.encode(manifest)) + [10]
@@ -136,10 +146,12 @@ struct BackupFolder {
         )
         let json: Data = Data(try read(Self.manifest, checksum: checksum))
         struct Head: Decodable { let format: Int }
-        if let format = try? JSONDecoder().decode(Head.self, from: json).format, format != BackupManifest.currentFormat {
+        if let format = try? JSONDecoder().decode(Head.self, from: json).format,
+            !(1...BackupManifest.currentFormat).contains(format)
+        {
             throw AdminFailure(
                 .failed,
-                "the backup in \(path) has format \(format), not \(BackupManifest.currentFormat); upgrade Tholos"
+                "the backup in \(path) has format \(format), not 1 to \(BackupManifest.currentFormat); upgrade Tholos"
             )
         }
         guard let manifest = try? JSONDecoder().decode(BackupManifest.self, from: json) else {

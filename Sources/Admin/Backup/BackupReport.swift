@@ -12,10 +12,11 @@ struct BackupReport: Encodable {
     let keyspaces: [String]
     let tables: [String]
     let views: [String]
+    var roles: [String]
     let rows: Int
     let bytes: Int
     var milliseconds: Int = 0
-    var warnings: [String] = []
+    var warnings: [String]
 
     init(_ manifest: BackupManifest, _ schema: Schema, folder: String) {
         let entries: [BackupManifest.Table] = schema.baseTables.compactMap { manifest.tables[BackupFolder.fileName(of: $0)] }
@@ -24,6 +25,8 @@ struct BackupReport: Encodable {
         keyspaces = schema.keyspaceNames
         tables = schema.baseTables.map(\.title)
         views = schema.tables.filter { $0.view != nil }.map(\.title)
+        roles = schema.roles.all.map(\.name)
+        warnings = manifest.warnings ?? ["the backup has format 1, which holds no users, roles or grants"]
         rows = entries.reduce(0) { $0 + $1.rows }
         bytes = entries.reduce(0) { $0 + $1.data.bytes }
     }
@@ -35,10 +38,11 @@ struct BackupReport: Encodable {
             encoder.outputFormatting = [.prettyPrinted, .sortedKeys, .withoutEscapingSlashes]
             return Terminal.write(TerminalText.escaped(json: String(decoding: try encoder.encode(self), as: UTF8.self)) + "\n")
         }
-        let counts: [String] = [
+        var counts: [String] = [
             AnswerText.count(tables.count, "table"), AnswerText.count(views.count, "view"), AnswerText.count(rows, "row"),
             AnswerText.size(bytes),
         ]
+        if !roles.isEmpty { counts.insert(AnswerText.count(roles.count, "role"), at: 2) }
         let subject: String = keyspaces.isEmpty ? "no keyspaces" : AnswerText.list(keyspaces)
         let summary: String = "\(verb) \(subject) \(preposition) \(folder) in \(milliseconds) ms: \(counts.joined(separator: ", "))"
         Terminal.write((warnings.map { "Warning: \($0)" } + [summary]).map { TerminalText.escaped($0) + "\n" }.joined())

@@ -3,6 +3,7 @@
 import AdminProtocol
 internal import ArgumentParser
 internal import Bytes
+internal import ClientOptions
 import Environment
 import Model
 
@@ -16,13 +17,16 @@ struct RestoreCommand: ConnectedCommand {
             finds a problem. Then it creates the missing keyspaces, types, tables, views, indexes and collections, and writes the data to \
             all replicas. To choose another replication, create the keyspace first. If the restore is interrupted, run it again.
 
+            Unless keyspaces are named, a superuser's restore also creates the users and roles that are missing, with their \
+            passwords and grants. Existing ones stay as they are.
+
             EXAMPLES
               tholos admin restore /backups/friday
               tholos admin restore --dry-run /backups/friday shop
             """
     )
 
-    @Argument(help: "The folder that tholos admin backup wrote.", completion: .directory)
+    @Argument(help: "The folder that tholos admin backup wrote.", completion: .directory, transform: LocalPath.parse)
     var folder: String
 
     @Argument(help: ArgumentHelp("The keyspaces or databases. (default: all in the backup)", valueName: "keyspace"))
@@ -79,11 +83,12 @@ struct RestoreCommand: ConnectedCommand {
             try await client.call("restoreschema", identity.merging(["merge": .flag(merge), "dry_run": .flag(isDryRun)]) { $1 })
         }
         // Conflicts are found in a moment, while checksums can take an hour.
-        report.warnings = try await begin(isDryRun: true).warnings
+        var warnings: [String] = try await begin(isDryRun: true).warnings
+        var roles: RestoreStep = try await restoreRoles(of: whole, client, isDryRun: true)
         try await forEachBlock("Verifying") { _, _ in }
         var violations: [String] = []
         if !dryRun {
-            report.warnings = try await begin(isDryRun: false).warnings
+            warnings = try await begin(isDryRun: false).warnings
             state = "The restore is incomplete. Run the command again to complete it."
             try await forEachBlock("Restoring") { table, block in
                 let _: RestoreStep = try await client.call(
@@ -91,19 +96,32 @@ struct RestoreCommand: ConnectedCommand {
                     ["id": id, "table": .encoded(table.encode), "block": .encoded { $0.append(block) }]
                 )
             }
+            // Before the last step, after which a second run would find tables with data.
+            roles = try await restoreRoles(of: whole, client, isDryRun: false)
             progress.value = "Building unique indexes"
             violations = (try await client.call("restorefinish", identity) as RestoreStep).warnings
         }
-        report.warnings += violations
+        report.roles = roles.roles ?? []
+        report.warnings += warnings + roles.warnings + violations
         report.milliseconds = Int((clock.monotonicNanoseconds() - start) / 1_000_000)
         return (report, violations.isEmpty)
     }
 
+    private func restoreRoles(of schema: Schema, _ client: AdminClient, isDryRun: Bool) async throws(AdminError) -> RestoreStep {
+        guard !schema.roles.isEmpty else { return RestoreStep() }
+        guard keyspaces.isEmpty else {
+            return RestoreStep(warnings: ["the backup's users, roles and grants are not restored, because keyspaces are named"])
+        }
+        let roles: AdminRequest.Value = .encoded { for role in schema.roles.all { SchemaEdit.putRole(role).encode(to: &$0) } }
+        return try await client.call("restoreroles", ["schema": roles, "dry_run": .flag(isDryRun)])
+    }
+
+    /// The keyspaces to restore, without the roles.
     private func selected(from schema: Schema) throws(BackupError) -> Schema {
-        guard !keyspaces.isEmpty else { return schema }
         if let unknown = keyspaces.first(where: { schema.keyspaces[$0] == nil }) {
             throw .wrongFolder("the backup has no keyspace \"\(unknown)\"; it has: \(AnswerText.list(schema.keyspaceNames))")
         }
-        return Schema(edits: Set(keyspaces).flatMap { schema.keyspaces[$0]?.edits ?? [] }, epoch: 0, version: schema.version)
+        let names: Set<String> = Set(keyspaces.isEmpty ? schema.keyspaceNames : keyspaces)
+        return Schema(edits: names.flatMap { schema.keyspaces[$0]?.edits ?? [] }, epoch: 0, version: schema.version)
     }
 }

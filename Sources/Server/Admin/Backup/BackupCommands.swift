@@ -27,7 +27,7 @@ enum BackupCommands {
             [Argument("keyspaces", .texts, "The keyspaces. Default: all.")],
             needs: NodeCommand.onKeyspaces(.select)
         ) {
-            (arguments, context) throws(AdminFailure) in try schema(of: arguments.texts("keyspaces"), context)
+            (arguments, context) throws(AdminFailure) in try schema(arguments, context)
         },
         NodeCommand(
             "backuprows",
@@ -69,6 +69,13 @@ enum BackupCommands {
         ) {
             (arguments, context) throws(AdminFailure) in try await BackupRestore(arguments, context).finish()
         },
+        NodeCommand(
+            "restoreroles",
+            .change,
+            "Create the roles of a backup that are missing.",
+            [schema, Argument("dry_run", .flag, "Only check.")],
+            needs: NodeCommand.restoring
+        ) { (arguments, context) throws(AdminFailure) in try await RoleRestore(arguments, context).run() },
     ]
 
     /// An answer has about this many bytes of rows.
@@ -76,7 +83,8 @@ enum BackupCommands {
     /// An answer ends after this many pages, even if they were empty.
     private static let pagesMax: Int = 256
 
-    private static func schema(of names: [String], _ context: AdminContext) throws(AdminFailure) -> BackupSchema {
+    private static func schema(_ arguments: AdminArguments, _ context: AdminContext) throws(AdminFailure) -> BackupSchema {
+        let (names, schema): ([String], Schema) = (arguments.texts("keyspaces"), context.node.schema)
         for name in names {
             _ = try context.tables(keyspace: name)
             guard !SchemaText.systemKeyspaces.contains(name) else {
@@ -85,10 +93,12 @@ enum BackupCommands {
         }
         var encoded: ByteWriter = ByteWriter()
         var statements: [String] = []
-        for (name, var keyspace) in context.node.schema.keyspaces.sorted(by: { $0.key < $1.key }) {
+        for (name, var keyspace) in schema.keyspaces.sorted(by: { $0.key < $1.key }) {
             guard names.isEmpty ? !SchemaText.systemKeyspaces.contains(name) : names.contains(name) else { continue }
             // A restore rebuilds the hidden tables from the documents.
-            keyspace.tables = keyspace.tables.filter { !CollectionTables.isHidden($0.value) }
+            keyspace.tables = keyspace.tables.filter {
+                !CollectionTables.isHidden($0.value) && !CollectionTables.isTemporary($0.value)
+            }
             for edit in keyspace.edits { edit.encode(to: &encoded) }
             statements += [SchemaText.keyspace(keyspace)] + keyspace.typesInOrder.map { SchemaText.type($0) }
             for table in keyspace.tables.values.sorted(by: { $0.name < $1.name }) where table.view == nil {
@@ -97,7 +107,20 @@ enum BackupCommands {
                 statements += keyspace.views(of: table).map { SchemaText.view($0, of: table) }
             }
         }
-        return BackupSchema(schema: Data(encoded.array).base64EncodedString(), statements: statements.map { $0 + "\n\n" }.joined())
+        var answer: BackupSchema = BackupSchema(
+            schema: Data(encoded.array).base64EncodedString(),
+            statements: statements.map { $0 + "\n\n" }.joined()
+        )
+        // Whoever has a password's verifier can guess the password offline.
+        if names.isEmpty, context.node.privileges(of: arguments.principal).isSuperuser {
+            encoded.removeAll()
+            for role in schema.roles.all { SchemaEdit.putRole(role).encode(to: &encoded) }
+            answer.roles = Data(encoded.array).base64EncodedString()
+        }
+        let reason: String = names.isEmpty ? "only a superuser's backup does" : "only a backup that names no keyspaces does"
+        answer.warnings =
+            answer.roles != nil || schema.roles.isEmpty ? [] : ["the backup holds no users, roles or grants; \(reason)"]
+        return answer
     }
 
     private static func rows(_ arguments: AdminArguments, _ context: AdminContext) async throws(AdminFailure) -> BackupRows {
@@ -129,6 +152,10 @@ enum BackupCommands {
                 rowCount += page.rowCount
                 next = page.next
             } catch {
+                // A replica may drop the table before this node does, whose schema tells the tool what happened.
+                for _ in 0..<100 where error.kind == .tableDropped && context.node.schema.table(storageID: table.storageID) != nil {
+                    await context.wait(milliseconds: 50)
+                }
                 let advice: String = error.kind == .unavailable ? "; start the nodes that are down, or lower --consistency" : ""
                 throw AdminFailure(.failed, "cannot read \(table.qualifiedName) at \(level): \(error)\(advice)")
             }
@@ -156,6 +183,15 @@ extension AdminArguments {
             throw AdminFailure(.badRequest, "\(name): expected base64")
         }
         return Array(data)
+    }
+
+    /// The argument `schema`.
+    func savedSchema() throws(AdminFailure) -> Schema {
+        try decoded("schema") { (reader: inout ByteReader) throws(MalformedBytes) in
+            var edits: [SchemaEdit] = []
+            while !reader.isAtEnd { edits.append(try SchemaEdit(from: &reader)) }
+            return Schema(edits: edits, epoch: 0, version: Model.UUID(high: 0, low: 0))
+        }
     }
 
     func decoded<Value>(_ name: String, _ decode: (inout ByteReader) throws(MalformedBytes) -> Value) throws(AdminFailure) -> Value

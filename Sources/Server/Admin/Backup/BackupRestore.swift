@@ -3,6 +3,7 @@
 import AdminProtocol
 import Bytes
 import CQL
+internal import Documents
 import Model
 internal import Node
 import Storage
@@ -21,11 +22,11 @@ struct BackupRestore: Sendable {
     private var node: Node { target.context.node }
 
     init(_ arguments: AdminArguments, _ context: AdminContext) throws(AdminFailure) {
-        saved = try arguments.decoded("schema") { (reader: inout ByteReader) throws(MalformedBytes) in
-            var edits: [SchemaEdit] = []
-            while !reader.isAtEnd { edits.append(try SchemaEdit(from: &reader)) }
-            return Schema(edits: edits, epoch: 0, version: UUID(high: 0, low: 0))
+        var schema: Schema = try arguments.savedSchema()
+        for table in schema.tables where table.collection != nil {
+            schema.apply(.putTable(CollectionTables.renewingCollations(of: table)), version: schema.version)
         }
+        saved = schema
         mark = try Self.mark(arguments)
         target = RestoreTarget(context: context)
         if let name = saved.keyspaceNames.first(where: SchemaText.systemKeyspaces.contains) {

@@ -1,0 +1,151 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import AdminProtocol
+internal import Bytes
+import Environment
+import Foundation
+import Model
+
+/// Saves the tables of a cluster whose schema may change meanwhile.
+///
+/// If a table is dropped, replaced, truncated or altered before it is saved, another round reads the schema again and saves
+/// what is new in it. The backup gets the schema of the last round.
+struct BackupScan {
+    private struct Saved {
+        let table: TableSchema
+        let rows: Int
+        let data: BlockFile.Summary
+    }
+
+    private static let roundsMax: Int = 5
+
+    private let client: AdminClient
+    private let output: BackupFolder
+    private let consistency: String
+    /// Empty for all.
+    private let keyspaces: [String]
+    private let first: Schema
+    private var latest: (answer: BackupSchema, schema: Schema)
+    /// By table id.
+    private var saved: [Model.UUID: Saved] = [:]
+
+    init(_ keyspaces: [String], at consistency: String, from client: AdminClient, to output: BackupFolder) async throws {
+        (self.keyspaces, self.consistency, self.client, self.output) = (keyspaces, consistency, client, output)
+        latest = try await Self.schema(of: keyspaces, client)
+        first = latest.schema
+    }
+
+    mutating func saveTables(_ progress: ProgressText) async throws {
+        for round in 1...Self.roundsMax {
+            if round > 1 { latest = try await currentSchema() }
+            let tables: [TableSchema] = latest.schema.baseTables.filter { copy(of: $0) == nil }
+            var isComplete: Bool = true
+            for (index, table) in tables.enumerated() {
+                saved[table.id] = nil
+                do {
+                    saved[table.id] = try await save(table) { rows in
+                        progress.value = "Backing up \(table.title), table \(index + 1) of \(tables.count): \(rows) rows"
+                    }
+                } catch AdminError.refused(let failure) {
+                    let current: TableSchema? = try await currentSchema().schema.table(storageID: table.storageID)
+                    guard current?.columns != table.columns else { throw AdminError.refused(failure) }
+                    isComplete = false
+                }
+            }
+            if isComplete { return }
+        }
+    }
+
+    /// Writes the schema of the saved tables and the manifest.
+    func commit(id: Model.UUID, created: String) throws -> (BackupManifest, Schema) {
+        var schema: Schema = latest.schema
+        var warnings: [String] = latest.answer.warnings ?? ["the backup holds no users, roles or grants; upgrade the node"]
+        for table in first.baseTables where schema.table(id: table.id) == nil && schema.table(table.keyspace, table.name) == nil {
+            warnings.append("\(table.title) is not in the backup: it was dropped or moved to another database meanwhile")
+        }
+        for table in schema.baseTables where copy(of: table) == nil {
+            // A collection that is replaced again and again may have been saved in an earlier round.
+            if table.collection != nil, let earlier = replacedCopy(named: table.title) {
+                schema.apply(.putTable(earlier), version: schema.version)
+                continue
+            }
+            for each in (schema.keyspaces[table.keyspace]?.views(of: table) ?? []) + [table] {
+                schema.apply(.dropTable(keyspace: each.keyspace, name: each.name), version: schema.version)
+            }
+            warnings.append("\(table.title) is not in the backup: it was replaced, truncated or altered each time it was read")
+        }
+        var encoded: ByteWriter = ByteWriter()
+        for edit in schema.edits { edit.encode(to: &encoded) }
+        var manifest: BackupManifest = try output.write(
+            schema: encoded.array,
+            statements: latest.answer.statements,
+            id: id,
+            created: created
+        )
+        manifest.warnings = warnings
+        for table in schema.baseTables {
+            guard let copy = copy(of: table) else { continue }
+            if copy.table.name != table.name { try output.move(copy.table, to: table) }
+            manifest.tables[BackupFolder.fileName(of: table)] = BackupManifest.Table(
+                keyspace: table.keyspace,
+                name: table.name,
+                rows: copy.rows,
+                data: copy.data
+            )
+        }
+        try output.commit(manifest)
+        return (manifest, schema)
+    }
+
+    /// The saved rows of a table, perhaps from before a rename.
+    private func copy(of table: TableSchema) -> Saved? {
+        saved[table.id].flatMap { $0.table.storageID == table.storageID && $0.table.columns == table.columns ? $0 : nil }
+    }
+
+    private func replacedCopy(named title: String) -> TableSchema? {
+        saved.values.map(\.table).first { $0.title == title && $0.collection != nil && latest.schema.table(id: $0.id) == nil }
+    }
+
+    private func save(_ table: TableSchema, progress: (_ rows: Int) -> Void) async throws -> Saved {
+        var writer: BlockFile.Writer = try output.writer(for: table)
+        var arguments: [String: AdminRequest.Value] = ["table": .encoded(table.encode), "consistency": .text(consistency)]
+        var rows: Int = 0
+        repeat {
+            progress(rows)
+            let page: BackupRows = try await client.call("backuprows", arguments)
+            for block in page.blocks { try writer.append(Self.bytes(block)) }
+            rows += page.rows
+            arguments["from"] = page.next.map { .text($0) }
+        } while arguments["from"] != nil
+        return Saved(table: table, rows: rows, data: try writer.finish())
+    }
+
+    /// The schema as it is now, in which named keyspaces may be missing.
+    private func currentSchema() async throws -> (answer: BackupSchema, schema: Schema) {
+        guard !keyspaces.isEmpty else { return try await Self.schema(of: [], client) }
+        var answer: BackupSchema = latest.answer
+        answer.statements = ""
+        var edits: [SchemaEdit] = []
+        for name in Set(keyspaces).sorted() {
+            do {
+                let part: (answer: BackupSchema, schema: Schema) = try await Self.schema(of: [name], client)
+                answer.statements += part.answer.statements
+                edits += part.schema.edits
+            } catch AdminError.refused(let failure) where failure.kind == .badRequest {
+                continue
+            }
+        }
+        return (answer, Schema(edits: edits, epoch: 0, version: first.version))
+    }
+
+    private static func schema(of keyspaces: [String], _ client: AdminClient) async throws -> (answer: BackupSchema, schema: Schema)
+    {
+        let answer: BackupSchema = try await client.call("backupschema", ["keyspaces": .texts(keyspaces)])
+        return (answer, try Schema(bytes(answer.schema) + bytes(answer.roles ?? "")))
+    }
+
+    private static func bytes(_ base64: String) throws(AdminFailure) -> [UInt8] {
+        guard let data = Data(base64Encoded: base64) else { throw AdminFailure(.failed, "the node's answer is not base64") }
+        return Array(data)
+    }
+}
