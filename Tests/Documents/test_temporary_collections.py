@@ -26,7 +26,7 @@ def start(command):
 
 def test_a_restart_drops_them_and_a_backup_leaves_them_out(new_node, tmp_path):
     node = new_node().start()
-    with node.connect() as client:
+    with node.connect(serverSelectionTimeoutMS=3000, retryWrites=False) as client:
         client.shop.orders.create_index("n", unique=True)
         client.shop.orders.insert_many({"n": n} for n in range(500))
         client.shop["tmp.agg_out.mine"].insert_one({})
