@@ -18,9 +18,14 @@ package protocol Network: AnyObject, Sendable {
     func receive(_ handler: @escaping @Sendable (_ from: NodeAddress, _ message: [UInt8]) -> Void)
     /// The same with bytes that are there during the call only.
     func receiveInPlace(_ handler: @escaping @Sendable (_ from: NodeAddress, _ message: ByteView) -> Void)
+
+    /// Calls `handler`, on any thread, each time an attempt to connect to a peer fails. A network need not notice that.
+    func onUnreachable(_ handler: @escaping @Sendable (NodeAddress) -> Void)
 }
 
 extension Network {
+    package func onUnreachable(_ handler: @escaping @Sendable (NodeAddress) -> Void) {}
+
     package func send(_ message: ByteView, to peer: NodeAddress) { send(message.array, to: peer) }
 
     package func receiveInPlace(_ handler: @escaping @Sendable (_ from: NodeAddress, _ message: ByteView) -> Void) {

@@ -102,7 +102,7 @@ extension PaxosProposer {
         usePromises(moment)
     }
 
-    private func isAmbiguous(_ value: PaxosValue) -> Bool { ambiguous.contains { $0.origin == value.origin } }
+    func isAmbiguous(_ value: PaxosValue) -> Bool { ambiguous.contains { $0.origin == value.origin } }
 
     private mutating func usePromises(_ moment: PaxosMoment) {
         if let first = ambiguous.first, let commit = latestCommit {
@@ -136,7 +136,8 @@ extension PaxosProposer {
 
     /// Goes on once a majority has not committed `value`: see the type's comment, 5.
     mutating func checkInquiry(about value: PaxosValue, _ moment: PaxosMoment) {
-        if yes.count >= majority, ballot.micros < value.origin.micros + Self.inquiryHorizon {
+        let isDenied = yes.count >= majority && formerMajorities.allSatisfy { $0.replicas.count(where: yes.contains) >= $0.count }
+        if isDenied, ballot.micros < value.origin.micros + Self.inquiryHorizon {
             ambiguous.removeAll { $0.origin == value.origin }
             usePromises(moment)
         } else if request.alive.allSatisfy({ yes.contains($0) || no.contains($0) }) {
@@ -208,7 +209,8 @@ extension PaxosProposer {
 
     mutating func commitOwn(_ vote: PaxosVote, _ moment: PaxosMoment) {
         begin(.committing(vote, .own), moment)
-        roundDeadline = .max
+        if settings.expectsLargeValues { roundDeadline += Int64(vote.value.bytes.count / 4) }
+        if let timeout = request.commitTimeout { request.deadline = min(request.deadline, moment.now + timeout) }
         actions.append(.send(.commit(vote), to: request.commitTargets))
         checkCommit(.own, moment)
     }
@@ -217,9 +219,12 @@ extension PaxosProposer {
         switch purpose {
         case .own:
             let progress = commitProgress
-            guard progress.received >= progress.required else { return }
+            let isMet = progress.received >= progress.required
+            // Replicas that are down are not waited for.
+            guard isMet || request.commitTargets.allSatisfy(yes.contains) else { return }
             phase = .over
-            actions.append(.finish(.applied))
+            let unconfirmed = PaxosOutcome.appliedUnconfirmed(received: progress.received, required: progress.required)
+            actions.append(.finish(isMet ? .applied : unconfirmed))
         case .finish, .empty:
             let count = request.participants.count { yes.contains($0) }
             if count >= majority { prepare(moment) }
@@ -245,7 +250,7 @@ extension PaxosProposer {
         case .inquiring(let value): return checkInquiry(about: value, moment)
         default: return
         }
-        let open = request.alive.count { !said.contains($0) && !no.contains($0) }
+        let open = request.alive.count { !said.contains($0) && !no.contains($0) && (rejections == 0 || !silent.contains($0)) }
         guard said.count + open < majority else { return }
         if !hasProposed, let failure = failure(where: \.isLasting) {
             phase = .over

@@ -112,6 +112,9 @@ package enum PaxosDecision: Hashable, Sendable {
 ///    decided earlier, a majority had committed it before that other value was proposed (2). So the proposer asks the replicas
 ///    (`inquire`). One that has committed it proves that it is applied. A majority that has not proves that it never will be,
 ///    and it is tried anew. The outcome is unknown only if too many have forgotten (`RecentProposals`), or time runs out.
+/// 6. When the replicas change (`reconfigure`), a decided value is committed at the new ones, and a proposal is looked for among
+///    them as in 4. The majority that has committed it in 5 may be of any epoch in between. Majorities of consecutive epochs
+///    intersect, so "not committed" needs a majority of each set of replicas that the request has used.
 package struct PaxosProposer: Sendable {
     package struct Request: Sendable {
         /// Those that decide: all replicas, or those of the local data center (LOCAL_SERIAL).
@@ -134,6 +137,8 @@ package struct PaxosProposer: Sendable {
         package var deadline: Int64
         /// As for `PaxosAcceptor`: what attempts from before have written has reached all replicas, or is given up.
         package var floor: UInt64
+        /// How many microseconds `commitNeeds` are waited for after the decision; nil for as long as `deadline` allows.
+        package var commitTimeout: Int64?
 
         package init(
             participants: [NodeID],
@@ -189,7 +194,7 @@ package struct PaxosProposer: Sendable {
         case over
     }
 
-    let request: Request
+    var request: Request
     let settings: Settings
     var phase = Phase.idle
     /// Of the current attempt, and of all its messages but a commit's of another's value.
@@ -217,6 +222,12 @@ package struct PaxosProposer: Sendable {
     private var declined: [Ballot: Set<NodeID>] = [:]
     /// Whether a value of one's own was ever proposed: if not, nothing of the request will ever be applied.
     package internal(set) var hasProposed = false
+    /// Every replica that a proposal may have been sent to.
+    var asked: [NodeID]
+    /// The majorities of the epochs before `reconfigure`.
+    var formerMajorities: [PaxosCommitNeed] = []
+    /// Replicas that seem to hang. They are asked, but an attempt that another one has refused does not wait for them.
+    package var silent: [NodeID] = []
     var attempts = 0
     var isSlow = false
     var contended = 0
@@ -227,6 +238,7 @@ package struct PaxosProposer: Sendable {
     package init(_ request: Request, seed: UInt64, settings: Settings = .init()) {
         self.request = request
         self.settings = settings
+        asked = request.alive
         randomState = seed
     }
 
@@ -262,6 +274,7 @@ package struct PaxosProposer: Sendable {
         at moment: PaxosMoment
     ) -> [PaxosAction] {
         if !failures.isEmpty { failures[replica] = nil }
+        if !silent.isEmpty { silent.removeAll { $0 == replica } }
         switch answer {
         case .rejected(_, let by): latestSeen = max(latestSeen, by)
         case .declined(let ballot, let by):
@@ -346,7 +359,7 @@ package struct PaxosProposer: Sendable {
             if time <= moment.now { prepare(moment) }
         } else if roundDeadline <= moment.now {
             isSlow = settings.expectsLargeValues
-            retry(moment)
+            timeOutRound(moment)
         }
         return takeActions()
     }
@@ -361,24 +374,24 @@ package struct PaxosProposer: Sendable {
     }
 
     /// Whether what was proposed under a ballot was accepted by nobody, and never will be.
-    func isDeclined(_ ballot: Ballot) -> Bool { declined[ballot]?.isSuperset(of: request.alive) ?? false }
+    func isDeclined(_ ballot: Ballot) -> Bool { declined[ballot]?.isSuperset(of: asked) ?? false }
 
     // MARK: Ends
 
-    private mutating func finish(_ outcome: PaxosOutcome) -> [PaxosAction] {
+    mutating func finish(_ outcome: PaxosOutcome) -> [PaxosAction] {
         phase = .over
         actions.append(.finish(outcome))
         return takeActions()
     }
 
-    private mutating func takeActions() -> [PaxosAction] {
+    mutating func takeActions() -> [PaxosAction] {
         let result = actions
         actions = []
         return result
     }
 
     /// What is true when the time is over.
-    private var expired: PaxosOutcome {
+    var expired: PaxosOutcome {
         switch phase {
         case .committing(_, .own):
             let progress = commitProgress

@@ -10,10 +10,12 @@ extension Coordinator {
     package func batchKeepers() -> [NodeID] {
         let view = view
         let rack = view.node(view.local)?.location.rack
-        let able = view.nodes.filter { node in
-            node.id != view.local && node.state == .normal && isAlive(node.id)
+        var able = view.nodes.filter { node in
+            node.id != view.local && node.state == .normal && isReachable(node.id)
                 && node.location.dataCenter == view.localDataCenter
         }
+        let silent = silentNodes
+        if able.contains(where: { !silent.contains($0.id) }) { able.removeAll { silent.contains($0.id) } }
         guard able.count > 2 else { return able.map(\.id) }
         let random = self.node.environment.random
         let start = Int(random.next() % UInt64(able.count))

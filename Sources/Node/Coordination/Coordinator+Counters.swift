@@ -116,11 +116,16 @@ extension Coordinator {
         let seen = statistics[owner.index]
         let begun = seen.now
         seen.scores.asked(leader)
+        let own = Collected<UInt64>(0)
         let number = requests.add(timeout: options.writeTimeout) { [self] event in
             let now = seen.now
             switch event {
             case .slow: break
-            case .timeout:
+            case .unreachable(let id) where id != leader: break
+            // It may have counted, so no other replica is asked.
+            case .timeout, .unreachable:
+                requests.remove(own.value)
+                noteSilent(leader)
                 seen.scores.failed(leader, at: now)
                 completion(.timeout(received: 0, required: operation.required, hasData: false))
             case .answer(let message, let address):
@@ -139,6 +144,7 @@ extension Coordinator {
                 retry(message, from: address, owner: owner, restart)
             }
         }
+        own.change { $0 = number }
         let request = IncrementRequest(timeout: options.writeTimeout / 1000, level: level, mutation: increments)
         send(InternodeMessage(.counter, request: number, epoch: view.epoch, body: request.bytes), to: leader, view)
     }

@@ -14,7 +14,7 @@ extension Coordinator {
             return "\(limit) requests of this shard are already waiting for other nodes; try again later"
         case .outcome(.unavailable(let required, let alive)):
             let replicas = view.placement(of: keyspace)?.map.replicas(of: token).natural ?? []
-            let down = replicas.filter { !isAlive($0) }.map { "\(name(of: $0)) is down" }
+            let down = replicas.filter { !isReachable($0) }.map { "\(name(of: $0)) is down" }
             return "\(required) replicas are required, but \(alive) are up"
                 + (down.isEmpty ? "" : ": \(down.joined(separator: ", "))")
         case .outcome(.timeout(let received, let required, _)):

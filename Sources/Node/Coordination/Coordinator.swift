@@ -35,6 +35,8 @@ package final class Coordinator: Sendable {
     private let fencedEpoch = Atomic<UInt64>(0)
     /// Whether the cluster doesn't know this node yet, or at another address: who writes to it means the node that was here.
     private let isMisplaced = Atomic(false)
+    /// Whether `State.suspects` has entries. Each message that arrives asks.
+    private let hasSuspects: Atomic<Bool> = Atomic(false)
     private let allReportUsage: Atomic<Bool> = Atomic(false)
     /// How often the view, or who is taken for alive, has changed. By it shards know, without a lock, whether their routes
     /// still hold.
@@ -43,10 +45,19 @@ package final class Coordinator: Sendable {
     /// for now.
     private let catchUp: @Sendable (UInt64, NodeAddress, @escaping @Sendable (Bool) -> Void) -> Void
 
+    private enum Suspicion {
+        /// It has let a request time out. It is asked after other replicas.
+        case silent
+        /// No connection to it can be made. Requests treat it as down.
+        case unreachable
+    }
+
     private struct State {
         var view: ClusterView
         /// In ascending order.
         var alive: [NodeID] = []
+        /// Those of `alive` that have failed since their last message: gossip takes 20 s to mark a node down.
+        var suspects: [NodeID: Suspicion] = [:]
         /// The schema that this node's shards have.
         var schemaVersion: UUID?
         /// The schemas that the others have, as they say.
@@ -100,6 +111,7 @@ package final class Coordinator: Sendable {
     /// and each request counts some.
     func listen() {
         network.receiveInPlace { [self] address, bytes in receive(bytes, from: address) }
+        network.onUnreachable { [self] address in noteUnreachable(address) }
     }
 
     // MARK: The cluster
@@ -139,6 +151,7 @@ package final class Coordinator: Sendable {
             let place = state.alive.place(of: id)
             guard isAlive != (place != nil) else { return }
             if let place { state.alive.remove(at: place) } else { state.alive.insert(id, at: state.alive.firstIndexAtLeast(id)) }
+            suspect(id, nil, &state)
             changeCount.add(1, ordering: .releasing)
         }
     }
@@ -197,12 +210,12 @@ package final class Coordinator: Sendable {
         _ statistics: ReadStatistics? = nil
     ) -> [Replica] {
         let set = placement.map.replicas(of: token)
-        let alive = state.withLock { $0.alive }
+        let (alive, suspects) = state.withLock { ($0.alive, $0.suspects) }
         let make = { (id: NodeID, isPending: Bool) in
             Replica(
                 id,
                 dataCenter: view.dataCenter(of: id) ?? "",
-                isAlive: id == view.local || alive.place(of: id) != nil,
+                isAlive: id == view.local || alive.place(of: id) != nil && (suspects.isEmpty || suspects[id] != .unreachable),
                 isPending: isPending
             )
         }
@@ -224,8 +237,68 @@ package final class Coordinator: Sendable {
         let farStart = ownCount + nearCount
         statistics?.order(&replicas, in: ownCount..<farStart)
         statistics?.order(&replicas, in: farStart..<replicas.count)
+        if statistics != nil, !suspects.isEmpty {
+            for range in [ownCount..<farStart, farStart..<replicas.count] {
+                let trusted: [Replica] = replicas[range].filter { suspects[$0.id] == nil }
+                let suspected: [Replica] = replicas[range].filter { suspects[$0.id] != nil }
+                replicas.replaceSubrange(range, with: trusted + suspected)
+            }
+        }
         for id in set.pending { replicas.append(make(id, true)) }
         return replicas
+    }
+
+    // MARK: Suspects
+
+    /// Between two probes of an unreachable node, in nanoseconds.
+    private static let probeInterval: UInt64 = 500_000_000
+
+    /// Whether a node is alive, and the last attempt to connect to it has not failed.
+    package func isReachable(_ id: NodeID) -> Bool { isAlive(id) && !isUnreachable(id) }
+
+    /// Whether a node cannot be reached although gossip has not marked it down.
+    func isUnreachable(_ id: NodeID) -> Bool { state.withLock { $0.suspects[id] == .unreachable } }
+
+    /// The nodes that have let a request time out, and have sent nothing since.
+    var silentNodes: [NodeID] {
+        guard hasSuspects.load(ordering: .relaxed) else { return [] }
+        return state.withLock { $0.suspects.filter { $0.value == .silent }.keys.sorted() }
+    }
+
+    /// Notes that a node has let a request time out.
+    func noteSilent(_ id: NodeID) {
+        state.withLock { if id != local, $0.alive.place(of: id) != nil, $0.suspects[id] == nil { suspect(id, .silent, &$0) } }
+    }
+
+    private func noteUnreachable(_ address: NodeAddress) {
+        guard let id = view.node(at: address), id != local else { return }
+        let isNew = state.withLock { state in
+            guard state.alive.place(of: id) != nil, state.suspects[id] != .unreachable else { return false }
+            suspect(id, .unreachable, &state)
+            return true
+        }
+        for (shard, requests) in zip(node.shards, pending) { shard.executor.execute { requests.tellUnreachable(id) } }
+        if isNew { probeLater(id) }
+    }
+
+    /// No request goes to an unreachable node, so empty writes find out when it is back.
+    private func probeLater(_ id: NodeID) {
+        node.shards[0].executor.schedule(after: Self.probeInterval) { [self] in
+            guard isUnreachable(id) else { return }
+            let body = WriteRequest(timeout: options.writeTimeout / 1000, mutation: []).bytes
+            send(InternodeMessage(.write, epoch: 0, body: body), to: id, view)
+            probeLater(id)
+        }
+    }
+
+    private func noteMessage(from address: NodeAddress) {
+        state.withLock { if let id = $0.view.node(at: address), $0.suspects[id] != nil { suspect(id, nil, &$0) } }
+    }
+
+    private func suspect(_ id: NodeID, _ suspicion: Suspicion?, _ state: inout State) {
+        if state.suspects[id] == .unreachable || suspicion == .unreachable { changeCount.add(1, ordering: .releasing) }
+        state.suspects[id] = suspicion
+        hasSuspects.store(!state.suspects.isEmpty, ordering: .relaxed)
     }
 
     // MARK: Requests
@@ -264,6 +337,7 @@ package final class Coordinator: Sendable {
         }
         PaxosDriver(
             operation,
+            in: keyspace,
             replicas: replicas(of: token, placement, in: view),
             view: view,
             factors: placement.factors,
@@ -325,6 +399,7 @@ package final class Coordinator: Sendable {
         var reader = ByteReader(bytes)
         // A peer of another version, or none of ours: what it wants can't be known.
         guard let header = try? InternodeMessage.Header(from: &reader) else { return }
+        if hasSuspects.load(ordering: .relaxed) { noteMessage(from: address) }
         let body = bytes.dropFirst(reader.offset)
         if !answersAtOnce(header, body, from: address) { receive(InternodeMessage(header, body: body), from: address) }
     }

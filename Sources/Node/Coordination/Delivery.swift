@@ -13,7 +13,7 @@ final class Delivery: @unchecked Sendable {  // Owner: the shard's executor.
     /// How many have it.
     private var count = 0
     private var failure: RequestFailure?
-    private var hasRestarted = false
+    private var restarts = 0
     private var isOver = false
     /// After so many nanoseconds one is enough; nil if all are waited for.
     private let patience: UInt64?
@@ -58,7 +58,9 @@ final class Delivery: @unchecked Sendable {  // Owner: the shard's executor.
             switch event {
             case .slow:
                 isLate = true
+                for id in missing { coordinator.noteSilent(id) }
                 if count > 0 { end() }
+            case .unreachable(let id): finish(id, .unreachable)
             case .timeout:
                 let silent = missing.map(\.description).sorted().joined(separator: ", ")
                 failure = RequestFailure(.timeout, "no answer from \(silent)")
@@ -66,7 +68,7 @@ final class Delivery: @unchecked Sendable {  // Owner: the shard's executor.
             case .answer(let message, let address):
                 guard let id = view.node(at: address) else { return }
                 let failure = message.kind == .writeAnswer ? nil : RequestFailure(answer: message)
-                if failure?.reason == .staleEpoch, !hasRestarted { return restart(message, address) }
+                if failure?.reason == .staleEpoch, restarts < Coordinator.restartsMax { return restart(message, address) }
                 finish(id, failure)
             }
         }
@@ -82,7 +84,7 @@ final class Delivery: @unchecked Sendable {  // Owner: the shard's executor.
 
     /// When this node has heard where rows are now, has others chosen, or sends it once more to those that haven't confirmed it.
     private func restart(_ answer: InternodeMessage, _ address: NodeAddress) {
-        hasRestarted = true
+        restarts += 1
         requests.remove(number)
         coordinator.retry(answer, from: address, owner: owner) { [self] in
             if let onMoved { onMoved() } else { start() }

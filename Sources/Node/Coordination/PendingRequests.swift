@@ -10,6 +10,8 @@ enum RequestEvent: Sendable {
     case answer(InternodeMessage, from: NodeAddress)
     /// Those that were asked are slower than usual.
     case slow
+    /// A node cannot be reached, and will not answer. Every request hears of it, also one that has not asked this node.
+    case unreachable(NodeID)
     /// The deadline has come. Nothing follows.
     case timeout
 }
@@ -155,6 +157,12 @@ final class PendingRequests: @unchecked Sendable {  // Owner: the shard's execut
     /// Passes an answer on, if the request still waits.
     func answer(_ message: InternodeMessage, from address: NodeAddress) {
         tell(message.request, .answer(message, from: address))
+    }
+
+    /// Tells all requests that a node cannot be reached.
+    func tellUnreachable(_ id: NodeID) {
+        guard entryCount > 0 else { return }
+        for number in entries.compactMap({ $0?.number }).sorted() { tell(number, .unreachable(id)) }
     }
 
     private func tell(_ number: UInt64, _ event: RequestEvent) {

@@ -94,8 +94,15 @@ final class ReadDriver: @unchecked Sendable {  // Owner: the shard's executor.
             // Other reads may leave room for it soon: who asks a node that has just died would wait for it until the deadline.
             guard statistics.maySpeculate(table) else { return requests.remind(number) }
             perform(operation.speculate())
+        case .unreachable(let id):
+            noteAnswer(id, isFailure: true)
+            let failure = ReplicaFailure(id, .unreachable)
+            perform(operation.failed(failure) + operation.repairFailed(failure))
         case .timeout:
-            for (id, _) in asked { statistics.scores.failed(id, at: statistics.now) }
+            for (id, _) in asked {
+                statistics.scores.failed(id, at: statistics.now)
+                coordinator.noteSilent(id)
+            }
             asked = []
             perform(operation.timedOut())
         case .answer(let message, let address):
@@ -265,7 +272,7 @@ final class ReadDriver: @unchecked Sendable {  // Owner: the shard's executor.
     }
 
     private func complete(_ outcome: ReplicaOutcome, _ id: NodeID?) {
-        guard outcome == .success else { return completion(.failure(.outcome(outcome))) }
+        guard outcome == .success else { return completion(.failure(.outcome(outcome.forClient))) }
         statistics.end(table, after: statistics.now - startedAt)
         if var merged {
             merged.nearTime = nearTime

@@ -4,7 +4,7 @@ internal import Cluster
 internal import Environment
 internal import Model
 
-/// Asks several nodes the same, and waits for each of them. This one may be among them for what replicas are asked.
+/// Asks several nodes the same, and waits for each that can be reached. This one may be among them for what replicas are asked.
 final class Round: @unchecked Sendable {  // Owner: the shard's executor.
     typealias Answer = (message: InternodeMessage, address: NodeAddress)
 
@@ -36,11 +36,15 @@ final class Round: @unchecked Sendable {  // Owner: the shard's executor.
     /// - Parameter timeout: in nanoseconds.
     func ask(_ kind: MessageKind, _ body: [UInt8], timeout: UInt64) {
         owner.run { [self] _ in
+            missing = missing.filter { !coordinator.isUnreachable($0) }
             guard !missing.isEmpty else { return done([:]) }
             number = coordinator.pending[owner.index].add(timeout: timeout) { [self] event in
                 switch event {
                 case .slow: break
-                case .timeout: end()
+                case .timeout:
+                    for id in missing { coordinator.noteSilent(id) }
+                    end()
+                case .unreachable(let id): if missing.remove(id) != nil, missing.isEmpty { end() }
                 case .answer(let message, let address):
                     if let id = view.node(at: address) { take((message, address), from: id) }
                 }

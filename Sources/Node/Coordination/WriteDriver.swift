@@ -82,6 +82,7 @@ final class WriteDriver: @unchecked Sendable {  // Owner: the shard's executor.
     private func hear(_ event: RequestEvent) {
         switch event {
         case .slow: break
+        case .unreachable(let id): perform(operation.failed(ReplicaFailure(id, .unreachable)))
         case .timeout: perform(operation.timedOut())
         case .answer(let message, let address):
             guard let id = route.replica(at: address) else { return }
@@ -134,7 +135,7 @@ final class WriteDriver: @unchecked Sendable {  // Owner: the shard's executor.
             switch action {
             case .send(let id): send(to: id)
             case .hint(let id): hint(id)
-            case .complete(let outcome): completion.take()?(outcome)
+            case .complete(let outcome): completion.take()?(outcome.forClient)
             }
         }
         if operation.isOver {
@@ -188,6 +189,8 @@ final class WriteDriver: @unchecked Sendable {  // Owner: the shard's executor.
 }
 
 extension RequestFailure {
+    static let unreachable: RequestFailure = RequestFailure(.nodeDown, "the connection to it was lost")
+
     /// What an answer says that isn't the one that was hoped for.
     init(answer message: InternodeMessage) {
         guard message.kind == .failure, let failure = try? RequestFailure(decoding: message.body) else {
@@ -199,6 +202,14 @@ extension RequestFailure {
 }
 
 extension ReplicaOutcome {
+    /// A request that has only lost its replicas is reported as the timeout that it would have become, which drivers may retry.
+    var forClient: ReplicaOutcome {
+        guard case .failure(let received, let required, let failures, let hasData) = self, !failures.isEmpty,
+            failures.allSatisfy({ $0.failure.reason == .nodeDown })
+        else { return self }
+        return .timeout(received: received, required: required, hasData: hasData)
+    }
+
     /// What is to be said of a write that so many replicas have for certain, and others may have: that nothing was done is no
     /// longer true.
     func begun(by received: Int) -> ReplicaOutcome {

@@ -165,7 +165,7 @@ extension ClusterMember {
 
     private func othersHaveAdopted(_ epoch: UInt64) -> Bool {
         group.metadata.nodes.allSatisfy { other in
-            other.id == id || !other.state.ownsTokens || !coordinator.isAlive(other.id)
+            other.id == id || !other.state.ownsTokens || !coordinator.isReachable(other.id)
                 || adoption.ofOthers[other.id] ?? 0 >= epoch
         }
     }

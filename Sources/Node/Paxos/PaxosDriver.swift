@@ -22,6 +22,10 @@ package struct PaxosOperation: Sendable {
     package let level: Consistency
     /// In nanoseconds.
     package private(set) var timeout: UInt64
+    /// When the client gives up, on the monotonic clock. Commits that are under way outlast it.
+    var deadline: UInt64 = .max
+    /// How many nanoseconds `level` is waited for after the decision; nil for the rest of `timeout`.
+    var commitTimeout: UInt64?
     /// The tables of those `reads` that are not of `table`.
     var otherTables: [TableSchema] = []
     /// Whether the write is abandoned if the table has gained an index since `table`.
@@ -83,7 +87,8 @@ package enum PaxosResult: Sendable {
 final class PaxosDriver: @unchecked Sendable {  // Owner: the shard's executor.
     private let operation: PaxosOperation
     private var proposer: PaxosProposer
-    private let view: ClusterView
+    private var view: ClusterView
+    private let keyspace: String
     private let requests: PendingRequests
     private let coordinator: Coordinator
     private let owner: Shard
@@ -91,8 +96,8 @@ final class PaxosDriver: @unchecked Sendable {  // Owner: the shard's executor.
     /// Begins anew under a later epoch; nil when that was done too often.
     private let restart: (@Sendable () -> Void)?
     /// Those that decide.
-    private let participants: [Replica]
-    private let dead: [NodeID]
+    private var participants: [Replica]
+    private var dead: [NodeID]
     /// In the clock of `PaxosMoment.now`.
     private let deadline: Int64
     private var number: UInt64 = 0
@@ -109,6 +114,7 @@ final class PaxosDriver: @unchecked Sendable {  // Owner: the shard's executor.
 
     init(
         _ operation: PaxosOperation,
+        in keyspace: String,
         replicas: [Replica],
         view: ClusterView,
         factors: ReplicationFactors,
@@ -119,21 +125,41 @@ final class PaxosDriver: @unchecked Sendable {  // Owner: the shard's executor.
         completion: @escaping @Sendable (PaxosResult) -> Void
     ) {
         self.restart = restart
+        self.keyspace = keyspace
         self.operation = operation
         self.view = view
         self.requests = requests
         self.coordinator = coordinator
         self.owner = owner
         self.completion = completion
-        let isLocal = operation.serial == .localSerial
-        let participants = replicas.filter { !isLocal || $0.dataCenter == view.localDataCenter }
-        self.participants = participants
+        participants = PaxosDriver.participants(among: replicas, operation, view)
         dead = replicas.filter { !$0.isAlive }.map(\.id)
         let environment = coordinator.node.environment
-        let deadline = Int64(environment.clock.monotonicNanoseconds() / 1000) + Int64(operation.timeout / 1000)
+        let end = Int64(environment.clock.monotonicNanoseconds() / 1000) + Int64(operation.timeout / 1000)
+        let deadline = min(end, Int64(operation.deadline / 1000) + 1)
         self.deadline = deadline
+        let request = PaxosDriver.request(for: operation, replicas, factors, view, deadline: deadline, environment.clock)
+        var settings = PaxosProposer.Settings()
+        settings.expectsLargeValues = operation.table.collection != nil || operation.reads.count > 256
+        proposer = PaxosProposer(request, seed: environment.random.next(), settings: settings)
+        proposer.silent = coordinator.silentNodes
+    }
+
+    private static func participants(among replicas: [Replica], _ operation: PaxosOperation, _ view: ClusterView) -> [Replica] {
+        operation.serial == .localSerial ? replicas.filter { $0.dataCenter == view.localDataCenter } : replicas
+    }
+
+    private static func request(
+        for operation: PaxosOperation,
+        _ replicas: [Replica],
+        _ factors: ReplicationFactors,
+        _ view: ClusterView,
+        deadline: Int64,
+        _ clock: any Clock
+    ) -> PaxosProposer.Request {
+        let participants = participants(among: replicas, operation, view)
         let rule = ConsistencyRule(operation.level, factors, localDataCenter: view.localDataCenter)
-        let request = PaxosProposer.Request(
+        var request = PaxosProposer.Request(
             participants: participants.map(\.id),
             majority: participants.count { !$0.isPending } / 2 + 1 + participants.count(where: \.isPending),
             pending: participants.filter(\.isPending).map(\.id),
@@ -142,14 +168,10 @@ final class PaxosDriver: @unchecked Sendable {  // Owner: the shard's executor.
             commitNeeds: operation.decide == nil ? [] : PaxosDriver.needs(rule, replicas),
             isRead: operation.decide == nil,
             deadline: deadline,
-            floor: PaxosStore.floor(
-                of: operation.table,
-                now: environment.clock.secondsSinceEpoch()
-            )
+            floor: PaxosStore.floor(of: operation.table, now: clock.secondsSinceEpoch())
         )
-        var settings = PaxosProposer.Settings()
-        settings.expectsLargeValues = operation.table.collection != nil || operation.reads.count > 256
-        proposer = PaxosProposer(request, seed: environment.random.next(), settings: settings)
+        request.commitTimeout = operation.commitTimeout.map { Int64($0 / 1000) }
+        return request
     }
 
     /// The commits that a level asks for.
@@ -189,7 +211,10 @@ final class PaxosDriver: @unchecked Sendable {  // Owner: the shard's executor.
             // An earlier one has taken its place.
             guard !isOver, wakeAt == wake else { return }
             wakeAt = .max
-            perform(proposer.tick(at: moment))
+            let wasSilent = proposer.silent
+            let actions = proposer.tick(at: moment)
+            for id in proposer.silent where !wasSilent.contains(id) { coordinator.noteSilent(id) }
+            perform(actions)
         }
     }
 
@@ -197,6 +222,10 @@ final class PaxosDriver: @unchecked Sendable {  // Owner: the shard's executor.
         switch event {
         case .slow: break
         case .timeout: hintUnconfirmed()
+        case .unreachable(let id):
+            guard !isOver else { return }
+            if proposer.isCommitTarget(id) { dead.append(id) }
+            perform(proposer.lose(id, at: moment))
         case .answer(let message, let address):
             guard let id = view.node(at: address) else { return }
             if message.kind == .paxosAnswer, let answer = try? PaxosAnswer(decoding: message.body) {
@@ -211,8 +240,32 @@ final class PaxosDriver: @unchecked Sendable {  // Owner: the shard's executor.
             if let restart = takeRestart(after: failure) {
                 return coordinator.retry(message, from: address, owner: owner, restart)
             }
+            if failure.reason == .staleEpoch, !isOver {
+                return coordinator.retry(message, from: address, owner: owner) { [self] in
+                    follow(to: message.epoch, after: ReplicaFailure(id, failure))
+                }
+            }
             perform(proposer.failed(ReplicaFailure(id, failure), at: moment))
         }
+    }
+
+    /// Continues with the current replicas, since one that is at `epoch` has refused a round.
+    private func follow(to epoch: UInt64, after refusal: ReplicaFailure) {
+        // Several replicas refuse the same round.
+        guard !isOver, view.epoch < epoch else { return }
+        let latest = coordinator.view
+        guard latest.epoch > view.epoch else { return perform(proposer.failed(refusal, at: moment)) }
+        // A lone node writes without Paxos, and would not see this write.
+        let ownerCount = latest.nodes.count { $0.state.ownsTokens || $0.state.isUnderWay }
+        guard ownerCount > 1, let placement = latest.placement(of: keyspace) else { return perform(proposer.giveUp()) }
+        let replicas = coordinator.replicas(of: operation.partition.withView { Key.token(of: $0) }, placement, in: latest)
+        let distance = latest.epoch - view.epoch
+        view = latest
+        participants = PaxosDriver.participants(among: replicas, operation, latest)
+        dead = replicas.filter { !$0.isAlive }.map(\.id)
+        let clock = coordinator.node.environment.clock
+        let request = PaxosDriver.request(for: operation, replicas, placement.factors, latest, deadline: deadline, clock)
+        perform(proposer.reconfigure(request, distance: distance, at: moment))
     }
 
     /// How to begin anew, if a failure asks for that: the replicas may be others now. Not after a value was proposed, which
@@ -292,13 +345,14 @@ final class PaxosDriver: @unchecked Sendable {  // Owner: the shard's executor.
     }
 
     private func sendHere(_ message: PaxosMessage) {
-        let id = view.local
-        coordinator.replica.paxos(message, RequestTerms(epoch: view.epoch)) { [self] result in
+        let (id, epoch) = (view.local, view.epoch)
+        coordinator.replica.paxos(message, RequestTerms(epoch: epoch)) { [self] result in
             owner.executor.execute { [self] in
                 switch result {
                 case .success(let answer): hear(answer, from: id)
                 case .failure(let failure):
                     if let restart = takeRestart(after: failure) { return restart() }
+                    if failure.reason == .staleEpoch { return follow(to: epoch + 1, after: ReplicaFailure(id, failure)) }
                     // A hint for this node itself would take what room is left on its disk.
                     if failure.reason == .diskFull, case .commit(let vote) = message.request { settle(vote.ballot, at: id) }
                     perform(proposer.failed(ReplicaFailure(id, failure), at: moment))

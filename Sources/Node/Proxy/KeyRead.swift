@@ -81,7 +81,7 @@ struct KeyRead: Sendable {
         on shard: Shard,
         done: @escaping @Sendable (Result<MergedAnswers, ProxyError>) -> Void
     ) {
-        let timeout = coordinator.options.readTimeout
+        let timeout = proxy.limit(coordinator.options.readTimeout)
         let request = ReadRequest(row: key, of: table, now: proxy.node.environment.clock.secondsSinceEpoch(), timeout: timeout)
         guard level.isSerial else {
             let token = key.withView { Key.token(of: $0) }

@@ -45,6 +45,8 @@ package struct UpdateOptions: Sendable {
     package var serial = Consistency.serial
     /// How many replicas must have applied a write before it is reported.
     package var commit = Consistency.quorum
+    /// How many nanoseconds `commit` is waited for once a write is decided; nil for as long as the update may take.
+    package var commitTimeout: UInt64?
     /// On a lone node, waits for the sync even if `commitlog_sync` is periodic.
     package var durable = false
     /// Refuses an update with `ProxyError.staleSchema` if its table has gained an index since it was planned.

@@ -42,6 +42,7 @@ final class PaxosUpdate<Update: PartitionUpdate>: @unchecked Sendable {  // Owne
 
     private let update: Update
     private let options: UpdateOptions
+    private let proxy: StorageProxy
     private let coordinator: Coordinator
     private let shard: Shard
     private let completion: @Sendable (Update.Outcome) -> Void
@@ -49,16 +50,20 @@ final class PaxosUpdate<Update: PartitionUpdate>: @unchecked Sendable {  // Owne
     /// The values of the decisions to write, by ballot time: a proposal may win after a later one was made.
     private var proposals: [(time: Int64, value: Update.Value)] = []
     private var committedTime: Int64?
+    /// Whether it waits behind other updates, and its caller has no answer yet.
+    private var isQueued: Bool = false
 
     init(
         _ update: Update,
         options: UpdateOptions,
+        proxy: StorageProxy,
         coordinator: Coordinator,
         shard: Shard,
         completion: @escaping @Sendable (Update.Outcome) -> Void
     ) {
         self.update = update
         self.options = options
+        self.proxy = proxy
         self.coordinator = coordinator
         self.shard = shard
         self.completion = completion
@@ -71,13 +76,26 @@ final class PaxosUpdate<Update: PartitionUpdate>: @unchecked Sendable {  // Owne
         guard options.queues else { return perform() }
         let deadline = clock.monotonicNanoseconds() + Self.queueTimeout
         let isFirst = shard.paxosQueues.enter(partition) { [self] in
+            guard isQueued else { return leaveQueue() }
+            isQueued = false
             guard clock.monotonicNanoseconds() >= deadline else { return perform() }
             finish(.failure(update.failure(.overloaded("too many writes to one key are waiting; nothing was written, try again"))))
         }
-        if isFirst { perform() }
+        if isFirst { return perform() }
+        isQueued = true
+        guard proxy.deadline < deadline else { return }
+        shard.executor.schedule(after: proxy.limit(Self.queueTimeout)) { [self] in
+            guard isQueued else { return }
+            isQueued = false
+            completion(notStarted)
+        }
     }
 
+    /// The outcome if the deadline passes before the first round.
+    private var notStarted: Update.Outcome { .failure(update.failure(.paxos(.timeout(received: 0, required: 1, contended: 0)))) }
+
     private func perform() {
+        guard proxy.deadline == .max || clock.monotonicNanoseconds() < proxy.deadline else { return finish(notStarted) }
         let rows: [RowKey]
         do throws(Update.Failure) {
             rows = try update.rowKeys().sorted { $0.key.lexicographicallyPrecedes($1.key) }
@@ -104,6 +122,8 @@ final class PaxosUpdate<Update: PartitionUpdate>: @unchecked Sendable {  // Owne
             decide(.answers(answers, to: reads), at: time)
         }
         operation.otherTables = rows.map(\.table).filter { $0.storageID != update.table.storageID }
+        operation.deadline = proxy.deadline
+        operation.commitTimeout = options.commitTimeout
         operation.fencesIndexes = options.fencesIndexes
         operation.onCommit = { [self] in committedTime = $0 }
         coordinator.perform(operation, in: update.table.keyspace, owner: shard) { [self] in finish(outcome(of: $0)) }
@@ -147,7 +167,11 @@ final class PaxosUpdate<Update: PartitionUpdate>: @unchecked Sendable {  // Owne
     }
 
     private func finish(_ outcome: Update.Outcome) {
-        if options.queues, let next = shard.paxosQueues.leave(partition) { shard.executor.execute(next) }
+        if options.queues { leaveQueue() }
         completion(outcome)
+    }
+
+    private func leaveQueue() {
+        if let next = shard.paxosQueues.leave(partition) { shard.executor.execute(next) }
     }
 }

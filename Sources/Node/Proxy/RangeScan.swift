@@ -109,7 +109,7 @@ final class RangeScan: @unchecked Sendable {  // Owner: the shard's executor.
         shard.scanTurns.run { [self] in
             guard let coordinator = proxy.coordinator(of: request.table.keyspace, on: shard) else { return readLocally(shard) }
             guard !request.program.isEmpty else { return readReplicas(coordinator, on: shard) }
-            CoordinatedFold(scan: request, now: now, coordinator: coordinator, owner: shard).start { [self] outcome in
+            CoordinatedFold(scan: request, now: now, proxy: proxy, coordinator: coordinator, owner: shard).start { [self] outcome in
                 if case .page(let folded) = outcome { return completion(.success(folded)) }
                 if case .refused = outcome { page.isProgramRefused = true }
                 readReplicas(coordinator, on: shard)
@@ -150,7 +150,7 @@ final class RangeScan: @unchecked Sendable {  // Owner: the shard's executor.
             bytesMax: request.bytesMax,
             workMax: request.examinedMax,
             now: now,
-            timeout: coordinator.options.rangeTimeout / 1000
+            timeout: proxy.limit(coordinator.options.rangeTimeout) / 1000
         )
         let table = request.table
         coordinator.read(read, of: table, token: token, in: table.keyspace, request.level, owner: shard) { [self] result in

@@ -26,6 +26,7 @@ struct ReplicaCover: Sendable {
         guard let placement = view.placement(of: table.keyspace) else { throw .tableDropped }
         let rule: ConsistencyRule = ConsistencyRule(level, placement.factors, localDataCenter: view.localDataCenter)
         required = rule.required
+        let slow: [NodeID] = slow + coordinator.silentNodes
         for part in placement.map.ranges where isWanted(part.range) {
             let replicas = coordinator.replicas(of: part.range.last, placement, in: view, coordinator.statistics[owner.index])
             let usable = replicas.filter { $0.isAlive && !$0.isPending && rule.counts($0.dataCenter) && !excluded.contains($0.id) }

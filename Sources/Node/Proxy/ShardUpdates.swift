@@ -52,8 +52,16 @@ final class ShardUpdates<Update: PartitionUpdate>: Sendable {
 
     func start(_ indices: ArraySlice<Int>) {
         if let coordinator {
+            let current: Collected<UpdateOptions> = Collected(options)
             return batch.runConcurrently(indices, on: shard) { [self] index, done in
-                PaxosUpdate(updates[index], options: options, coordinator: coordinator, shard: shard, completion: done).start()
+                PaxosUpdate(updates[index], options: current.value, proxy: proxy, coordinator: coordinator, shard: shard) {
+                    outcome in
+                    // The batch has missed its level already, and must not wait for the same replica again and again.
+                    if case .success(let result) = outcome, result.unconfirmed != nil, self.options.commit == .all {
+                        current.change { $0.commit = .quorum }
+                    }
+                    done(outcome)
+                }.start()
             }
         }
         // The store cannot delay a write that must follow its read, so backpressure is applied before the read.

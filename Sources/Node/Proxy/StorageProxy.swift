@@ -12,6 +12,15 @@ internal import Storage
 /// The async forms resume on the task's preferred executor.
 package struct StorageProxy: Sendable {
     let node: Node
+    /// When waits for replicas end with a timeout, on the monotonic clock. The coordinator's own timeouts apply too.
+    package var deadline: UInt64 = .max
+
+    /// A timeout in nanoseconds, shortened so that it ends just after the deadline.
+    func limit(_ timeout: UInt64) -> UInt64 {
+        guard deadline < .max else { return timeout }
+        // Messages round it down to microseconds.
+        return min(timeout, deadline - min(deadline, node.environment.clock.monotonicNanoseconds()) + 1000)
+    }
 
     /// The coordinator for a keyspace; nil if this node's store alone has its rows.
     ///

@@ -14,10 +14,10 @@ extension StorageProxy {
     package func settleWrites(to table: TableSchema) async throws(ProxyError) {
         guard let coordinator = node.coordinator, !coordinator.view.isAlone else { return }
         let members = coordinator.view.nodes.filter { $0.state.ownsTokens || $0.state.isUnderWay }.map(\.id)
-        let aliveCount = members.count { coordinator.isAlive($0) }
+        let aliveCount = members.count { coordinator.isReachable($0) }
         guard aliveCount == members.count else { throw .paxos(.unavailable(required: members.count, alive: aliveCount)) }
         for member in members {
-            var search = UndecidedWrites(table: table, member: member, coordinator: coordinator)
+            var search = UndecidedWrites(table: table, member: member, proxy: self, coordinator: coordinator)
             while let partitions = try await search.next() {
                 _ = try await read(partitions.map { $0 + [Key.clustered, Key.endRow] }, of: table, at: .serial)
             }
@@ -26,9 +26,10 @@ extension StorageProxy {
 }
 
 /// Searches one node's Paxos states for the partitions of a table that have an unfinished proposal.
-private struct UndecidedWrites {
+private struct UndecidedWrites: Sendable {
     let table: TableSchema
     let member: NodeID
+    let proxy: StorageProxy
     let coordinator: Coordinator
     /// The first key of `system.paxos` that has not been searched; nil at the end.
     var lower: [UInt8]? = KeyBounds(TokenRange(.min, .max)).lower
@@ -68,10 +69,18 @@ private struct UndecidedWrites {
     /// The request carries this node's epoch, so the member answers only once it has the schema, and with it the fence.
     private func ask(_ request: ReadRequest) async -> InternodeMessage? {
         await withUnsafeContinuation { continuation in
-            let round = Round(of: [member], coordinator.view, coordinator, owner: coordinator.node.shards[0]) { [member] answers in
-                continuation.resume(returning: answers[member]?.message)
-            }
-            round.ask(.read, request.bytes, timeout: coordinator.options.rangeTimeout)
+            ask(request, restarts: 0) { continuation.resume(returning: $0) }
         }
+    }
+
+    private func ask(_ request: ReadRequest, restarts: Int, done: @escaping @Sendable (InternodeMessage?) -> Void) {
+        let owner: Shard = coordinator.node.shards[0]
+        let round = Round(of: [member], coordinator.view, coordinator, owner: owner) { answers in
+            guard let (message, address) = answers[member], RequestFailure(answer: message).reason == .staleEpoch,
+                restarts < Coordinator.restartsMax
+            else { return done(answers[member]?.message) }
+            coordinator.retry(message, from: address, owner: owner) { ask(request, restarts: restarts + 1, done: done) }
+        }
+        round.ask(.read, request.bytes, timeout: proxy.limit(coordinator.options.rangeTimeout))
     }
 }

@@ -108,7 +108,7 @@ final class SSTableFetch: @unchecked Sendable {  // Owner: `owner`; a background
         }
         request = requests.add(timeout: coordinator.options.rangeTimeout) { [self] event in
             switch event {
-            case .slow: break
+            case .slow, .unreachable: break
             case .timeout: again(RequestFailure(.timeout, "it doesn't answer"))
             case .answer(let message, let address):
                 guard view.node(at: address) == job.part.source else { return }

@@ -25,7 +25,7 @@ package final class Machine {
     let world: World
     private let settings: Settings
     private var random: SplitMix64
-    private var lives = 0
+    private(set) var lives = 0
 
     /// The life of the process that runs; nil while none does.
     package private(set) var life: Life?

@@ -97,6 +97,13 @@ package final class SimulatedNetwork {
     }
 
     private func deliver(_ message: [UInt8], from sender: Machine, to receiver: Machine) {
+        // After every other stop the host refuses connections, as when only the process has died.
+        if receiver.endpoint == nil, !receiver.lives.isMultiple(of: 2), isOpen(from: receiver.index, to: sender.index),
+            let handler = sender.endpoint?.unreachableHandler
+        {
+            let address = receiver.address
+            sender.take { handler(address) }
+        }
         // A way that was cut while the message was under way, or a machine that is off.
         guard isOpen(from: sender.index, to: receiver.index), !isMissed(message, by: receiver),
             let handler = receiver.endpoint?.handler
@@ -160,6 +167,7 @@ package final class SimulatedNetwork {
 package final class SimulatedEndpoint: Network, @unchecked Sendable {  // Owner: the world's thread.
     package let address: NodeAddress
     fileprivate private(set) var handler: (@Sendable (NodeAddress, [UInt8]) -> Void)?
+    fileprivate private(set) var unreachableHandler: (@Sendable (NodeAddress) -> Void)?
     private let machine: Machine
     private let life: Life
     private unowned let network: SimulatedNetwork
@@ -182,6 +190,8 @@ package final class SimulatedEndpoint: Network, @unchecked Sendable {  // Owner:
     ) {
         self.handler = handler
     }
+
+    package func onUnreachable(_ handler: @escaping @Sendable (NodeAddress) -> Void) { unreachableHandler = handler }
 }
 
 extension SplitMix64 {

@@ -49,6 +49,7 @@ package final class InternodeNetwork: Network {
     /// The incoming connections that have not greeted yet.
     let handshakes: IdleChannels = IdleChannels()
     private let handler = Mutex<Handler?>(nil)
+    private let unreachableHandler: Mutex<(@Sendable (NodeAddress) -> Void)?> = Mutex(nil)
     private let notices: RareNotices
 
     /// In a structure of its own: a bare closure gets another wrapping each time that the lock gives it out.
@@ -137,6 +138,15 @@ package final class InternodeNetwork: Network {
         self.handler.withLock { $0 = Handler(call: handler) }
     }
 
+    package func onUnreachable(_ handler: @escaping @Sendable (NodeAddress) -> Void) {
+        unreachableHandler.withLock { $0 = handler }
+    }
+
+    /// Whether anybody wants to know of peers that cannot be reached.
+    var isWatched: Bool { unreachableHandler.withLock { $0 != nil } }
+
+    func noteUnreachable(_ peer: NodeAddress) { unreachableHandler.withLock { $0 }?(peer) }
+
     /// What a connection from a loop begins with.
     func hello(from loop: any EventLoop) -> InternodeHello {
         let shard = peers.firstIndex { $0.loop === loop }.map { InternodeHello.Shard(index: $0, count: peers.count) }
@@ -177,6 +187,7 @@ package final class InternodeNetwork: Network {
     /// Stops listening and closes all connections.
     package func shutdown() async {
         handler.withLock { $0 = nil }
+        unreachableHandler.withLock { $0 = nil }
         await listener.withLock { $0.take() }?.close()
         for table in peers {
             try? await table.loop.submit { table.closeAll() }.get()

@@ -12,8 +12,8 @@ internal import NIOSSL
 ///     idle ──send──> connecting ──welcome──> open ──lost──> idle
 ///                        └── refused or unreachable ──> waiting ──delay, or the peer's greeting──> idle
 ///
-/// Messages wait while it connects, as far as there is room, and are dropped when that fails: whoever sent
-/// them goes by their deadlines. What one turn of the loop sends leaves in one write.
+/// Messages wait while it connects, as far as there is room, and are dropped when that fails, which the network reports
+/// (`onUnreachable`). What one turn of the loop sends leaves in one write.
 final class PeerConnection: @unchecked Sendable {  // Owner: the loop.
     private enum State {
         case idle
@@ -147,9 +147,10 @@ final class PeerConnection: @unchecked Sendable {  // Owner: the loop.
         switch state {
         case .closed, .waiting, .idle: return
         case .open:
-            // It may be there again at once: the next message tries.
             state = .idle
             queue.removeAll(keepingAtMost: Self.keptCapacity)
+            // Only another attempt tells a lost connection from a lost node, for which requests must not wait.
+            if network.isWatched { connect() }
             return
         case .connecting: break
         }
@@ -160,6 +161,7 @@ final class PeerConnection: @unchecked Sendable {  // Owner: the loop.
         state = .waiting(loop.scheduleTask(in: .nanoseconds(Int64(clamping: delay))) { [self] in endDelay() })
         queue.removeAll(keepingAtMost: Self.keptCapacity)
         delay = min(delay * 2, network.settings.reconnectDelays.upperBound)
+        network.noteUnreachable(peer)
     }
 
     /// Lets the next message try to connect, if that was put off.

@@ -613,9 +613,10 @@ import Testing
         try test.change(owners: [3, 1, 2, 4], epoch: 11)
         let refusal = RequestFailure(.staleEpoch, "said by the test").bytes
         test.give(InternodeMessage(.failure, request: first.request, epoch: 11, body: refusal), from: 2)
-        #expect(test.network.takeSent().isEmpty)
-        test.node.advance(seconds: 2)
-        #expect(outcomes.value == [.unknown(received: 0, required: 1)])
+        let vote = PaxosVote(ballot: ballot, value: PaxosValue(origin: ballot, bytes: TestCoordinator.insert(1)))
+        let asked = try agree(test, [3]) { _, _ in PaxosPromise(committed: vote) }
+        #expect(asked.count == 2 && asked.last?.request == .commit(vote))
+        #expect(outcomes.value == [.applied])
     }
 
     /// Node 4 stands in one data center, and all others in another, where those of `near` have the partition.

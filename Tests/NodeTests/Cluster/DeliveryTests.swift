@@ -68,7 +68,7 @@ import Testing
         #expect((quick.value + slow.value).count == 2)
     }
 
-    @Test func whatIsRefusedAsStaleIsSentOnceMore() throws {
+    @Test func whatIsRefusedAsStaleIsSentAgain() throws {
         let test = try TestCoordinator(replicas: 1, owners: [1, 2, 3, 4])
         let results = deliver(test, to: [2])
         let first = try #require(test.sentLast(to: 2))
@@ -78,7 +78,7 @@ import Testing
         let second = try #require(test.sentLast(to: 2))
         #expect(second != first)
         #expect(results.value.isEmpty)
-        try answer(test, 2, stale)
+        for _ in 0..<Coordinator.restartsMax { try answer(test, 2, stale) }
         #expect(results.value == [Result(count: 0, failure: "said by the test")])
     }
 

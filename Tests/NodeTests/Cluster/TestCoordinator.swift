@@ -17,6 +17,7 @@ final class RecordingNetwork: Network {
     private struct State {
         var sent: [(peer: NodeAddress, message: InternodeMessage)] = []
         var handler: (@Sendable (NodeAddress, [UInt8]) -> Void)?
+        var unreachableHandler: (@Sendable (NodeAddress) -> Void)?
     }
 
     init(_ address: NodeAddress) { self.address = address }
@@ -29,6 +30,12 @@ final class RecordingNetwork: Network {
     func receive(_ handler: @escaping @Sendable (NodeAddress, [UInt8]) -> Void) {
         state.withLock { $0.handler = handler }
     }
+
+    func onUnreachable(_ handler: @escaping @Sendable (NodeAddress) -> Void) {
+        state.withLock { $0.unreachableHandler = handler }
+    }
+
+    func failToConnect(to peer: NodeAddress) { state.withLock { $0.unreachableHandler }?(peer) }
 
     func give(_ message: InternodeMessage, from peer: NodeAddress) {
         state.withLock { $0.handler }?(peer, message.bytes)
@@ -129,7 +136,10 @@ final class TestCoordinator {
     }
 
     /// The network would hold the coordinator.
-    deinit { network.receive { _, _ in } }
+    deinit {
+        network.receive { _, _ in }
+        network.onUnreachable { _ in }
+    }
 
     /// The nodes own tokens in another order from an epoch on, and some none.
     ///
@@ -253,6 +263,12 @@ final class TestCoordinator {
     /// Gives a message of a node's and lets this one work on it.
     func give(_ message: InternodeMessage, from number: Int) {
         network.give(message, from: Self.address(number))
+        node.drain()
+    }
+
+    /// An attempt to connect to a node fails.
+    func lose(_ number: Int) {
+        network.failToConnect(to: Self.address(number))
         node.drain()
     }
 

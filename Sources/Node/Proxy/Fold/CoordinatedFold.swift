@@ -26,6 +26,7 @@ struct CoordinatedFold: Sendable {
     let scan: ScanRequest
     /// In seconds since 1970.
     let now: Int64
+    let proxy: StorageProxy
     let coordinator: Coordinator
     let owner: Shard
 
@@ -74,7 +75,7 @@ struct CoordinatedFold: Sendable {
         _ view: ClusterView,
         done: @escaping @Sendable ([FoldAnswer]?) -> Void
     ) {
-        let timeout: UInt64 = min(Self.patience, coordinator.options.rangeTimeout)
+        let timeout: UInt64 = proxy.limit(min(Self.patience, coordinator.options.rangeTimeout))
         let request: FoldRequest = FoldRequest(
             timeout: timeout / 1000,
             now: now,

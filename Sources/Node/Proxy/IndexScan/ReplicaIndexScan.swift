@@ -20,6 +20,7 @@ final class ReplicaIndexScan: @unchecked Sendable {  // Owner: the shard's execu
     private let scan: OrderedScan
     private let table: TableSchema
     private let level: Consistency
+    private let proxy: StorageProxy
     private let coordinator: Coordinator
     private let owner: Shard
     private let completion: Completion
@@ -36,6 +37,7 @@ final class ReplicaIndexScan: @unchecked Sendable {  // Owner: the shard's execu
         _ scan: OrderedScan,
         of table: TableSchema,
         at level: Consistency,
+        _ proxy: StorageProxy,
         _ coordinator: Coordinator,
         owner: Shard,
         completion: @escaping Completion
@@ -43,12 +45,13 @@ final class ReplicaIndexScan: @unchecked Sendable {  // Owner: the shard's execu
         self.scan = scan
         self.table = table
         self.level = level
+        self.proxy = proxy
         self.coordinator = coordinator
         self.owner = owner
         self.completion = completion
         let clock = coordinator.node.environment.clock
         now = clock.secondsSinceEpoch()
-        deadline = clock.monotonicNanoseconds() + coordinator.options.rangeTimeout
+        deadline = clock.monotonicNanoseconds() + proxy.limit(coordinator.options.rangeTimeout)
     }
 
     private var timeLeft: UInt64 { deadline - min(deadline, coordinator.node.environment.clock.monotonicNanoseconds()) }
@@ -124,7 +127,7 @@ final class ReplicaIndexScan: @unchecked Sendable {  // Owner: the shard's execu
             }
         }
         guard pages.count < plan.nodes.count else {
-            let merge = ReplicaPageMerge(scan: scan, table: table, level: level, now: now, node: coordinator.node)
+            let merge = ReplicaPageMerge(scan: scan, table: table, level: level, now: now, proxy: proxy)
             return merge.settle(pages, replicaCount: plan.required, completion: completion)
         }
         guard timeLeft == 0 else { return start() }

@@ -14,7 +14,9 @@ struct ReplicaPageMerge: Sendable {
     let level: Consistency
     /// In seconds since 1970.
     let now: Int64
-    let node: Node
+    let proxy: StorageProxy
+
+    private var node: Node { proxy.node }
 
     /// Merges the pages; `replicaCount` nodes were asked for each token.
     func settle(_ pages: [IndexPage], replicaCount: Int, completion: @escaping ReplicaIndexScan.Completion) {
@@ -37,7 +39,7 @@ struct ReplicaPageMerge: Sendable {
         }
         guard !differing.isEmpty else { return completion(.success(finished(page))) }
         let keys = differing.sorted { $0.lexicographicallyPrecedes($1) }
-        node.proxy.read(keys, of: table, at: level) { [page] result in
+        proxy.read(keys, of: table, at: level) { [page] result in
             completion(result.flatMap { add(Array(zip(keys, $0)), to: page, index) })
         }
     }

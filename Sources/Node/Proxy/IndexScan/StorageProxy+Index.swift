@@ -25,7 +25,7 @@ extension StorageProxy {
                 let local = LocalIndexScan(scan: scan, storageID: table.storageID, now: now, isDurable: durable)
                 return local.start(on: node, completion: completion)
             }
-            ReplicaIndexScan(scan, of: table, at: level, coordinator, owner: shard, completion: completion).start()
+            ReplicaIndexScan(scan, of: table, at: level, self, coordinator, owner: shard, completion: completion).start()
         }
     }
 

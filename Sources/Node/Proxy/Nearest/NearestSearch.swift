@@ -78,7 +78,7 @@ extension StorageProxy {
             guard let coordinator = coordinator(of: search.table.keyspace, on: shard) else {
                 return LocalNearest(search.query, of: search.table.storageID, on: node, search.isCancelled, completion).start()
             }
-            ReplicaNearest(search, coordinator, owner: shard, completion: completion).start()
+            ReplicaNearest(search, self, coordinator, owner: shard, completion: completion).start()
         }
     }
 

@@ -17,6 +17,7 @@ final class ReplicaNearest: @unchecked Sendable {  // Owner: the shard's executo
 
     private let search: NearestSearch
     private let query: VectorQuery
+    private let proxy: StorageProxy
     private let coordinator: Coordinator
     private let owner: Shard
     private let completion: NearestResult.Completion
@@ -33,13 +34,21 @@ final class ReplicaNearest: @unchecked Sendable {  // Owner: the shard's executo
     private var result: NearestResult = NearestResult()
     private var seen: Set<[UInt8]> = []
 
-    init(_ search: NearestSearch, _ coordinator: Coordinator, owner: Shard, completion: @escaping NearestResult.Completion) {
+    init(
+        _ search: NearestSearch,
+        _ proxy: StorageProxy,
+        _ coordinator: Coordinator,
+        owner: Shard,
+        completion: @escaping NearestResult.Completion
+    ) {
+        self.proxy = proxy
         self.search = search
         self.coordinator = coordinator
         self.owner = owner
         self.completion = completion
         query = search.query
-        deadline = coordinator.node.environment.clock.monotonicNanoseconds() + max(coordinator.options.rangeTimeout, search.timeout)
+        let timeout: UInt64 = proxy.limit(max(coordinator.options.rangeTimeout, search.timeout))
+        deadline = coordinator.node.environment.clock.monotonicNanoseconds() + timeout
         reader = search.table.indexes.first { $0.id == search.request.index }.flatMap {
             VectorReader($0, of: search.table, extractors: coordinator.node.options.store.termExtractors)
         }
@@ -164,7 +173,7 @@ final class ReplicaNearest: @unchecked Sendable {  // Owner: the shard's executo
         }
         let places: [[UInt8]] =
             search.wantsStatics ? keys.map { key in key.withView { Key.partition(of: $0).array } + [Key.staticRow] } : []
-        coordinator.node.proxy.read(keys + places, of: search.table, at: search.level) { [self, keys, rest] outcome in
+        proxy.read(keys + places, of: search.table, at: search.level) { [self, keys, rest] outcome in
             owner.executor.execute { [self] in
                 do throws(ProxyError) {
                     let rows: [[UInt8]?] = try outcome.get()
@@ -185,7 +194,7 @@ final class ReplicaNearest: @unchecked Sendable {  // Owner: the shard's executo
     private func scan(_ ranges: ArraySlice<KeyBounds>, statics: (partition: [UInt8], row: [UInt8])? = nil) {
         if let failure = interruption { return completion(.failure(failure)) }
         guard let range = ranges.first else { return finish() }
-        coordinator.node.proxy.scan(ScanRequest(search.table, at: search.level, bounds: range)) { [self] outcome in
+        proxy.scan(ScanRequest(search.table, at: search.level, bounds: range)) { [self] outcome in
             owner.executor.execute { [self] in
                 do throws(ProxyError) {
                     let page: ScanPage = try outcome.get()
