@@ -19,6 +19,8 @@ final class Operation: Sendable {
     let service: DocumentService
     let readLevel: Consistency
     let commitLevel: Consistency
+    /// How many nanoseconds a decided write waits for `commitLevel`; nil if the client has set no limit.
+    let commitTimeout: UInt64?
     /// Whether a lone node syncs its commit log before it answers, even if `commitlog_sync` is periodic.
     let isDurable: Bool
     let retry: RetryID?
@@ -44,6 +46,7 @@ final class Operation: Sendable {
         timeLimit: UInt64? = nil,
         readLevel: Consistency = .quorum,
         commitLevel: Consistency = .quorum,
+        commitTimeout: UInt64? = nil,
         isDurable: Bool = false,
         retry: RetryID? = nil,
         isWrite: Bool = false,
@@ -56,6 +59,7 @@ final class Operation: Sendable {
         self.service = service
         self.readLevel = isWrite ? .quorum : readLevel
         self.commitLevel = commitLevel
+        self.commitTimeout = commitTimeout
         self.isDurable = isDurable
         self.retry = retry
         self.bypassesValidation = bypassesValidation
@@ -64,7 +68,14 @@ final class Operation: Sendable {
     }
 
     var environment: Environment { service.node.environment }
-    var proxy: StorageProxy { service.node.proxy }
+
+    /// Its waits for replicas end at the operation's deadline.
+    var proxy: StorageProxy {
+        var proxy: StorageProxy = service.node.proxy
+        proxy.deadline = min(deadline.load(ordering: .relaxed), defaultDeadline.load(ordering: .relaxed))
+        return proxy
+    }
+
 
     /// The id of the role that has logged in; nil if logins are off.
     var user: UUID? { permissions?.privileges.principal.login?.id }
@@ -85,9 +96,12 @@ final class Operation: Sendable {
     var writeConcernError: DocumentError? { isWrite ? unconfirmed.withLock { $0 } : nil }
 
     func note(unconfirmed error: ProxyError) {
-        unconfirmed.withLock {
-            $0 = DocumentError(.writeConcernFailed, error.description, details: ["errInfo": ["wtimeout": true]])
-        }
+        let isLate: Bool = service.clock.monotonicNanoseconds() >= deadline.load(ordering: .relaxed)
+        let found: DocumentError =
+            isLate
+            ? DocumentError(.maxTimeMSExpired, "operation exceeded time limit (maxTimeMS); \(error.description)")
+            : DocumentError(.writeConcernFailed, error.description, details: ["errInfo": ["wtimeout": true]])
+        unconfirmed.withLock { $0 = found }
     }
 
     var isKilled: Bool { killed.load(ordering: .relaxed) }

@@ -63,10 +63,11 @@ final class CommandAdmission: Sendable {
             throw DocumentError(error)
         }
         // No timer: it could not fire while a long expression holds the shard.
+        let working: Operation = invocation.working
         if let limit = control.settings.documentTimeLimit, Self.dataCommands.contains(invocation.arguments.owner),
             invocation.maxTime == nil
         {
-            invocation.working.setDefaultDeadline(now + limit)
+            working.setDefaultDeadline(now + limit)
         }
         let ticket: RunningRequests.Ticket = control.running.add(
             invocation,
@@ -85,6 +86,8 @@ final class CommandAdmission: Sendable {
             case .exceededMemoryLimit, .queryExceededMemoryLimitNoDiskUseAllowed: record(.failure(.workLimit), invocation)
             default: record(.inconclusive, invocation)
             }
+            // A wait for replicas that the deadline has ended must not look like a fault on which drivers retry.
+            if error.code == .exceededTimeLimit { try working.checkDeadline() }
             throw error
         }
     }

@@ -9,6 +9,8 @@ internal import Model
 struct WriteConcern: Sendable {
     private(set) var level = Consistency.quorum
     private(set) var isDurable = false
+    /// `wtimeout` in nanoseconds; nil for no limit.
+    private(set) var timeout: UInt64?
     /// What the reply reports as `writeConcernError`; the write is done all the same, as in MongoDB.
     private(set) var unsatisfiable: DocumentError?
 
@@ -23,6 +25,7 @@ struct WriteConcern: Sendable {
         guard document["wtimeout"]?.asClampedInt64 ?? 0 <= Int32.max else {
             throw DocumentError(.failedToParse, "writeConcern.wtimeout must be at most \(Int32.max)")
         }
+        if let milliseconds = document["wtimeout"]?.asClampedInt64, milliseconds > 0 { timeout = UInt64(milliseconds) * 1_000_000 }
         let (w, isJournaled, isSynced) = try (document["w"], concern.flag("j"), concern.flag("fsync"))
         isDurable = isJournaled == true || isSynced == true || w == "majority"
         switch w {

@@ -59,6 +59,7 @@ final class Invocation: Sendable {
             timeLimit: try Self.timeLimit(arguments),
             readLevel: read.level,
             commitLevel: writeConcern.level,
+            commitTimeout: writeConcern.timeout,
             isDurable: writeConcern.isDurable || read.isDurable,
             retry: try Self.retry(arguments, session: session),
             isWrite: command.isWrite,

@@ -65,7 +65,9 @@ extension Operation {
     /// For writes of documents.
     var updateOptions: UpdateOptions {
         var options: UpdateOptions = UpdateOptions()
-        options.commit = commitLevel
+        // A command waits only once for a write concern that is not met.
+        options.commit = commitLevel == .all && writeConcernError != nil ? .quorum : commitLevel
+        options.commitTimeout = commitTimeout
         options.durable = isDurable
         options.fencesIndexes = true
         return options
