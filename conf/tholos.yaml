@@ -99,6 +99,10 @@
 # Values: a duration from 10ms to 10m.
 # cas_contention_timeout: 2s
 
+# How long a member of a cluster that stops or leaves waits for its clients to move to other nodes.
+# Values: a duration from 0ms to 2m.
+# shutdown_quiesce_timeout: 30s
+
 ## Data and memory
 
 # The folder for all data. A relative path starts at the working directory.

@@ -30,6 +30,7 @@ package final class DocumentService: Sendable {
     package let node: Node
     package let settings: DocumentSettings
     package let activity: Activity
+    package let quiesce: Quiesce
     // Parts of the node's environment, which is costly to copy for each request.
     let clock: any Clock
     let random: any RandomSource
@@ -54,7 +55,10 @@ package final class DocumentService: Sendable {
         cursors = CursorRegistry(node.environment, timeout: settings.cursorTimeout)
         workspace = QueryWorkspace(node, settings)
         slowQueries = SlowQueryLog(settings, clock: clock)
-        nextID = Atomic(node.environment.random.next() >> 1)
+        let firstID: UInt64 = node.environment.random.next() >> 1
+        nextID = Atomic(firstID)
+        let seconds: UInt32 = UInt32(truncatingIfNeeded: node.environment.clock.secondsSinceEpoch())
+        quiesce = Quiesce(processID: node.options.isOnItsOwn ? nil : ObjectID(seconds: seconds, rest: firstID))
         // A weak reference makes each strong one dearer, so a lone node does without.
         guard !node.options.isOnItsOwn else { return }
         node.scanPrograms.register { [weak self] program in self.flatMap { DocumentSink.load(program, $0) } }
@@ -82,6 +86,8 @@ package final class DocumentService: Sendable {
             return error.reply(isRetryableWrite: invocation?.operation.retry != nil, isRead: invocation?.isRepeatableRead == true)
         }
     }
+
+    package var hasOpenCursors: Bool { cursors.count > 0 }
 
     package var admissionControl: AdmissionControl { admission.control }
 

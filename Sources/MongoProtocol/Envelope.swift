@@ -7,6 +7,7 @@ package import Bytes
 package struct Envelope: Sendable, Equatable {
     static let checksumFlag: UInt32 = 1
     static let moreToComeFlag: UInt32 = 2
+    static let exhaustAllowedFlag: UInt32 = 1 << 16
 
     package var operation: WireOperation
     package var requestID: Int32
@@ -16,8 +17,10 @@ package struct Envelope: Sendable, Equatable {
     package var compressor: Compressor?
     /// Of OP_MSG: whether it ends with a CRC-32C.
     package var hasChecksum = false
-    /// Of OP_MSG: whether the sender wants no reply.
+    /// Of OP_MSG: whether the sender wants no reply. In a reply: whether another follows without a request.
     package var isMoreToCome = false
+    /// Of OP_MSG: whether the sender accepts several replies.
+    package var isExhaustAllowed = false
 
     package init(_ operation: WireOperation = .message, requestID: Int32, responseTo: Int32 = 0) {
         self.operation = operation
@@ -93,7 +96,8 @@ package struct Envelope: Sendable, Equatable {
     private func appendFixedFields(to writer: inout ByteWriter) {
         switch operation {
         case .message:
-            writer.appendLittleEndian((hasChecksum ? Self.checksumFlag : 0) | (isMoreToCome ? Self.moreToComeFlag : 0))
+            let flags: UInt32 = (hasChecksum ? Self.checksumFlag : 0) | (isMoreToCome ? Self.moreToComeFlag : 0)
+            writer.appendLittleEndian(flags | (isExhaustAllowed ? Self.exhaustAllowedFlag : 0))
             writer.append(0)
         case .query:
             // No flags; the namespace; skip no documents and return one.

@@ -71,12 +71,13 @@ package struct WireMessage: Sendable {
         let start = MessageSize.header + 4
         guard message.count >= start else { throw WireError("an OP_MSG has no flags") }
         let flags = message.loadLittleEndian(MessageSize.header, as: UInt32.self)
-        // The high 16 bits are optional. Among them is exhaustAllowed, which a server need not take up.
+        // The high 16 bits are optional.
         guard flags & 0xFFFF & ~(Envelope.checksumFlag | Envelope.moreToComeFlag) == 0 else {
             throw WireError("an OP_MSG has unknown required flags: 0x\(String(flags & 0xFFFF, radix: 16))")
         }
         envelope.hasChecksum = flags & Envelope.checksumFlag != 0
         envelope.isMoreToCome = flags & Envelope.moreToComeFlag != 0
+        envelope.isExhaustAllowed = flags & Envelope.exhaustAllowedFlag != 0
         guard envelope.hasChecksum else { return message.dropFirst(start) }
         let end = message.count - 4
         var checksum = CRC32C()

@@ -18,7 +18,7 @@ final class CQLConnectionHandler: ChannelDuplexHandler, ServedConnection, @unche
 
     private enum Phase {
         case open
-        /// No more requests are taken; it closes when those in work are answered.
+        /// New requests are refused; it closes when those in work are answered.
         case draining
         /// The last bytes are on their way; what comes in is discarded.
         case closing
@@ -152,7 +152,7 @@ final class CQLConnectionHandler: ChannelDuplexHandler, ServedConnection, @unche
     }
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
-        guard phase == .open else { return }
+        guard phase == .open || phase == .draining else { return }
         let buffer = unwrapInboundIn(data)
         buffer.withUnsafeReadableBytes { decoder.append(ByteView($0)) }
         isInRead = true
@@ -348,7 +348,7 @@ final class CQLConnectionHandler: ChannelDuplexHandler, ServedConnection, @unche
         isProcessing = true
         defer { isProcessing = false }
         handler.requestsCame(on: connection)
-        while phase == .open {
+        while phase == .open || phase == .draining {
             isHeldUp = pauses()
             guard !isHeldUp else { return }
             do throws(ProtocolError) {
@@ -451,6 +451,12 @@ final class CQLConnectionHandler: ChannelDuplexHandler, ServedConnection, @unche
 
     /// Counts a request as being in work; false if it is refused, since too many are.
     private func admit(_ frame: FrameView) -> Bool {
+        guard phase == .open else {
+            // On this error drivers turn to the next node, also with a request that is not idempotent.
+            let error: CQLError = CQLError(.bootstrapping, "this node is closing its client port; send the request to another node")
+            answer(.error(error), stream: frame.header.stream)
+            return false
+        }
         if throwsOnOverload, let overload {
             answer(.error(CQLError(.overloaded, overload)), stream: frame.header.stream)
             return false
@@ -676,9 +682,10 @@ final class CQLConnectionHandler: ChannelDuplexHandler, ServedConnection, @unche
 
     // MARK: The end
 
-    /// Takes no more requests; closes once those in work are answered.
+    /// Refuses new requests; closes once those in work are answered.
     func drain() {
         if phase == .open { phase = .draining }
+        takeArrived()
         flush()
         finishIfDone()
     }

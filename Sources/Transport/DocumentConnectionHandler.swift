@@ -41,6 +41,10 @@ final class DocumentConnectionHandler: ChannelDuplexHandler, ServedConnection, @
     private var running: (task: Task<Void, Never>, expectsReply: Bool)?
     /// The reply of the running command, while it waits for the shard's `ConnectionBatch`.
     private var due: (request: Envelope, reply: Document)?
+    /// Holds the running command back until it fires or is cancelled.
+    private var delayTimer: Scheduled<Void>?
+    /// The command that produces the next reply of a stream, and the envelope that this reply answers.
+    private var successor: (envelope: Envelope, request: CommandRequest)?
     /// The last reply's buffer, which the next one reuses.
     private var outgoing = ByteBuffer()
     private var isInLine = false
@@ -117,6 +121,10 @@ final class DocumentConnectionHandler: ChannelDuplexHandler, ServedConnection, @
     /// Starts the next command if it has arrived and may start; closes if no other can come.
     private func advance() {
         while context != nil, running == nil, isWritable, !isInLine, !isDraining {
+            if let (envelope, request) = successor.take(), !isInputClosed {
+                run(.success(request), in: envelope)
+                break
+            }
             do throws(WireError) {
                 guard let message = try nextMessage() else { break }
                 try start(message)
@@ -181,10 +189,25 @@ final class DocumentConnectionHandler: ChannelDuplexHandler, ServedConnection, @
         if envelope.isMoreToCome, case .failure(let error) = message.content {
             throw WireError("an unacknowledged command is malformed (code \(error.code.number))")
         }
+        run(message.content, in: envelope)
+    }
+
+    private func run(_ content: Result<CommandRequest, DocumentError>, in envelope: Envelope) {
         takenCount += 1
-        let task = Task(executorPreference: executor) { [self] in
-            switch message.content {
-            case .success(let request): complete(envelope, reply: await handler.run(request))
+        var wait: EventLoopFuture<Void>?
+        if case .success(let request) = content, !envelope.isMoreToCome, case let delay = handler.delay(of: request), delay > 0 {
+            delayTimer = eventLoop.scheduleTask(in: .nanoseconds(Int64(clamping: delay))) {}
+            wait = delayTimer?.futureResult
+        }
+        let task = Task(executorPreference: executor) { [self, wait] in
+            if let wait { try? await wait.get() }
+            switch content {
+            case .success(let request):
+                let reply: Document = await handler.run(request)
+                if envelope.isExhaustAllowed, !envelope.isMoreToCome {
+                    successor = handler.successor(of: request, reply: reply).map { (envelope, $0) }
+                }
+                complete(envelope, reply: reply)
             case .failure(let error): complete(envelope, reply: handler.reply(to: error))
             }
         }
@@ -195,7 +218,10 @@ final class DocumentConnectionHandler: ChannelDuplexHandler, ServedConnection, @
     /// Unacknowledged writes run to their end, since their client may leave as soon as it has sent them.
     private func cancelAbandonedCommand() {
         if let running, running.expectsReply { running.task.cancel() }
+        endDelay()
     }
+
+    func endDelay() { delayTimer.take()?.cancel() }
 
     // MARK: Replies
 
@@ -210,7 +236,11 @@ final class DocumentConnectionHandler: ChannelDuplexHandler, ServedConnection, @
         guard let (request, reply) = due.take() else { return }
         giveBackRoom()
         // Writing may close the channel or change its writability; the handlers of both must still see a running command.
-        if !request.isMoreToCome { send(reply, in: request.reply(id: Int32(truncatingIfNeeded: takenCount))) }
+        var envelope: Envelope = request.reply(id: Int32(truncatingIfNeeded: takenCount))
+        envelope.isMoreToCome = successor != nil
+        // Each reply of a stream answers the one before it.
+        successor?.envelope.requestID = envelope.requestID
+        if !request.isMoreToCome { send(reply, in: envelope) }
         running = nil
         if context == nil { release() } else { advance() }
     }
@@ -249,6 +279,7 @@ final class DocumentConnectionHandler: ChannelDuplexHandler, ServedConnection, @
 
     func drain() {
         isDraining = true
+        endDelay()
         advance()
     }
 

@@ -15,6 +15,12 @@ package protocol DocumentRequestHandler: AnyObject, Sendable {
     /// Whether the client must log in and has not done so. It may then send only small messages.
     var isAnonymous: Bool { get }
 
+    /// How many nanoseconds a command waits before it runs, unless `DocumentServer.wake` is called or the connection ends.
+    func delay(of request: CommandRequest) -> UInt64
+
+    /// The command that runs next without a request, if the client accepts several replies; nil if this reply is the last.
+    func successor(of request: CommandRequest, reply: Document) -> CommandRequest?
+
     /// The reply to a message whose content could not be decoded.
     func reply(to error: DocumentError) -> Document
 
@@ -24,6 +30,8 @@ package protocol DocumentRequestHandler: AnyObject, Sendable {
 
 extension DocumentRequestHandler {
     package var isAnonymous: Bool { false }
+    package func delay(of request: CommandRequest) -> UInt64 { 0 }
+    package func successor(of request: CommandRequest, reply: Document) -> CommandRequest? { nil }
 }
 
 /// Where a `DocumentServer` listens, and its limits.
@@ -73,6 +81,13 @@ package final class DocumentServer: Sendable {
     }
 
     package var connectionCount: Int { listener.connectionCount }
+
+    /// Runs all delayed commands now.
+    package func wake() {
+        listener.forEachShard { registry in
+            for connection in registry.handlers { connection.endDelay() }
+        }
+    }
 
     /// Stops listening, lets running commands finish, and closes all connections: after `gracePeriod` nanoseconds at the latest.
     package func shutdown(gracePeriod: UInt64) async {

@@ -141,6 +141,7 @@ final class CursorRegistry: Sendable {
         isLast: Bool = false,
         id: () throws(DocumentError) -> Int64
     ) async throws(DocumentError) -> Document {
+        let count: Int = isLast || cursor.operation.service.quiesce.phase == .serving ? count : .max
         var reply = DocumentBuilder(capacity: 256 + (try await cursor.prepare(count: count)))
         let outer = reply.begin("cursor")
         let batch = reply.begin(batchName, isArray: true)

@@ -20,6 +20,8 @@ package final class ConnectionState: Sendable {
     let requiresLogin: Bool
     /// For `DriverMonitors`.
     let hasOnlyGreeted: Atomic<Bool> = Atomic(true)
+    /// For `Quiesce`.
+    let hasWorked: Atomic<Bool> = Atomic(false)
     private let state: Mutex<State>
 
     package init(id: Int = 0, client: String = "embedded", requiresLogin: Bool = false) {

@@ -39,6 +39,7 @@ package struct Configuration: Sendable, Equatable {
     package var rangeRequestTimeout = Duration.seconds(10)
     package var writeRequestTimeout = Duration.seconds(2)
     package var casContentionTimeout = Duration.seconds(2)
+    package var shutdownQuiesceTimeout: Duration = .seconds(30)
 
     package var dataDirectory = "tholos-data"
     /// Nil here and in the sizes below: `adapt` chooses it from the machine's limits.

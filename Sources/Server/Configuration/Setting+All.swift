@@ -149,6 +149,12 @@ extension Setting {
                     .milliseconds(10)...(.seconds(600)),
                     "How long a conditional write or serial read retries under contention."
                 ),
+                .duration(
+                    "shutdown_quiesce_timeout",
+                    \.shutdownQuiesceTimeout,
+                    .zero...(.seconds(120)),
+                    "How long a member of a cluster that stops or leaves waits for its clients to move to other nodes."
+                ),
             ]
         ),
         Section(

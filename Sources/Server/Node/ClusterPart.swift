@@ -140,7 +140,9 @@ final class ClusterPart: Sendable {
     /// Tells the others that this node goes, and stops.
     func stop() async {
         await withCheckedContinuation { continuation in
-            member.stop { continuation.resume() }
+            // The requests that others have sent before they heard of it are still answered.
+            let delay: UInt64 = member.coordinator.view.isAlone ? 0 : 200_000_000
+            member.stop { [control] in control.schedule(after: delay) { continuation.resume() } }
         }
         await network.shutdown()
         control.stop()

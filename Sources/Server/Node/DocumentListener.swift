@@ -10,6 +10,8 @@ import Transport
 struct DocumentListener: Sendable {
     static let advice = "choose another port with --document-port, or 0 to disable it"
 
+    private static let pollInterval: UInt64 = 50_000_000
+
     private var settings = DocumentServerSettings()
     private let isRequired: Bool
     private let service: DocumentService
@@ -52,6 +54,29 @@ struct DocumentListener: Sendable {
             return nil
         }
     }
+
+    /// Returns when the drivers have moved to other nodes, or after `timeout` nanoseconds.
+    ///
+    /// Open cursors get half of that time at most.
+    func quiesce(_ server: DocumentServer, timeout: UInt64) async {
+        let start: UInt64 = service.node.environment.clock.monotonicNanoseconds()
+        let quiesce: Quiesce = service.quiesce
+        quiesce.phase = .finishingCursors
+        await wait(until: start + timeout / 2) { server.connectionCount == 0 || !service.hasOpenCursors }
+        quiesce.phase = .refusingHello
+        server.wake()
+        await wait(until: start + timeout) { !quiesce.hasClients }
+    }
+
+    /// Pauses before the first look too, for the commands that are on their way.
+    private func wait(until deadline: UInt64, isDone: () -> Bool) async {
+        let environment: Environment = service.node.environment
+        repeat {
+            await withCheckedContinuation { continuation in
+                service.node.shards[0].executor.schedule(after: Self.pollInterval) { continuation.resume() }
+            }
+        } while !isDone() && environment.clock.monotonicNanoseconds() < deadline
+    }
 }
 
 private final class DocumentConnection: DocumentRequestHandler {
@@ -69,6 +94,7 @@ private final class DocumentConnection: DocumentRequestHandler {
 
     func run(_ request: CommandRequest) async -> Document {
         let start: UInt64 = latencies.clock.monotonicNanoseconds()
+        service.quiesce.note(request, on: state)
         let reply = await service.run(request, connection: state)
         if let operation = RequestOperation(command: request.body.first?.name ?? "") {
             latencies.end(operation, error: RequestErrorKind(reply: reply, to: operation), since: start)
@@ -80,6 +106,16 @@ private final class DocumentConnection: DocumentRequestHandler {
 
     var isAnonymous: Bool { state.isAnonymous }
 
+    func delay(of request: CommandRequest) -> UInt64 {
+        let delay: UInt64 = service.quiesce.delay(of: request)
+        if delay > 0 { service.activity.monitors.noteAwaiting(state) }
+        return delay
+    }
+
+    func successor(of request: CommandRequest, reply: Document) -> CommandRequest? {
+        service.quiesce.successor(of: request, reply: reply)
+    }
+
     func reply(to error: DocumentError) -> Document {
         latencies.end(.otherCommand, error: RequestErrorKind(error.code), since: latencies.clock.monotonicNanoseconds())
         return error.reply()
@@ -87,6 +123,7 @@ private final class DocumentConnection: DocumentRequestHandler {
 
     func close() {
         service.activity.monitors.remove(state)
+        service.quiesce.remove(state)
         service.activity.connectionClosed()
     }
 }

@@ -20,6 +20,8 @@ package final class NodeServer: Sendable {
     private let clients: ServedClients
     private let cluster: ClusterPart?
     private let admin: HTTPServer?
+    /// In nanoseconds.
+    private let quiesceTimeout: UInt64
     /// The port of the CQL listener.
     package let cqlPort: Int
     /// The port on which a client's own port chooses the shard; nil if there is none.
@@ -33,8 +35,10 @@ package final class NodeServer: Sendable {
         clients: ServedClients,
         cql: CQLServer,
         cluster: ClusterPart?,
-        admin: HTTPServer?
+        admin: HTTPServer?,
+        quiesceTimeout: UInt64
     ) {
+        self.quiesceTimeout = quiesceTimeout
         self.cluster = cluster
         self.database = database
         self.loops = loops
@@ -124,7 +128,6 @@ package final class NodeServer: Sendable {
         await withCheckedContinuation { continuation in
             database.start { continuation.resume() }
         }
-        cluster?.member.beforeLeaving { [batches = database.batches] done in batches.replayAll { _ in done() } }
         var settings = CQLServerSettings(configuration, node, notice: notice)
         (settings.sharedQuota, settings.tls) = (descriptors.clients, tls)
         ports.releaseClients()
@@ -139,9 +142,8 @@ package final class NodeServer: Sendable {
             await admin?.shutdown()
             throw error
         }
-        cluster?.member.note(isServing: true)
-        // Its tokens are others' now, and it doesn't hear of changes any more.
-        cluster?.member.whenLeft { clients.end() }
+        let quiesceTimeout = configuration.shutdownQuiesceTimeout.nanoseconds
+        if let member = cluster?.member { serve(clients, as: member, database, quiesceTimeout: quiesceTimeout) }
         return NodeServer(
             database: database,
             loops: loops,
@@ -150,8 +152,23 @@ package final class NodeServer: Sendable {
             clients: clients,
             cql: cql,
             cluster: cluster,
-            admin: admin
+            admin: admin,
+            quiesceTimeout: quiesceTimeout
         )
+    }
+
+    /// Tells the cluster that this node serves clients, until it leaves.
+    private static func serve(_ clients: ServedClients, as member: ClusterMember, _ database: Database, quiesceTimeout: UInt64) {
+        member.note(isServing: true)
+        // A node that has left coordinates nothing any more, so its clients move away before.
+        member.beforeLeaving { [batches = database.batches] done in
+            Task {
+                _ = await clients.end(quiesceTimeout: quiesceTimeout).value
+                batches.replayAll { _ in done() }
+            }
+        }
+        // Its tokens are others' now, and it doesn't hear of changes any more.
+        member.whenLeft { clients.end() }
     }
 
     /// Tells what the start has found in the data folder, and from now on what an operator should know of the node's work.
@@ -234,6 +251,9 @@ package final class NodeServer: Sendable {
 
     /// Finishes the requests that are in work, flushes everything and closes the files.
     package func stop() async throws(StorageError) {
+        let hasPeers = cluster?.member.coordinator.view.isAlone == false
+        // The admin port stays open meanwhile, so that `/ready` says that the node is stopping.
+        if hasPeers { _ = await clients.end(quiesceTimeout: quiesceTimeout).value }
         // Commands that wait for a compaction are answered when the node breaks it off.
         await admin?.refuse()
         _ = await clients.end().value

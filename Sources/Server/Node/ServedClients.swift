@@ -147,25 +147,30 @@ final class ServedClients: Sendable {
 
     /// Closes the ports and the connections for good.
     ///
+    /// - Parameter quiesceTimeout: how many nanoseconds drivers get to move to other nodes first.
     /// - Returns: ends when that is done.
     @discardableResult
-    func end() -> Task<(any Error)?, Never> {
+    func end(quiesceTimeout: UInt64 = 0) -> Task<(any Error)?, Never> {
         state.withLock { $0.hasEnded = true }
         return change { [self] in
-            await shutDown(isForced: false)
+            await shutDown(isForced: false, quiesceTimeout: quiesceTimeout)
             // The handler knows this object, and would keep it.
             state.withLock { $0.listening = nil }
             return nil
         }
     }
 
-    private func shutDown(isForced: Bool) async {
+    private func shutDown(isForced: Bool, quiesceTimeout: UInt64 = 0) async {
         guard let server = state.withLock({ $0.server.take() }) else { return }
         let documentServer = state.withLock { $0.documentServer.take() }
         let gracePeriod: UInt64 = isForced ? 0 : 5_000_000_000
-        async let documentsClosed: Void? = documentServer?.shutdown(gracePeriod: gracePeriod)
-        await server.shutdown(gracePeriod: gracePeriod)
-        await documentsClosed
+        // CQL drivers leave a node when it closes their connections, and have no cursors on it.
+        async let cqlClosed: Void = server.shutdown(gracePeriod: max(gracePeriod, quiesceTimeout))
+        if let documentServer, quiesceTimeout > 0, documentServer.connectionCount > 0 {
+            await state.withLock { $0.listening?.documents }?.quiesce(documentServer, timeout: quiesceTimeout)
+        }
+        await documentServer?.shutdown(gracePeriod: gracePeriod)
+        await cqlClosed
         let requestCounts = await server.facts().map(\.requestCount)
         state.withLock { $0.requestCounts = requestCounts }
     }

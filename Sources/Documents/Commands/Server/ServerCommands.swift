@@ -31,16 +31,21 @@ enum ServerCommands {
 
     /// A node presents itself as a router, so drivers send any request to any node and wait for no election.
     ///
-    /// The reply has no `topologyVersion`, so drivers poll instead of waiting for changes.
+    /// The connection does the waiting of an awaitable `hello` (`Quiesce.delay`).
     private static func hello(_ invocation: Invocation, role: String) throws(DocumentError) -> Document {
         let arguments = invocation.arguments
         guard try (arguments.count("maxAwaitTimeMS") == nil) == (arguments.document("topologyVersion") == nil) else {
             throw DocumentError(31368, "maxAwaitTimeMS and topologyVersion must be sent together")
         }
-        var reply = DocumentBuilder(capacity: 320)
+        let quiesce: Quiesce = invocation.service.quiesce
+        guard quiesce.phase != .refusingHello else {
+            throw DocumentError(.shutdownInProgress, "this node is shutting down or leaving its cluster; use another node")
+        }
+        var reply = DocumentBuilder(capacity: 384)
         if try arguments.flag("helloOk") == true { reply.append("helloOk", true) }
         reply.append(role, true)
         reply.append("msg", "isdbgrid")
+        if let version = quiesce.topologyVersion { reply.append("topologyVersion", .document(version)) }
         reply.append("maxBsonObjectSize", .integer(Document.sizeMax))
         // Drivers split bulk writes at this size. Larger messages are still accepted.
         let share = (invocation.operation.service.node.options.memory ?? .max) / 32
