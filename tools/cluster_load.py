@@ -1,0 +1,312 @@
+# SPDX-License-Identifier: Apache-2.0
+"""What `upgrade-test` and `stall-test` share: a cluster run by `tools/cluster`, and a load that checks its own writes."""
+
+import contextlib
+import itertools
+import json
+import logging
+import os
+import random
+import shutil
+import socket
+import subprocess
+import tempfile
+import threading
+import time
+from collections.abc import Callable, Iterator
+from dataclasses import dataclass, field
+from pathlib import Path
+from typing import Any, final
+
+import pymongo
+from cassandra import ConsistencyLevel
+from cassandra.cluster import EXEC_PROFILE_DEFAULT, Cluster, ExecutionProfile
+from cassandra.policies import ConstantReconnectionPolicy, RoundRobinPolicy
+
+ROOT = Path(__file__).resolve().parent.parent
+KEYSPACE = "load"
+NODES_MAX = 4
+PAGED_COUNT = 12
+
+
+def say(text: str) -> None:
+    print(f"{time.strftime('%H:%M:%S')} {text}", flush=True)
+
+
+def wait_for(condition: Callable[[], bool], what: str, seconds: float = 300) -> None:
+    deadline = time.monotonic() + seconds
+    while not condition():
+        if time.monotonic() > deadline:
+            raise SystemExit(f"timed out after {seconds} s waiting for {what}")
+        time.sleep(0.1)
+
+
+def address(number: int) -> str:
+    return f"127.0.0.{number}"
+
+
+def is_free(port: int) -> bool:
+    try:
+        for number in range(1, NODES_MAX + 1):
+            with socket.socket() as probe:
+                probe.bind((address(number), port))
+    except OSError:
+        return False
+    return True
+
+
+@final
+class Nodes:
+    """Nodes on 127.0.0.N and free ports. Their folder is kept, with the logs, unless the run has passed."""
+
+    def __init__(self, binary: str) -> None:
+        self.binary = binary  # Of the nodes that start from now on, and of `admin`.
+        self.home = Path(tempfile.mkdtemp(prefix="tholos-load-"))
+        self.members = [1, 2, 3]
+        self.has_passed = False
+        # Below the ports of outgoing connections, so that a restarted node gets its own back.
+        ports = filter(is_free, random.sample(range(20_000, 30_000), 200))
+        self.cql_port, self.document_port, self.admin_port, storage_port = itertools.islice(ports, 4)
+        settings = {
+            "native_transport_port": self.cql_port,
+            "native_transport_port_shard_aware": 0,
+            "document_port": self.document_port,
+            "admin_port": self.admin_port,
+            "storage_port": storage_port,
+            "num_shards": 1,
+            "memory": "512MiB",
+        }
+        (self.home / "tholos.yaml").write_text("".join(f"{name}: {value}\n" for name, value in settings.items()))
+
+    def __enter__(self) -> "Nodes":
+        try:
+            self.run("up", len(self.members), "--config", self.home / "tholos.yaml")
+            self.wait_until_up()
+        except BaseException:
+            self.__exit__()
+            raise
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        for folder in self.home.glob("node*"):
+            self.run("kill", folder.name.removeprefix("node"))
+        if self.has_passed:
+            shutil.rmtree(self.home)
+        else:
+            say(f"data and logs are kept in {self.home}")
+
+    def run(self, *arguments: object) -> None:
+        """Runs `tools/cluster`."""
+        variables = {"THOLOS_CLUSTER": str(self.home), "THOLOS_CLUSTER_NET": "127.0.0", "THOLOS_BINARY": self.binary}
+        command = [str(ROOT / "tools/cluster"), *map(str, arguments)]
+        subprocess.run(command, env=os.environ | variables, stdout=subprocess.DEVNULL, check=True)
+
+    def admin(self, number: int, *arguments: str) -> Any:
+        """The JSON output of `tholos admin`."""
+        command = [self.binary, "admin", "--host", address(number), "--port", str(self.admin_port), "--json", *arguments]
+        return json.loads(subprocess.run(command, stdout=subprocess.PIPE, check=True).stdout)
+
+    def status(self, number: int) -> list[dict[str, Any]]:
+        """The members as one of them sees them."""
+        return [node for center in self.admin(number, "status")["data_centers"] for node in center["nodes"]]
+
+    def wait_until_up(self) -> None:
+        def sees_all(number: int) -> bool:
+            return [(node["is_up"], node["state"]) for node in self.status(number)] == [(True, "normal")] * len(self.members)
+
+        wait_for(lambda: all(map(sees_all, self.members)), "all nodes to be up")
+
+
+@dataclass
+class Phase:
+    name: str
+    # Whether a node ends abruptly in it, so that requests which drivers do not retry may fail.
+    is_abrupt: bool = False
+    count: int = 0
+    slowest: tuple[float, str] = (0, "no request")
+    failures: list[str] = field(default_factory=list)
+    excused: int = 0
+
+
+class Writer:
+    """One thread's requests. It has keys of its own, and so knows what each read may return."""
+
+    def __init__(self, load: "Load", number: int) -> None:
+        self.load, self.number = load, number
+        self.session, self.database = load.session, load.database
+        self.rows: list[int] = []
+        self.documents: list[int] = []
+        self.register = 0  # The last acknowledged value.
+        self.increments = [0, 0]  # Acknowledged, and sent.
+        self.session.execute("INSERT INTO registers (id, value) VALUES (%s, 0) IF NOT EXISTS", [number])
+        self.database.totals.insert_one({"_id": number, "total": 0})
+        self.database.paged.insert_many({"writer": number, "key": 0} for _ in range(PAGED_COUNT))
+
+    def run(self, pause: float) -> None:
+        retryable = [self.insert_row, self.insert_batch, self.read_row, self.insert_document, self.increment, self.read_index]
+        for key in itertools.count(self.number * 10**9 + 2, 2):
+            for request in [*retryable, self.compare_and_set, self.read_cursor, self.update_many]:
+                if self.load.stopping.wait(pause):
+                    return
+                self.load.measure(request, key, is_retryable=request in retryable)
+
+    def expect(self, condition: bool, text: str) -> None:
+        if not condition:
+            self.load.violations.append(f"writer {self.number}: {text}")
+
+    def insert_row(self, key: int) -> None:
+        self.session.execute(self.load.insert, [key])
+        self.rows.append(key)
+
+    def insert_batch(self, key: int) -> None:
+        self.session.execute(self.load.batch, [key + 1, -key])
+        self.rows += [key + 1, -key]
+
+    def read_row(self, _: int) -> None:
+        for key in self.rows[-1:]:
+            self.expect(self.session.execute(self.load.select, [key]).one() is not None, f"row {key} was not read")
+
+    def compare_and_set(self, key: int) -> None:
+        row = self.session.execute(self.load.update, [key, self.number, self.register]).one()
+        # A failed or repeated attempt may have been applied, so a later value is right too.
+        value = key if row.applied else row.value
+        self.expect(self.register <= value <= key, f"the register went from {self.register} to {value}")
+        self.register = value
+
+    def insert_document(self, key: int) -> None:
+        self.database.items.insert_one({"_id": key, "key": key})
+        self.documents.append(key)
+
+    def increment(self, _: int) -> None:
+        self.increments[1] += 1
+        self.database.totals.update_one({"_id": self.number}, {"$inc": {"total": 1}})
+        self.increments[0] += 1
+
+    def read_index(self, _: int) -> None:
+        for key in self.documents[-1:]:
+            self.expect(self.database.items.find_one({"key": key}) is not None, f"document {key} was not found by its index")
+
+    def read_cursor(self, _: int) -> None:
+        count = len(list(self.database.paged.find({"writer": self.number}, batch_size=5)))
+        self.expect(count == PAGED_COUNT, f"a cursor returned {count} of {PAGED_COUNT} documents")
+
+    def update_many(self, key: int) -> None:
+        count = self.database.paged.update_many({"writer": self.number}, {"$set": {"key": key}}).matched_count
+        self.expect(count == PAGED_COUNT, f"updateMany matched {count} of {PAGED_COUNT} documents")
+
+    def verify(self, rows: set[int], documents: set[int]) -> None:
+        self.expect(rows.issuperset(self.rows), f"rows are lost: {sorted(set(self.rows) - rows)[:10]}")
+        self.expect(documents.issuperset(self.documents), f"documents are lost: {sorted(set(self.documents) - documents)[:10]}")
+        value = self.session.execute("SELECT value FROM registers WHERE id = %s", [self.number]).one().value
+        self.expect(value >= self.register, f"the register is {value}, but {self.register} was acknowledged")
+        total = self.database.totals.find_one({"_id": self.number})["total"]
+        acknowledged, sent = self.increments
+        self.expect(acknowledged <= total <= sent, f"the total is {total} after {acknowledged} of {sent} increments")
+
+
+class Load:
+    """Threads that use both drivers with their default retries: CQL at QUORUM, conditional writes, and documents."""
+
+    def __init__(self, nodes: Nodes, threads: int, pause: float) -> None:
+        logging.getLogger("cassandra").setLevel(logging.CRITICAL)
+        self.nodes = nodes
+        self.phases = [Phase("start")]
+        self.violations: list[str] = []
+        self.stopping = threading.Event()
+        self.lock = threading.Lock()
+        profile = ExecutionProfile(RoundRobinPolicy(), consistency_level=ConsistencyLevel.QUORUM, request_timeout=60)
+        self.cluster = Cluster(
+            [address(number) for number in nodes.members],
+            port=nodes.cql_port,
+            execution_profiles={EXEC_PROFILE_DEFAULT: profile},
+            reconnection_policy=ConstantReconnectionPolicy(0.5, max_attempts=None),
+        )
+        self.session = self.cluster.connect()
+        self.session.execute(f"CREATE KEYSPACE {KEYSPACE} WITH replication = {replication(3)}")
+        self.session.set_keyspace(KEYSPACE)
+        self.session.execute("CREATE TABLE keys (id bigint PRIMARY KEY)")
+        self.session.execute("CREATE TABLE registers (id int PRIMARY KEY, value bigint)")
+        self.insert = self.session.prepare("INSERT INTO keys (id) VALUES (?)")
+        self.batch = self.session.prepare("BEGIN BATCH " + "INSERT INTO keys (id) VALUES (?); " * 2 + "APPLY BATCH")
+        self.select = self.session.prepare("SELECT id FROM keys WHERE id = ?")
+        self.update = self.session.prepare("UPDATE registers SET value = ? WHERE id = ? IF value = ?")
+        hosts = [f"{address(number)}:{nodes.document_port}" for number in nodes.members]
+        self.client: Any = pymongo.MongoClient(hosts, localThresholdMS=10_000)
+        self.database = self.client[KEYSPACE]
+        self.database.items.create_index("key")
+        self.database.paged.create_index("writer")
+        self.writers = [Writer(self, number) for number in range(threads)]
+        self.threads = [threading.Thread(target=writer.run, args=[pause], daemon=True) for writer in self.writers]
+        for thread in self.threads:
+            thread.start()
+
+    def measure(self, request: Callable[[int], None], key: int, is_retryable: bool) -> None:
+        start, failure = time.monotonic(), None
+        try:
+            request(key)
+        except Exception as error:  # noqa: BLE001 - the two drivers have no common base class.
+            failure = f"{request.__name__}: {type(error).__name__}: {str(error)[:300]}"
+        with self.lock:
+            phase = self.phases[-1]
+            phase.count += 1
+            phase.slowest = max(phase.slowest, (time.monotonic() - start, request.__name__))
+            if failure and phase.is_abrupt and not is_retryable:
+                phase.excused += 1
+            elif failure:
+                phase.failures.append(failure)
+
+    @contextlib.contextmanager
+    def phase(self, name: str, is_abrupt: bool = False) -> Iterator[None]:
+        """Counts requests under a name, until some more have ended after the block."""
+        phase = Phase(name, is_abrupt)
+        with self.lock:
+            self.phases.append(phase)
+        yield
+        self.wait_for_requests()
+        excused = f" (and {phase.excused} that drivers do not retry)" if phase.excused else ""
+        seconds, request = phase.slowest
+        say(f"{name}: {phase.count} requests, {len(phase.failures)} failed{excused}; slowest {seconds:.3f} s, {request}")
+
+    def wait_for_requests(self) -> None:
+        """Waits until every thread has gone through all its requests again."""
+        wanted = [writer.increments[1] + 2 for writer in self.writers]
+        wait_for(lambda: all(w.increments[1] >= count for w, count in zip(self.writers, wanted, strict=True)), "requests")
+
+    def wait_until_connected(self) -> None:
+        """Waits until all members are up, and both drivers know that."""
+        self.nodes.wait_until_up()
+        members = set(map(address, self.nodes.members))
+
+        def is_connected() -> bool:
+            servers = self.client.topology_description.server_descriptions().values()
+            knows_all = all(server.is_server_type_known for server in servers if server.address[0] in members)
+            return knows_all and members <= {host.address for host in self.cluster.metadata.all_hosts() if host.is_up}
+
+        wait_for(is_connected, "the drivers to connect")
+
+    def finish(self) -> list[str]:
+        """Stops, reads every acknowledged write back, and returns a sentence for each failure and violation."""
+        self.stopping.set()
+        for thread in self.threads:
+            thread.join()
+        rows = {row.id for row in self.session.execute("SELECT id FROM keys")}
+        documents = {document["_id"] for document in self.database.items.find().hint("key_1")}
+        for writer in self.writers:
+            writer.verify(rows, documents)
+        say(f"read back {len(rows)} rows and {len(documents)} documents")
+        self.client.close()
+        self.cluster.shutdown()
+        return self.violations + [f"{phase.name}: {failure}" for phase in self.phases for failure in phase.failures]
+
+
+def replication(factor: int) -> str:
+    return f"{{'class': 'SimpleStrategy', 'replication_factor': {factor}}}"
+
+
+def conclude(nodes: Nodes, problems: list[str]) -> None:
+    """Prints the problems and exits, with 1 if there are any."""
+    for problem in problems[:20]:
+        say(f"FAILED {problem}")
+    say(f"{len(problems)} problems" if problems else "passed")
+    nodes.has_passed = not problems
+    raise SystemExit(1 if problems else 0)
