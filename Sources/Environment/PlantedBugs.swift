@@ -32,6 +32,8 @@ package struct PlantedBugs: OptionSet, Sendable {
     package static let forgetViewRows = PlantedBugs(rawValue: 1 << 9)
     /// Movements end though a quorum of the old owners hasn't heard that the ranges are handed over.
     package static let endUnfenced = PlantedBugs(rawValue: 1 << 10)
+    /// A node that is its own only seed founds a cluster at once, and ignores the members of an older one.
+    package static let foundTwice: PlantedBugs = PlantedBugs(rawValue: 1 << 20)
     /// A document is written even if it has changed since it was read.
     package static let skipDocumentCondition = PlantedBugs(rawValue: 1 << 11)
     /// A document is written without claiming its values in unique indexes.
@@ -52,6 +54,7 @@ package struct PlantedBugs: OptionSet, Sendable {
         ("purge-unproven", .purgeUnproven),
         ("forget-view-rows", .forgetViewRows),
         ("end-unfenced", .endUnfenced),
+        ("found-twice", .foundTwice),
         ("skip-document-condition", .skipDocumentCondition),
         ("skip-unique-claim", .skipUniqueClaim),
         ("skip-retry-receipt", .skipRetryReceipt),

@@ -11,17 +11,10 @@ import Testing
     /// Longer than a name may be, so that no server is asked for it.
     private static let unknown = String(repeating: "x", count: 64)
 
-    private func read(
-        _ yaml: String,
-        isMember: Bool = false
-    ) throws -> (settings: ClusterSettings?, notices: [String]) {
+    private func read(_ yaml: String) throws -> (settings: ClusterSettings?, notices: [String]) {
         var notices: [String] = []
         let configuration = try Configuration(yaml: yaml, file: "t.yaml")
-        let settings = try ClusterSettings(
-            configuration,
-            isMember: { isMember },
-            notice: { notices.append($0) }
-        )
+        let settings = try ClusterSettings(configuration, notice: { notices.append($0) })
         return (settings, notices)
     }
 
@@ -42,10 +35,10 @@ import Testing
     }
 
     /// As a container that isn't there at the moment. A node that is left with itself would take itself for the first one.
-    @Test func aSeedThatNobodyKnowsIsPassedOverButByANewNodeWithoutOthers() throws {
+    @Test func aSeedThatDoesNotResolveStillCounts() throws {
         let yaml = "rpc_address: 10.0.0.1\nseeds: 10.0.0.1,\(Self.unknown)"
-        #expect(throws: ConfigurationProblem.self) { try read(yaml) }
-        let member = try read(yaml, isMember: true)
+        let member = try read(yaml)
+        #expect(member.settings?.isOnlySeed == false)
         #expect(member.settings?.seeds == [NodeAddress(ip: [10, 0, 0, 1], port: 7000)])
         #expect(member.notices == ["seeds: cannot resolve \(Self.unknown)"])
         #expect(try read(yaml + ",10.0.0.2").settings?.seeds.count == 2)

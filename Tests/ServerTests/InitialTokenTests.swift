@@ -11,7 +11,7 @@ import Testing
     private func tokens(_ text: String) throws -> [Token]? {
         let yaml = "seeds: 127.0.0.1\ninitial_token: '\(text)'\n"
         let configuration = try Configuration(yaml: yaml, file: "t.yaml")
-        return try ClusterSettings(configuration, isMember: { false }, notice: { _ in })?.initialTokens
+        return try ClusterSettings(configuration, notice: { _ in })?.initialTokens
     }
 
     @Test func tokensAreTakenInTheirOrder() throws {

@@ -22,6 +22,8 @@ package enum MessageKind: UInt8, Sendable, CaseIterable {
     case adopted = 14
     /// Asks what repairs have proven, with an empty body, or tells it (`RepairSchedule`).
     case proofs = 15
+    /// `FoundingMessage`.
+    case founding = 19
     /// Of a repair, to the replicas of a range (`RepairMessage`).
     case repair = 20
     case repairAnswer = 21

@@ -37,6 +37,9 @@ package final class Coordinator: Sendable {
     private let isMisplaced = Atomic(false)
     /// Whether `State.suspects` has entries. Each message that arrives asks.
     private let hasSuspects: Atomic<Bool> = Atomic(false)
+    /// Whether this node is the cluster's only one: another node's request is then meant for a member of another cluster.
+    private let isOnlyNode: Atomic<Bool> = Atomic(false)
+    private let refusesAll: Atomic<Bool> = Atomic(false)
     private let allReportUsage: Atomic<Bool> = Atomic(false)
     /// How often the view, or who is taken for alive, has changed. By it shards know, without a lock, whether their routes
     /// still hold.
@@ -140,6 +143,16 @@ package final class Coordinator: Sendable {
 
     private func notePlace(in view: ClusterView) {
         isMisplaced.store(view.node(view.local)?.address != network.address, ordering: .releasing)
+        isOnlyNode.store(view.nodes.count == 1, ordering: .releasing)
+    }
+
+    /// Stops answering as a replica, for good.
+    func refuseAllRequests() { refusesAll.store(true, ordering: .releasing) }
+
+    /// Whether requests from an address are meant for a node that was at this one's address before.
+    private func isMistaken(by address: NodeAddress) -> Bool {
+        isMisplaced.load(ordering: .acquiring) || refusesAll.load(ordering: .acquiring)
+            || isOnlyNode.load(ordering: .acquiring) && address != network.address
     }
 
     /// How many requests of others this node has dropped since nobody waited for them any more, by what they asked for.
@@ -422,8 +435,8 @@ package final class Coordinator: Sendable {
                 guard isAtEpoch else { return refuseBehind(message, from: address) }
                 serve(message, from: address)
             }
-        case .transfer, .proofs: if !isMisplaced.load(ordering: .acquiring) { control(address, message) }
-        case .gossip, .metadata, .adopted: control(address, message)
+        case .transfer, .proofs: if !isMistaken(by: address) { control(address, message) }
+        case .gossip, .metadata, .adopted, .founding: control(address, message)
         }
     }
 
@@ -432,7 +445,7 @@ package final class Coordinator: Sendable {
     ///
     /// - Returns: false for any other message, and where it takes more.
     private func answersAtOnce(_ header: InternodeMessage.Header, _ body: ByteView, from address: NodeAddress) -> Bool {
-        guard header.kind == .read || header.kind == .write, serves(header.epoch), !isMisplaced.load(ordering: .acquiring) else {
+        guard header.kind == .read || header.kind == .write, serves(header.epoch), !isMistaken(by: address) else {
             return false
         }
         if header.kind == .write {
@@ -470,7 +483,7 @@ package final class Coordinator: Sendable {
 
     /// Does as a replica what another node's coordinator asks for.
     private func serve(_ message: InternodeMessage, from address: NodeAddress) {
-        guard !isMisplaced.load(ordering: .acquiring) else {
+        guard !isMistaken(by: address) else {
             let text = "the cluster does not know yet that \(network.address) belongs to a different node"
             return answer(message, from: address, under: view.epoch, .failure, RequestFailure(.behind, text).bytes)
         }

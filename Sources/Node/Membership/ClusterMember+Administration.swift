@@ -25,7 +25,7 @@ extension ClusterMember {
         _ node: Node,
         _ settings: ClusterSettings
     ) throws(StorageError) -> [String] {
-        guard settings.seeds.contains(where: { $0 != settings.address }), try !hasCluster(node) else { return [] }
+        guard !settings.isOnlySeed, try !hasCluster(node) else { return [] }
         let keyspaces = node.userSchemaEdits.compactMap { edit -> String? in
             guard case .putTable(let table) = edit else { return nil }
             return table.keyspace

@@ -13,8 +13,6 @@ extension ClusterMember {
     private static let courtesy: Int64 = 10_000_000
     /// How long a node that can't join tries it with the same tokens, in microseconds: others may be nobody's neighbours.
     private static let choiceMax: Int64 = 5_000_000
-    /// How long seeds may take to answer before that is told, in microseconds.
-    private static let answerMax: Int64 = 10_000_000
     /// How long a node that joins may be away, in microseconds.
     private static let absenceMax: Int64 = 3_600_000_000
     /// How long a node that leaves tries to deliver its hints, in microseconds.
@@ -35,9 +33,12 @@ extension ClusterMember {
             membership.isTicking = true
             control.schedule(after: Self.pace) { [self] in
                 membership.isTicking = false
+                if !isStopped, discovery.supersession == nil { contactSilentSeeds() }
                 tickMembership()
             }
         }
+        guard discovery.supersession == nil else { return spreadSupersession() }
+        checkReach()
         guard !membership.isBusy else { return }
         membership.waitsFor = nil
         guard group.metadata.identity != nil else { return askSeeds() }
@@ -97,8 +98,9 @@ extension ClusterMember {
     private func becomeReady() {
         guard !membership.isReady, gossip.hasSettled(self) else { return }
         whenAdopted { [self] in
-            guard !membership.isReady else { return }
+            guard !membership.isReady, discovery.supersession == nil else { return }
             membership.isReady = true
+            checkReach()
             for body in membership.onReady { body() }
             membership.onReady = []
         }
@@ -132,8 +134,8 @@ extension ClusterMember {
         }
     }
 
-    func tell(ofWaiting reason: String) {
-        if reason != membership.refusal { LogLevel.info.write("Waiting: \(reason)", to: notice) }
+    func tell(ofWaiting reason: String, _ level: LogLevel = .info) {
+        if reason != membership.refusal { level.write("Waiting: \(reason)", to: notice) }
         membership.refusal = reason
         membership.waitsFor = reason
     }
@@ -145,20 +147,6 @@ extension ClusterMember {
 
     // MARK: Coming
 
-    /// Asks all seeds for the cluster, until one knows it.
-    private func askSeeds() {
-        let seeds = settings.seeds.filter { $0 != settings.address }
-        for seed in seeds { fetchSnapshot(from: seed) }
-        let since = membership.askedSince ?? now
-        membership.askedSince = since
-        guard now - since >= Self.answerMax else { return }
-        let names = seeds.map(\.description).joined(separator: ", ")
-        tell(
-            ofWaiting: "no seed (\(names)) knows of a cluster; start the first node of a new cluster with itself as"
-                + " the only seed"
-        )
-    }
-
     private func register() {
         // Nobody else is at this node's address by now.
         let former = group.metadata.nodes.first { $0.address == settings.address && $0.state != .left }
@@ -166,12 +154,13 @@ extension ClusterMember {
             // But it may be up elsewhere, which is heard soon.
             guard gossip.hasSettled(self) else { return }
             guard !coordinator.isAlive(former.id) else {
+                membership.formerDownSince = nil
                 return tell(ofWaiting: "node \(former.id), which was at \(settings.address), has not announced its new address yet")
             }
             let hasOwned = former.state != .registered && (former.state != .joining || former.isHandedOver)
             if !hasOwned { return step(.remove(former.id)) }
             // This node can't be known as long as that one is: the others take its ranges over first.
-            if settings.replaces == settings.address, !former.isLost { return step(.giveUp(former.id)) }
+            return takeOver(from: former)
         }
         step(
             .register(

@@ -43,6 +43,8 @@ package final class ClusterMember: @unchecked Sendable {  // Owner: `control`.
     var adoption = SchemaAdoption()
     /// What the node does for its membership at the moment.
     var membership = Membership()
+    var discovery: Discovery
+    let currentOutage: Mutex<MemberOutage?> = Mutex(nil)
     /// Who is told of other nodes.
     var events = ClusterEvents()
     let gossip: GossipDriver
@@ -60,11 +62,13 @@ package final class ClusterMember: @unchecked Sendable {  // Owner: `control`.
         _ group: MetadataGroup,
         _ log: ClusterLog,
         _ hints: HintStore,
+        _ discovery: Discovery,
         options: CoordinatorOptions,
         notice: @escaping @Sendable (String) -> Void
     ) {
         self.node = node
         self.hints = hints
+        self.discovery = discovery
         self.settings = settings
         self.network = network
         self.control = control
@@ -104,7 +108,7 @@ package final class ClusterMember: @unchecked Sendable {  // Owner: `control`.
     }
 
     /// Makes `node` a member: of the cluster that its data folder names, of the one that a seed knows, or of a
-    /// new one if there are no other seeds.
+    /// new one if no seed has one.
     ///
     /// - Throws: when the cluster log can't be read or written.
     package static func start(
@@ -120,8 +124,10 @@ package final class ClusterMember: @unchecked Sendable {  // Owner: `control`.
         let folder = "\(node.options.dataDirectory)/cluster"
         let found = try ClusterLog.read(environment, folder: folder)
         var recovery = found.recovery
-        let others = settings.seeds.filter { $0 != settings.address }
-        if recovery.metadata.identity == nil, others.isEmpty {
+        // A node with a schema of its own must not wait for members to contact it: their schema would replace its own.
+        if recovery.metadata.identity == nil, settings.isOnlySeed,
+            !node.userSchemaEdits.isEmpty || environment.planted.contains(.foundTwice)
+        {
             do throws(MetadataRefusal) {
                 try recovery.replay(.snapshot(try founding(node, settings)))
             } catch {
@@ -134,7 +140,10 @@ package final class ClusterMember: @unchecked Sendable {  // Owner: `control`.
             seed: environment.random.next()
         )
         let log: ClusterLog
+        var discovery: Discovery
         do throws(FileError) {
+            discovery = Discovery(settings, environment, supersession: try Supersession.read(node, settings))
+            discovery.hasFounded = found.recovery.metadata.identity != recovery.metadata.identity
             let records = recovery.metadata.identity == nil ? [] : group.compactedRecords
             log = try ClusterLog(environment, folder: folder, after: found.number, records)
         } catch {
@@ -154,6 +163,7 @@ package final class ClusterMember: @unchecked Sendable {  // Owner: `control`.
                 options: hintOptions,
                 notice: notice
             ),
+            discovery,
             options: options,
             notice: notice
         )
@@ -164,7 +174,7 @@ package final class ClusterMember: @unchecked Sendable {  // Owner: `control`.
     }
 
     /// The metadata of a cluster of this node alone, with what it has.
-    private static func founding(
+    static func founding(
         _ node: Node,
         _ settings: ClusterSettings
     ) throws(MetadataRefusal) -> ClusterMetadata {
@@ -186,7 +196,7 @@ package final class ClusterMember: @unchecked Sendable {  // Owner: `control`.
             tokens: tokens
         )
         return try ClusterMetadata(
-            founding: UUID(random: random.next(), random.next()),
+            founding: UUID(clusterFoundedBy: record.id, at: settings.address, random: random.next()),
             node: record,
             schema: Schema(
                 edits: node.userSchemaEdits,
@@ -203,6 +213,7 @@ package final class ClusterMember: @unchecked Sendable {  // Owner: `control`.
             publish(coordinator.view)
         }
         tellIfMisplaced()
+        if discovery.supersession != nil { stopServing(because: "found before this start") }
         gossip.begin(self)
         tickMembership()
         tick()
@@ -293,8 +304,11 @@ package final class ClusterMember: @unchecked Sendable {  // Owner: `control`.
     /// Takes a message that isn't a request of a client's. On any thread.
     private func receive(_ message: InternodeMessage, from address: NodeAddress) {
         control.execute { [self] in
-            guard !isStopped else { return }
+            guard !isStopped, discovery.supersession == nil else { return }
+            // Only a node that has a cluster is past epoch 0.
+            if message.epoch > 0 { noteMember(at: address) }
             switch message.kind {
+            case .founding: receiveFounding(message.body, from: address)
             case .metadata: receiveMetadata(message.body, from: address)
             case .gossip:
                 gossip.receive(message.body, from: address, self)
@@ -315,6 +329,8 @@ package final class ClusterMember: @unchecked Sendable {  // Owner: `control`.
                 var reader = ByteReader(view)
                 return (NodeID(try reader.readUUID()), try MetadataMessage(from: &reader))
             }
+            if case .snapshot(let other) = message.body { checkForOlderCluster(other, from: address) }
+            guard discovery.supersession == nil else { return }
             tellIfStrange(message, from: address)
             note(address: address, of: sender)
             perform(group.receive(message, from: sender, now: now))
@@ -331,8 +347,8 @@ package final class ClusterMember: @unchecked Sendable {  // Owner: `control`.
             return
         }
         LogLevel.error.write(
-            "The node at \(address) belongs to another cluster of the same name, because each node founded a cluster at its first"
-                + " start. To move it here, stop it, empty its data folder and list a node of this cluster in its seeds",
+            "The node at \(address) belongs to another cluster of the same name. Compare their data before you empty the data"
+                + " folders of either; its nodes then need a node of the other cluster in their seeds",
             to: notice
         )
     }
@@ -374,7 +390,7 @@ package final class ClusterMember: @unchecked Sendable {  // Owner: `control`.
         send(MetadataMessage(identity: nil, .fetch(after: 0)), to: address)
     }
 
-    private func send(_ message: MetadataMessage, to address: NodeAddress) {
+    func send(_ message: MetadataMessage, to address: NodeAddress) {
         var writer = ByteWriter(capacity: 256)
         writer.append(id.uuid.bytes)
         message.encode(to: &writer)
@@ -382,7 +398,7 @@ package final class ClusterMember: @unchecked Sendable {  // Owner: `control`.
         network.send(InternodeMessage(.metadata, epoch: epoch, body: writer.array).bytes, to: address)
     }
 
-    private func perform(_ actions: [MetadataAction]) {
+    func perform(_ actions: [MetadataAction]) {
         var actions = actions
         let before = latest
         var index = 0

@@ -11,8 +11,10 @@ package struct ClusterSettings: Sendable {
     /// Where clients reach it.
     package var clientAddress: NodeAddress
     package var location: NodeLocation
-    /// Nodes to ask for the cluster at first; none, or just this one: it founds a cluster.
+    /// Nodes to ask for the cluster at first. If all are new, one of them founds it; see `FounderElection`.
     package var seeds: [NodeAddress]
+    /// The seeds' names that had no address at the start.
+    package var unresolvedSeeds: [String] = []
     /// How many tokens the node gets.
     package var tokenCount = 16
     /// The tokens that it gets in place of chosen ones; sorted.
@@ -28,6 +30,9 @@ package struct ClusterSettings: Sendable {
     /// How old deletions are, at least, that are purged since a repair has proven them, beside their table's delay; in
     /// seconds. As long as states of conditional writes are kept: who catches up with one is given its write anew.
     package var purgeAgeMin: Int64 = 10_800
+
+    /// Whether the seeds name no other node.
+    package var isOnlySeed: Bool { unresolvedSeeds.isEmpty && seeds.allSatisfy { $0 == address } }
 
     package init(
         clusterName: String,

@@ -18,7 +18,6 @@ final class GossipDriver: @unchecked Sendable {  // Owner: the member's control 
     private(set) var gossiper: Gossiper
     private var generator: SourceGenerator
     private let startedAt: UInt64
-    private let seeds: [NodeAddress]
     private var rounds = 0
     /// What others were told last of this node's part in the cluster.
     private var told: NodeState?
@@ -28,7 +27,6 @@ final class GossipDriver: @unchecked Sendable {  // Owner: the member's control 
     init(_ node: Node, _ settings: ClusterSettings, _ metadata: ClusterMetadata) {
         let clock = node.environment.clock
         startedAt = clock.monotonicNanoseconds()
-        seeds = settings.seeds
         let location = metadata.node(NodeID(node.hostID))?.location ?? settings.location
         gossiper = Gossiper(
             id: NodeID(node.hostID),
@@ -68,7 +66,7 @@ final class GossipDriver: @unchecked Sendable {  // Owner: the member's control 
         // After a restart the metadata tells where others are: one's seed may be oneself.
         let isAlone = gossiper.live.count <= 1
         let known = isAlone ? member.coordinator.view.nodes.filter { $0.state != .left }.map(\.address) : []
-        gossiper.seeds = seeds + known
+        gossiper.seeds = member.discovery.election.seeds.addresses + known
         perform(gossiper.tick(now, using: &generator), member)
         learnLatest(member)
         member.control.schedule(after: Self.interval) { member.gossip.round(member) }

@@ -9,8 +9,8 @@ struct Membership {
     var isBusy = false
     var isReady = false
     var isTicking = false
-    /// When this node began to ask the seeds for the cluster, in `ClusterMember.now`.
-    var askedSince: Int64?
+    /// Since when the member that was at this node's address has looked down, in `ClusterMember.now`.
+    var formerDownSince: Int64?
     /// When this node saw itself registered, in `ClusterMember.now`.
     var registeredSince: Int64?
     /// Whether its join has begun.

@@ -44,8 +44,8 @@ extension Setting {
                 .list(
                     "seeds",
                     \.seeds,
-                    "Nodes to contact on the first start, such as [10.0.0.1, db2.example.org:7000]. The first node of a"
-                        + " cluster names itself. Without seeds the node runs standalone."
+                    "Nodes through which this one finds its cluster, such as [10.0.0.1, db2.example.org:7000]. Use the same"
+                        + " list on all nodes. Without seeds the node runs standalone."
                 ),
                 .text(
                     "listen_address",

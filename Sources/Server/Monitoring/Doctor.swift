@@ -157,6 +157,10 @@ struct Doctor {
                 "This node is starting or joining, and serves no clients yet.",
                 "'tholos admin netstats' shows its progress."
             )
+        case .cutOff:
+            add("not_ready", .critical, "This node is cut off from its cluster.", "Check the network and the other nodes.")
+        case .superseded:
+            add("not_ready", .critical, "This node belongs to a second cluster that was founded by mistake.", "Follow its log.")
         case .drained: add("not_ready", .warning, "This node is drained and refuses writes.", "Restart it.")
         case .disabled: add("not_ready", .warning, "This node's client ports are disabled.", "Run 'tholos admin enablebinary'.")
         case .ended: add("not_ready", .warning, "This node has left the cluster or is stopping.", "Stop it, and use another node.")

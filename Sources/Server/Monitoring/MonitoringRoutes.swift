@@ -9,7 +9,7 @@ import Transport
 struct MonitoringRoutes: Sendable {
     /// It needs a login and SELECT on the admin port, like the commands that only look.
     static let metricsPath: String = "/metrics"
-    /// They need no login, so their answers say nothing about the data or the cluster.
+    /// They need no login, so their answers name no data and no node.
     static let probePaths: Set<String> = ["/health", "/ready"]
     /// A shard that takes longer than this many nanoseconds to run a job counts as stuck.
     private static let shardTimeout: UInt64 = 10_000_000_000
@@ -59,16 +59,20 @@ enum Unreadiness: String, Sendable {
     case drained
     case disabled = "the client ports are disabled"
     case ended = "stopping or decommissioned"
+    case cutOff = "cut off from its cluster: it reaches fewer than half of the nodes"
+    case superseded = "it belongs to a second cluster that was founded by mistake; see its log"
 }
 
 extension AdminContext {
     /// Nil if the node is ready.
     var unreadiness: Unreadiness? {
-        switch clients.outage {
+        let outage: MemberOutage? = node.member?.outage
+        guard outage != .superseded else { return .superseded }
+        return switch clients.outage {
         case .starting: .starting
         case .ended: .ended
         case .disabled: isDrained ? .drained : .disabled
-        case nil: isDrained ? .drained : nil
+        case nil: isDrained ? .drained : outage == .cutOff ? .cutOff : nil
         }
     }
 }

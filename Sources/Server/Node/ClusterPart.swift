@@ -15,6 +15,9 @@ final class ClusterPart: Sendable {
     let member: ClusterMember
     private let network: InternodeNetwork
     private let control: ThreadExecutor
+    private let resolver: SeedResolver
+    /// Whether the seeds name no other node, so that a new node usually founds a cluster instead of joining one.
+    private let foundsAlone: Bool
     private let notice: @Sendable (String) -> Void
     /// Between two looks for new certificates, in nanoseconds.
     private static let certificatePace: UInt64 = 60_000_000_000
@@ -27,8 +30,7 @@ final class ClusterPart: Sendable {
         handshakeLimit: Int,
         notice: @escaping @Sendable (String) -> Void
     ) async throws -> ClusterPart? {
-        let known = try ClusterSettings(configuration, isMember: { try ClusterMember.hasCluster(node) }, notice: notice)
-        guard let settings = known else { return nil }
+        guard let settings = try ClusterSettings(configuration, notice: notice) else { return nil }
         let atStake = try ClusterMember.keyspacesAtStake(node, settings)
         guard atStake.isEmpty else {
             throw ConfigurationProblem(
@@ -39,6 +41,8 @@ final class ClusterPart: Sendable {
         }
         var internode = InternodeSettings(address: settings.address, cluster: settings.clusterName)
         internode.handshakeLimit = handshakeLimit
+        // A seed that restarts empty must hear from the members before it founds a cluster.
+        internode.reconnectDelays = internode.reconnectDelays.lowerBound...400_000_000
         internode.certificates = try InternodeCertificates(configuration)
         let network = try await InternodeNetwork.start(
             internode,
@@ -57,7 +61,10 @@ final class ClusterPart: Sendable {
                 hintOptions: HintOptions(configuration),
                 notice: { notice(node.coordinator?.view.withAddresses($0) ?? $0) }
             )
-            let part = ClusterPart(member, network, control, notice)
+            let resolver = SeedResolver(member) { [text = configuration.seeds ?? "", port = configuration.storagePort] in
+                try? ClusterSettings.seeds(text, port: port, of: settings.address)
+            }
+            let part = ClusterPart(member, network, control, resolver, foundsAlone: settings.isOnlySeed, notice)
             if internode.certificates != nil { part.lookForCertificates(after: "") }
             return part
         } catch {
@@ -71,11 +78,15 @@ final class ClusterPart: Sendable {
         _ member: ClusterMember,
         _ network: InternodeNetwork,
         _ control: ThreadExecutor,
+        _ resolver: SeedResolver,
+        foundsAlone: Bool,
         _ notice: @escaping @Sendable (String) -> Void
     ) {
         self.member = member
         self.network = network
         self.control = control
+        self.resolver = resolver
+        self.foundsAlone = foundsAlone
         self.notice = notice
     }
 
@@ -125,7 +136,7 @@ final class ClusterPart: Sendable {
         }
         let view = member.coordinator.view
         let state = view.node(view.local)?.state
-        if state == nil || state == .registered || state == .joining {
+        if state == nil && !foundsAlone || state == .registered || state == .joining {
             // That may take hours.
             LogLevel.info.write(
                 "Joining the cluster: clients are served once the data is streamed; 'tholos admin netstats' shows progress",
@@ -145,6 +156,7 @@ final class ClusterPart: Sendable {
             member.stop { [control] in control.schedule(after: delay) { continuation.resume() } }
         }
         await network.shutdown()
+        resolver.stop()
         control.stop()
     }
 }
@@ -196,15 +208,9 @@ extension Duration {
 extension ClusterSettings {
     /// What a configuration says of a node's cluster; nil without seeds.
     ///
-    /// - Parameters:
-    ///   - isMember: whether the node is in a cluster already. Asked only if that counts.
-    ///   - notice: told of seeds that nobody knows.
+    /// - Parameter notice: told of seeds that nobody knows.
     /// - Throws: `ConfigurationProblem` for a value that can't be.
-    init?(
-        _ configuration: Configuration,
-        isMember: () throws -> Bool,
-        notice: (String) -> Void
-    ) throws {
+    init?(_ configuration: Configuration, notice: (String) -> Void) throws {
         guard let seeds = configuration.seeds else { return nil }
         let port = configuration.storagePort
         let listen = configuration.listenAddress ?? configuration.rpcAddress
@@ -219,14 +225,16 @@ extension ClusterSettings {
             ),
             location: try NodeLocation(configuration)
         )
-        let names = Self.list(seeds)
         // As of variables that are empty. The node would found a cluster of its own.
-        guard !names.isEmpty else {
+        guard !Self.list(seeds).isEmpty else {
             throw ConfigurationProblem(
                 "seeds: '\(seeds)' names no node; expected comma-separated host names or addresses, or none"
             )
         }
-        self.seeds = try Self.seeds(names, port: port, of: address, isMember: isMember, notice: notice)
+        let found: SeedList = try Self.seeds(seeds, port: port, of: address)
+        self.seeds = found.addresses
+        unresolvedSeeds = found.unresolved
+        if !found.unresolved.isEmpty { notice("seeds: cannot resolve \(found.unresolved.joined(separator: ", "))") }
         tokenCount = configuration.tokenCount
         repairsBySchedule = configuration.autoRepair == .enabled
         if let text = configuration.initialToken { initialTokens = try Self.tokens(text) }
@@ -260,18 +268,10 @@ extension ClusterSettings {
     }
 
     /// The seeds that are known by name at the moment. A container's name may be gone as long as that doesn't run.
-    ///
-    /// - Throws: if a new node would be left with itself alone: it would found a cluster of its own.
-    private static func seeds(
-        _ names: [String],
-        port: Int,
-        of own: NodeAddress,
-        isMember: () throws -> Bool,
-        notice: (String) -> Void
-    ) throws -> [NodeAddress] {
+    fileprivate static func seeds(_ text: String, port: Int, of own: NodeAddress) throws -> SeedList {
         var known: [NodeAddress] = []
         var unknown: [String] = []
-        for name in names {
+        for name in list(text) {
             var found = try find(name, port: port, "seeds")
             if found.isEmpty { unknown.append(name) }
             // A machine's own name mostly has a loopback address there: Debian's installer gives it 127.0.1.1.
@@ -280,12 +280,7 @@ extension ClusterSettings {
             }
             known += found
         }
-        guard !unknown.isEmpty else { return known }
-        let problem = ConfigurationProblem("seeds: cannot resolve \(unknown.joined(separator: ", "))")
-        let hasOthers = known.contains { $0 != own }
-        guard try hasOthers || isMember() else { throw problem }
-        notice(problem.description)
-        return known
+        return SeedList(known, unresolved: unknown)
     }
 
     private static func address(_ text: String, port: Int, _ name: String) throws -> NodeAddress {

@@ -43,7 +43,7 @@ package struct ServeCommand: AsyncParsableCommand {
     @Option(name: .long, help: "The number of shards. (default: one per available CPU, if memory allows)")
     var shards: Int?
 
-    @Option(name: .long, help: "Comma-separated seed nodes; a cluster's first node lists itself. (default: none)")
+    @Option(name: .long, help: "Comma-separated seed nodes, the same on all nodes of a cluster. (default: none)")
     var seeds: String?
 
     @Option(name: .long, help: "The address to listen on for other nodes. (default: the same as --host)")

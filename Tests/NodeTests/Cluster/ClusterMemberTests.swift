@@ -49,17 +49,17 @@ import Testing
         #expect(first.notices.value.contains { $0.contains("too many changes") })
     }
 
-    /// As when all nodes of a new cluster name the same seeds: none begins.
+    /// The seed that is down may belong to a cluster.
     @Test func whoFindsNoClusterSaysWhatToDo() throws {
         let cluster = try TestCluster(count: 1)
         let ready = try cluster.begin { $0.seeds = [$0.address, NodeAddress(ip: [10, 0, 0, 9], port: 7000)] }
         cluster.run(seconds: 15)
         #expect(!ready.value)
-        #expect(cluster.members[1].notices.value.contains { $0.contains("no seed (10.0.0.9:7000)") })
+        #expect(cluster.members[1].notices.value.contains { $0.hasSuffix("start 10.0.0.9:7000") })
         let reason = Box<String?>(nil)
         cluster.members[1].member.reasonToWait { reason.value = $0 }
         cluster.settle()
-        #expect(reason.value?.hasPrefix("no seed (10.0.0.9:7000)") == true)
+        #expect(reason.value?.hasSuffix("start 10.0.0.9:7000") == true)
     }
 
     @Test func sentencesHaveTheAddressesOfNodes() throws {

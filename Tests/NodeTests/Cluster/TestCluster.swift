@@ -108,7 +108,7 @@ final class TestCluster {
         self.access = access
         network = TestNetwork(clock)
         for _ in 0..<count { try join(configure: configure) }
-        try change(replicas: replicas ?? count)
+        if count > 0 { try change(replicas: replicas ?? count) }
     }
 
     /// One node more, whose token stands an eighth of the ring behind that of the last one.
@@ -161,6 +161,13 @@ final class TestCluster {
         var settings = old.member.settings
         configure(&settings)
         members[index] = try start(settings, on: old.disk.crashClone(keepUnsynced: .none))
+    }
+
+    /// Starts a node again on an empty disk.
+    func restartEmpty(_ index: Int, configure: (inout ClusterSettings) -> Void = { _ in }) throws {
+        var settings = members[index].member.settings
+        configure(&settings)
+        members[index] = try start(settings, on: MemoryFileSystem())
     }
 
     /// Loses a node with its disk. Another may take its address.

@@ -1,0 +1,47 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Cluster
+internal import Environment
+internal import Model
+import Synchronization
+
+/// Why clients should not use a member.
+package enum MemberOutage: Sendable {
+    /// It reaches too few other members, and serves only what they can answer.
+    case cutOff
+    /// Its cluster was founded beside an older one, and it serves nothing.
+    case superseded
+}
+
+extension ClusterMember {
+    /// Nil if clients may use this member.
+    ///
+    /// Read it on any thread.
+    package var outage: MemberOutage? { currentOutage.withLock { $0 } }
+
+    func note(outage: MemberOutage?) { currentOutage.withLock { $0 = outage } }
+
+    /// Finds out whether this node is cut off: it reaches less than half of the cluster, and of its own data center.
+    ///
+    /// Half is enough, or the loss of one node of two would take the other out of service. Nodes that announced their stop do
+    /// not count, since they are on no other side of a partition.
+    func checkReach() {
+        guard membership.isReady else { return }
+        let view: ClusterView = coordinator.view
+        let gossiper: Gossiper = gossip.gossiper
+        let running: [NodeRecord] = view.nodes.filter { node in
+            node.state.ownsTokens && !node.isLost && gossiper.state(of: node.id)?.isShutdown != true
+        }
+        let local: [NodeRecord] = running.filter { $0.location.dataCenter == view.localDataCenter }
+        let reached: Int = running.count { gossiper.isAlive($0.id) }
+        let reachedLocally: Int = local.count { gossiper.isAlive($0.id) }
+        let isCutOff: Bool = reached * 2 < running.count && (reachedLocally * 2 < local.count || reachedLocally < 2)
+        guard isCutOff != (outage == .cutOff) else { return }
+        note(outage: isCutOff ? .cutOff : nil)
+        let level: LogLevel = isCutOff ? .warning : .info
+        level.write(
+            "This node is \(isCutOff ? "" : "no longer ")cut off from its cluster: it reaches \(reached) of \(running.count) nodes",
+            to: notice
+        )
+    }
+}
