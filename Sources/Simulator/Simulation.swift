@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import Cluster
 package import Environment
+internal import Model
 internal import Node
 internal import Storage
 
@@ -116,6 +118,9 @@ package final class Simulation {
     private var starts = 0
     private var violations: [Violation] = []
     private let operations: ClusterOperations
+    private let firstStart: FirstStart
+    /// The identity of the cluster, once it is up.
+    private var cluster: UUID?
     /// How long a session pauses on the average, in milliseconds: few workloads have as much to do as many.
     private lazy var pause = workloads.reduce(0) { $0 + $1.sessionCount } * 1000 / knobs.requestRate
     /// Those of the workloads, and two of the system.
@@ -134,10 +139,13 @@ package final class Simulation {
         )
         operations.replication.hasConditionalWrites = options.workloads.contains { $0.isConditional }
         context = WorkloadContext(world, client, operations, nodeCount: options.nodeCount, options.plan)
+        firstStart = FirstStart(world, nodeCount: options.nodeCount)
+        operations.seedCount = firstStart.seedCount
         knobs = Knobs(&random)
         workloads = options.workloads.map { [context] in $0.make(context) }
         for _ in 0..<options.nodeCount { _ = addMachine() }
         operations.add = { [unowned self] in start(addMachine()) }
+        operations.start = { [unowned self] in start($0) }
     }
 
     private func addMachine() -> Machine {
@@ -175,15 +183,15 @@ package final class Simulation {
         result.faults = injector.counts
         result.starts = starts
         result.undecided = workloads.reduce(0) { $0 + $1.undecided }
-        result.violations = violations + workloads.flatMap(\.violations)
+        result.violations = operations.emptyDisks.violations + violations + workloads.flatMap(\.violations)
         return result
     }
 
     // MARK: Course
 
     private func run() {
-        for machine in world.machines { start(machine) }
-        guard comeUp("at the beginning"), prepare() else { return }
+        firstStart.run(faults: options.faults) { [self] in start($0) }
+        guard comeUp("at the beginning"), isOneCluster(), prepare() else { return }
         injector.arm(options.plan)
         for workload in workloads {
             for session in 0..<workload.sessionCount { proceed(workload, session) }
@@ -205,6 +213,22 @@ package final class Simulation {
         // Until all say that everything is settled, repairs prove nothing, and replicas may differ in what they purge.
         world.run(for: 15 * SimulatedTime.second)
         repairTwice()
+    }
+
+    private func isOneCluster() -> Bool {
+        let identities: Set<UUID?> = Set(world.machines.map { operations.member(of: $0)?.identity })
+        cluster = identities.first ?? nil
+        if identities.count > 1 { violate("the nodes have founded \(identities.count) clusters", of: "founding") }
+        return identities.count == 1
+    }
+
+    /// Resolves a node's seeds each second until all names have an address.
+    private func resolveSeeds(of machine: Machine) {
+        world.after(SimulatedTime.second, life: machine.life) { [self] in
+            let seeds: SeedList = firstStart.resolve(operations.seeds(for: machine))
+            operations.member(of: machine)?.note(seeds: seeds)
+            if !seeds.unresolved.isEmpty { resolveSeeds(of: machine) }
+        }
     }
 
     /// Waits until `condition` holds, for `limit` at most. It costs more than most events, so it is looked at now and then.
@@ -336,12 +360,15 @@ package final class Simulation {
         let note = UncheckedBox<(String) -> Void> { [world] sentence in
             world.log.note(.notice, at: world.now, machine: index, detail: sentence)
         }
+        let seeds: SeedList = firstStart.resolve(operations.seeds(for: machine))
         do {
             try machine.start(shardCount: shardCounts[index]) { [self] outside in
                 try DatabaseProcess(
                     outside,
                     options: limits.options(shardCount: shardCounts[index], tableCount: tableCount),
-                    seeds: operations.seeds(for: machine),
+                    seeds: seeds.addresses,
+                    unresolvedSeeds: seeds.unresolved,
+                    cluster: cluster,
                     location: operations.location(of: machine),
                     replaces: operations.replaced[index],
                     repairGrace: knobs.repairGrace,
@@ -349,6 +376,7 @@ package final class Simulation {
                     note: { note.value($0) }
                 )
             }
+            if !seeds.unresolved.isEmpty { resolveSeeds(of: machine) }
         } catch is Machine.PowerLoss {
             // `onPowerLoss` sees to it.
         } catch {

@@ -19,12 +19,21 @@ package final class DatabaseProcess: ClientService, @unchecked Sendable {  // Ow
     private var random: SplitMix64
     /// What was prepared here, by its text.
     private var prepared: [String: PreparedResult] = [:]
-    package private(set) var isReady = false
+    private var hasStarted: Bool = false
+    /// The identity of the cluster that clients use; nil before it is founded.
+    private let cluster: UUID?
+
+    package var isReady: Bool { hasStarted && !isInOtherCluster && node.member?.outage != .superseded }
+
+    /// Whether it has founded or joined another cluster than the one that clients use.
+    var isInOtherCluster: Bool { cluster != nil && (node.member?.identity ?? cluster) != cluster }
 
     /// Opens the node's files.
     ///
     /// - Parameters:
     ///   - seeds: the nodes of its cluster to ask at first; none for a node on its own.
+    ///   - unresolvedSeeds: the seeds' names that have no address yet.
+    ///   - cluster: the identity of the cluster that clients use.
     ///   - location: where it stands.
     ///   - replaces: the lost node whose place it takes.
     ///   - repairGrace: tables with a shorter grace are repaired by schedule as if it were this, in seconds.
@@ -35,6 +44,8 @@ package final class DatabaseProcess: ClientService, @unchecked Sendable {  // Ow
         _ outside: Machine.Outside,
         options: NodeOptions,
         seeds: [NodeAddress],
+        unresolvedSeeds: [String] = [],
+        cluster: UUID? = nil,
         location: NodeLocation = NodeLocation(dataCenter: "dc1", rack: "r1"),
         replaces: NodeAddress? = nil,
         repairGrace: Int64 = 10,
@@ -47,10 +58,11 @@ package final class DatabaseProcess: ClientService, @unchecked Sendable {  // Ow
         languages.notice = note
         let database = try Database(environment: outside.environment, options: options, executors: outside.shards, settings: languages)
         self.database = database
+        self.cluster = cluster
         shardProcessors = database.node.shards.map { database.cql.onShard($0.index) }
         random = SplitMix64(seed: outside.environment.random.next())
-        guard !seeds.isEmpty else {
-            database.start { [self] in isReady = true }
+        guard !seeds.isEmpty || !unresolvedSeeds.isEmpty else {
+            database.start { [self] in hasStarted = true }
             return
         }
         var settings = ClusterSettings(
@@ -60,6 +72,7 @@ package final class DatabaseProcess: ClientService, @unchecked Sendable {  // Ow
             location: location,
             seeds: seeds
         )
+        settings.unresolvedSeeds = unresolvedSeeds
         settings.tokenCount = 4
         settings.replaces = replaces
         // Within a run deletions are to be purged since repairs have proven them. No table has both those and conditional
@@ -77,7 +90,7 @@ package final class DatabaseProcess: ClientService, @unchecked Sendable {  // Ow
             notice: note
         )
         member.beforeLeaving { [batches = database.batches] done in batches.replayAll { _ in done() } }
-        member.whenReady { [self] in database.start { [self] in isReady = true } }
+        member.whenReady { [self] in database.start { [self] in hasStarted = true } }
     }
 
     package func answer(

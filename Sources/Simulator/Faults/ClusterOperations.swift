@@ -20,6 +20,11 @@ final class ClusterOperations {
     private var random: SplitMix64
     /// Makes a machine and starts it.
     var add: () -> Void = {}
+    /// Starts a machine that is down.
+    var start: (Machine) -> Void = { _ in }
+    /// How many of the first machines are every node's seeds.
+    var seedCount: Int = 1
+    private(set) lazy var emptyDisks: EmptyDisks = EmptyDisks(world, self)
     /// The machines that have left for good.
     private(set) var gone: Set<Int> = []
     /// The address of the lost machine whose place a machine takes.
@@ -49,8 +54,7 @@ final class ClusterOperations {
     /// The addresses that a machine is told to begin with.
     func seeds(for machine: Machine) -> [NodeAddress] {
         guard nodeCount > 1 else { return [] }
-        // The first one founds the cluster.
-        if !gone.contains(0) { return [world.machines[0].address] }
+        if !gone.contains(0) { return world.machines.prefix(seedCount).map(\.address) }
         let others = members.filter { $0 !== machine }
         let known = others.filter { replaced[$0.index] == nil || isNormal($0) }
         return (known.isEmpty ? others : known).map(\.address)
@@ -85,6 +89,7 @@ final class ClusterOperations {
         case .join: return join()
         case .decommission: return decommission(machine)
         case .replace: return replace(machine)
+        case .emptyDisk: return emptyDisk(fault, machine)
         case .move: return move(machine, tokenCount: fault.amount > 0 ? fault.amount : 4)
         case .repair:
             guard let member = member(of: machine) else { return false }
@@ -106,7 +111,8 @@ final class ClusterOperations {
     }
 
     private func join() -> Bool {
-        guard world.machines.count < nodeCount + ClusterOperations.newcomersMax else { return false }
+        // It could join a second cluster, which an operator would have to clear away too.
+        guard world.machines.count < nodeCount + ClusterOperations.newcomersMax, emptyDisks.searching == nil else { return false }
         add()
         return true
     }
@@ -135,6 +141,21 @@ final class ClusterOperations {
         return true
     }
 
+    /// Restarts a machine with an empty disk. An operator steps in only if it had the only replica of something.
+    private func emptyDisk(_ fault: Fault, _ machine: Machine) -> Bool {
+        let center: String = location(of: machine).dataCenter
+        guard members.count >= 3, isQuiet, !leaving.contains(machine.index), !replication.isUnderWay,
+            members.contains(where: { $0 !== machine && location(of: $0).dataCenter == center }),
+            let view, let id = view.node(at: machine.address),
+            members.allSatisfy({ member(of: $0).map { $0.voters.count >= 3 } ?? true })
+        else { return false }
+        diskLostAt = world.now
+        removed.append(id)
+        emptyDisks.begin(fault, machine)
+        seeOff(id, rounds: 0, asks: view.replicated.contains { $0.placement.map.strategy.factor(in: center) == 1 })
+        return true
+    }
+
     /// Loses a machine with its disk, and has the others go on without it.
     private func remove(_ machine: Machine) -> Bool {
         guard let id = view?.node(at: machine.address) else { return false }
@@ -147,15 +168,15 @@ final class ClusterOperations {
     }
 
     /// Asks for a removal until it is known, and gives up, after a while, what stands in its way.
-    private func seeOff(_ lost: NodeID, rounds: Int) {
+    private func seeOff(_ lost: NodeID, rounds: Int, asks: Bool = true) {
         world.after(5 * SimulatedTime.second) { [self] in
             let record = view?.node(lost)
             if view != nil, record == nil || record?.state == .left { return }
-            let helper = members.first { member(of: $0) != nil }
-            if record?.isLost == false { helper.flatMap(member)?.removeNode(lost) { _ in } }
+            let helper = members.first { member(of: $0) != nil && isNormal($0) }
+            if asks, record?.isLost == false { helper.flatMap(member)?.removeNode(lost) { _ in } }
             if rounds >= 3, record?.state == .normal { abortAll(by: helper) }
             helper?.jobEnded()
-            seeOff(lost, rounds: rounds + 1)
+            seeOff(lost, rounds: rounds + 1, asks: asks)
         }
     }
 
@@ -190,7 +211,8 @@ final class ClusterOperations {
     }
 
     func member(of machine: Machine) -> ClusterMember? {
-        (machine.process as? DatabaseProcess)?.node.member
+        guard let process = machine.process as? DatabaseProcess, !process.isInOtherCluster else { return nil }
+        return process.node.member
     }
 
     /// Looks now and then whether those who leave have left, and switches them off.
@@ -206,7 +228,7 @@ final class ClusterOperations {
         guard !leaving.isEmpty, let view else { return }
         for index in leaving.sorted() {
             let machine = world.machines[index]
-            let hasLeft = view.nodes.contains { $0.address == machine.address && $0.state == .left }
+            let hasLeft = view.nodes.contains { $0.address == machine.address && $0.state == .left && !removed.contains($0.id) }
             guard hasLeft else { continue }
             leaving.remove(index)
             gone.insert(index)
@@ -218,7 +240,7 @@ final class ClusterOperations {
 
     /// The cluster as the node that knows most of it sees it; nil if none is up.
     var view: ClusterView? {
-        members.compactMap { member(of: $0)?.coordinator.view }.max { $0.epoch < $1.epoch }
+        members.compactMap { member(of: $0)?.coordinator.view }.filter { $0.epoch > 0 }.max { $0.epoch < $1.epoch }
     }
 
     /// Since which epochs rows are where they are, as the nodes know it that are up: one if all have heard of the last change.
@@ -242,7 +264,7 @@ final class ClusterOperations {
 
     private func isNormal(_ machine: Machine) -> Bool {
         guard let view, let id = view.node(at: machine.address) else { return false }
-        return view.node(id)?.state == .normal
+        return view.node(id)?.state == .normal && !removed.contains(id)
     }
 
     /// Whether all who belong to the cluster own their tokens and nobody moves.

@@ -22,6 +22,7 @@ package enum FaultKind: String, Sendable, CaseIterable {
     case join
     case decommission
     case replace
+    case emptyDisk = "empty-disk"
     case move
     case repair
     case rebuild
@@ -47,7 +48,7 @@ package enum FaultKind: String, Sendable, CaseIterable {
     /// Whether it is what an operator does, and no fault of anything.
     package var isOperation: Bool {
         switch self {
-        case .join, .decommission, .replace, .move, .repair, .rebuild, .cleanup, .replication: true
+        case .join, .decommission, .replace, .emptyDisk, .move, .repair, .rebuild, .cleanup, .replication: true
         default: false
         }
     }
@@ -55,7 +56,7 @@ package enum FaultKind: String, Sendable, CaseIterable {
     /// Whether ranges get other owners by it, step by step.
     var movesRanges: Bool {
         switch self {
-        case .join, .decommission, .replace, .move: true
+        case .join, .decommission, .replace, .emptyDisk, .move: true
         default: false
         }
     }
@@ -63,7 +64,7 @@ package enum FaultKind: String, Sendable, CaseIterable {
     /// Whether it happens to a process, and so needs one that runs.
     package var needsProcess: Bool {
         switch self {
-        case .clockJump, .clockDrift, .join, .replace: false
+        case .clockJump, .clockDrift, .join, .replace, .emptyDisk: false
         default: !isOfNetwork
         }
     }
@@ -96,6 +97,8 @@ package enum FaultKind: String, Sendable, CaseIterable {
         case .join: "a new node joins"
         case .decommission: "a node gives its rows to the others and leaves"
         case .replace: "a node is lost with its disk, and a new one takes its place, or the others go on without"
+        case .emptyDisk:
+            "a node loses its disk and restarts after the time with the same settings; the others reach it amount ms after that"
         case .move: "a node gets other tokens: amount of them, or 4"
         case .repair: "a node's ranges are repaired"
         case .rebuild: "a node fetches all rows of its ranges anew"

@@ -67,6 +67,10 @@ final class FaultInjector {
         switch fault.kind {
         case .join, .decommission, .replace, .move, .repair, .rebuild, .cleanup, .replication:
             guard operations.begin(fault, machine) else { return }
+        case .emptyDisk:
+            guard operations.begin(fault, machine) else { return }
+            guard fault.amount > 0 else { break }
+            cut(Fault(time: fault.time, kind: .partition, duration: fault.duration + fault.amount, amount: 1 << fault.node))
         case .crash: crash(machine, fault)
         case .partition, .oneWay: cut(fault)
         case .loss, .delay, .duplication: changeWeather(fault)

@@ -115,6 +115,11 @@ package struct FaultSchedule: Hashable, Sendable {
             fault.amount = [10, 500, 10_000, 3_600_000][random.pick(0...3)] * (random.pick(0...1) * 2 - 1)
         case .clockDrift:
             fault.amount = [20, 500, 50_000][random.pick(0...2)] * (random.pick(0...1) * 2 - 1)
+        case .emptyDisk:
+            fault.duration = [10, 3000, 25_000][random.pick(0...2)]
+            fault.amount = [0, 0, 8000][random.pick(0...2)]
+            // The first node may be its own only seed.
+            if random.pick(0...1) == 0 { fault.node = 0 }
         case .join, .decommission, .replace, .move, .repair, .rebuild, .cleanup, .replication: fault.duration = 0
         }
         return fault

@@ -77,7 +77,7 @@ final class WorkloadContext {
         _ schedule: FaultSchedule
     ) {
         clockError = schedule.clockError
-        mayDecideLocally = operations.dataCenterCount == 1 || !schedule.faults.contains { $0.kind == .replace }
+        mayDecideLocally = operations.dataCenterCount == 1 || !schedule.faults.contains { [.replace, .emptyDisk].contains($0.kind) }
         isAlwaysReadable = !schedule.faults.contains { $0.kind == .readErrors || $0.kind == .bitFlips }
         self.operations = operations
         self.nodeCount = nodeCount

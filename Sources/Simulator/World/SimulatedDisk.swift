@@ -81,6 +81,14 @@ package final class SimulatedDisk: FaultyFileSystem, @unchecked Sendable {  // O
         isOff = false
     }
 
+    /// Removes all files. No process may be running.
+    func erase() {
+        let capacity: Int = capacity
+        files = MemoryFileSystem()
+        files.capacity = capacity
+        files.cached = .seeded(random.next())
+    }
+
     // MARK: Faults
 
     /// Counts an operation; throws when it fails.
