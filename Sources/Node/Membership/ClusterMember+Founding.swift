@@ -48,7 +48,7 @@ extension ClusterMember {
 
     /// Calls `done` with whether the seeds' names should be resolved again.
     package func missesPeers(done: @escaping @Sendable (Bool) -> Void) {
-        control.execute { [self] in done(identity == nil || !silentPeers.isEmpty) }
+        control.execute { [self] in done(identity == nil || missesMember) }
     }
 
     /// Takes the result of resolving the seeds again.
@@ -95,25 +95,26 @@ extension ClusterMember {
         }
     }
 
-    /// The other members that are down or have missed heartbeats.
-    private var silentPeers: [NodeRecord] {
+    /// Whether a node is down, or is suspected with more than `phi`.
+    private func isSilent(_ peer: NodeID, phi: Double) -> Bool {
         let time: UInt64 = node.environment.clock.monotonicNanoseconds()
-        let gossiper: Gossiper = gossip.gossiper
-        return group.metadata.nodes.filter { peer in
-            peer.id != id && peer.state.ownsTokens && (!gossiper.isAlive(peer.id) || gossiper.phi(of: peer.id, now: time) > 0.6)
-        }
+        return !gossip.gossiper.isAlive(peer) || gossip.gossiper.phi(of: peer, now: time) > phi
     }
+
+    /// Whether a member has been silent for about five seconds.
+    private var missesMember: Bool { group.metadata.nodes.contains { $0.state.ownsTokens && isSilent($0.id, phi: 2) } }
 
     /// Contacts the seeds that may have restarted empty, before they found a second cluster.
     ///
     /// Gossip reaches them too, but picks its targets at random.
     func contactSilentSeeds() {
-        guard let identity, group.metadata.node(id)?.state.ownsTokens == true, case let silent = silentPeers, !silent.isEmpty
-        else { return }
+        guard let identity, group.metadata.node(id)?.state.ownsTokens == true else { return }
         for seed in discovery.election.seeds.addresses where seed != settings.address {
-            if silent.contains(where: { $0.address == seed }) {
+            if let peer = coordinator.view.node(at: seed) {
+                // One missed heartbeat is enough, since a restart can be quick.
+                guard isSilent(peer, phi: 0.6) else { continue }
                 send(MetadataMessage(identity: identity, .fetch(after: group.metadata.epoch)), to: seed)
-            } else if coordinator.view.node(at: seed) == nil {
+            } else if missesMember {
                 send(FoundingMessage.missesMember(cluster: identity), to: seed)
             }
         }

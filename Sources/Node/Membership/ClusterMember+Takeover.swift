@@ -7,7 +7,7 @@ internal import Model
 /// Lets a node that has restarted with an empty data folder replace the member that it was.
 extension ClusterMember {
     /// How long the former member must look down, in microseconds: it may be starting at another address.
-    private static let takeoverDelay: Int64 = 5_000_000
+    private static let takeoverDelay: Int64 = 6_000_000
 
     /// Declares the member at this node's address lost, if that loses nothing that a quorum acknowledged.
     ///
@@ -19,6 +19,9 @@ extension ClusterMember {
         guard settings.replaces != settings.address else { return step(.giveUp(former.id)) }
         let since: Int64 = membership.formerDownSince ?? now
         membership.formerDownSince = since
+        if now - since <= Self.takeoverDelay / 2 {
+            for state in gossip.gossiper.states { membership.knownHeartbeats[state.id] = state.heartbeat }
+        }
         guard now - since >= Self.takeoverDelay else { return }
         let problem: String = "this node has no data, but its address belongs to node \(former.id)"
         guard voters.count(where: coordinator.isAlive) * 2 > voters.count else {
@@ -44,6 +47,7 @@ extension ClusterMember {
         let view: ClusterView = coordinator.view
         let center: String = former.location.dataCenter
         guard center == settings.location.dataCenter else { return "it was in data center \(center)" }
+        let sound: Set<NodeID> = Set(view.nodes.filter(isSound).map(\.id))
         let used: Set<String> = Set(group.metadata.schema.tables.map(\.keyspace))
         for (keyspace, placement) in view.replicated where used.contains(keyspace) {
             // So many replicas include one of every quorum. Clients may use one data center alone.
@@ -53,10 +57,22 @@ extension ClusterMember {
                     other != former.id && (placement.factors.byDataCenter.isEmpty || view.dataCenter(of: other) == center)
                 }
                 guard others.count >= needed else { return "keyspace \(keyspace) has too few other replicas" }
-                let live: Int = others.count { coordinator.isAlive($0) && view.node($0)?.isLost == false }
+                let live: Int = others.count(where: sound.contains)
                 guard live >= needed else { return "other replicas of keyspace \(keyspace) are down" }
             }
         }
         return nil
+    }
+
+    /// Whether a member is up with its data.
+    ///
+    /// That gossip calls it alive is not enough: a new node takes old heartbeats of a dead member for signs of life.
+    private func isSound(_ member: NodeRecord) -> Bool {
+        let gossiper: Gossiper = gossip.gossiper
+        let hasSuccessor: Bool = gossiper.states.contains { other in
+            other.address == member.address && other.id != member.id && gossiper.isAlive(other.id)
+        }
+        let isHeard: Bool = gossiper.state(of: member.id)?.heartbeat != membership.knownHeartbeats[member.id]
+        return !member.isLost && gossiper.isAlive(member.id) && isHeard && !hasSuccessor
     }
 }

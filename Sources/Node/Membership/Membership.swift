@@ -11,6 +11,8 @@ struct Membership {
     var isTicking = false
     /// Since when the member that was at this node's address has looked down, in `ClusterMember.now`.
     var formerDownSince: Int64?
+    /// The heartbeats that gossip had collected some seconds after that; a later one is a sign of life.
+    var knownHeartbeats: [NodeID: UInt64] = [:]
     /// When this node saw itself registered, in `ClusterMember.now`.
     var registeredSince: Int64?
     /// Whether its join has begun.
