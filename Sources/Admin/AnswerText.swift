@@ -13,13 +13,13 @@ enum AnswerText {
             text += heading + "\n" + String(repeating: "=", count: heading.count) + "\n"
             text += "Status=Up/Down\n|/ State=Normal/Leaving/Joining/Moving\n"
             var table = TextTable([
-                "--", "Address", "Load", "Tokens", "Owns (effective)", "Host ID", "Rack",
+                "--", "Address", "Load", "Tokens", "Owns (effective)", "Host ID", "Rack", "Version",
             ])
             for node in center.nodes {
                 table.add([
                     (node.isUp ? "U" : "D") + String(state(node).prefix(1)), node.address,
                     size(node.load), String(node.tokens.count), percent(node.owns, decimals: 1),
-                    node.hostId, node.rack,
+                    node.hostId, node.rack, node.version ?? "?",
                 ])
             }
             text += table.text(gap: 2) + "\n"

@@ -219,6 +219,8 @@ package struct ClusterStatus: Codable, Sendable, Equatable {
         package var owns = 1.0
         package var hostId = ""
         package var rack = ""
+        /// Of Tholos; absent for a node that has been down since the answering one started.
+        package var version: String?
         /// In order.
         package var tokens: [String] = []
 

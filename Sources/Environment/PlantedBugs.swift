@@ -40,6 +40,8 @@ package struct PlantedBugs: OptionSet, Sendable {
     package static let skipUniqueClaim = PlantedBugs(rawValue: 1 << 12)
     /// A retried write ignores the receipt of its earlier attempt.
     package static let skipRetryReceipt = PlantedBugs(rawValue: 1 << 13)
+    /// A keyspace's new replicas serve reads without having fetched its rows.
+    package static let skipReplicationStreaming: PlantedBugs = PlantedBugs(rawValue: 1 << 20)
 
     /// All, with the names that `tholos simulate --planted` knows them by.
     package static let named: [(name: String, bug: PlantedBugs)] = [
@@ -58,5 +60,6 @@ package struct PlantedBugs: OptionSet, Sendable {
         ("skip-document-condition", .skipDocumentCondition),
         ("skip-unique-claim", .skipUniqueClaim),
         ("skip-retry-receipt", .skipRetryReceipt),
+        ("skip-replication-streaming", .skipReplicationStreaming),
     ]
 }

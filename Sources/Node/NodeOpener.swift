@@ -71,12 +71,15 @@ struct NodeOpener {
         let lock = try takeLock()
         let refusal: NodeError
         do throws(StorageError) {
+            let version = FolderVersion(fileSystem, root: root)
+            let isMarked = try version.check()
             if let damage = try StopRecord(fileSystem, root: root).damagedLogs().first { throw .corruption(damage.error) }
             if options.isOnItsOwn, try hasCluster() {
                 refusal = .withoutSeeds(root)
             } else if options.isEmbedded, try !isAlone() {
                 refusal = .shared(root)
             } else {
+                if !isMarked { version.write() }
                 do throws(StorageError) {
                     return try open(lock, diskFull: nil)
                 } catch {

@@ -137,7 +137,6 @@ package final class Simulation {
             nodeCount: options.nodeCount,
             dataCenterCount: options.dataCenterCount
         )
-        operations.replication.hasConditionalWrites = options.workloads.contains { $0.isConditional }
         context = WorkloadContext(world, client, operations, nodeCount: options.nodeCount, options.plan)
         firstStart = FirstStart(world, nodeCount: options.nodeCount)
         operations.seedCount = firstStart.seedCount

@@ -27,6 +27,7 @@ import Testing
         var second = first
         second.address = "127.0.0.22"
         second.load = 3_500_000_000
+        (first.version, second.version) = ("0.2.0", nil)
         second.isUp = false
         second.state = "leaving"
         second.owns = 0.4

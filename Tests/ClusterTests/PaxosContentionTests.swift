@@ -70,7 +70,7 @@ private struct ContendedLog {
                 participants: nodes,
                 alive: nodes,
                 commitTargets: nodes,
-                commitNeeds: [PaxosCommitNeed(replicas: nodes, count: 2)],
+                commitNeeds: [Quorum(replicas: nodes, count: 2)],
                 isRead: false,
                 deadline: now + 2_000_000
             )

@@ -97,7 +97,7 @@ import Testing
     private let nodes = (1...3).map { MetadataFixture.id($0) }
 
     private func proposer(isRead: Bool, needs: Int = 0) -> PaxosProposer {
-        let needs = needs == 0 ? [] : [PaxosCommitNeed(replicas: nodes, count: needs)]
+        let needs = needs == 0 ? [] : [Quorum(replicas: nodes, count: needs)]
         let request = PaxosProposer.Request(
             participants: nodes,
             alive: nodes,

@@ -160,7 +160,7 @@ struct PaxosWorld {
             deadline: now + 400_000
         )
         if chance(2) {
-            request.commitNeeds = [PaxosCommitNeed(replicas: nodes, count: 1 + pick(2))]
+            request.commitNeeds = [Quorum(replicas: nodes, count: 1 + pick(2))]
         }
         if isHealed { request.deadline = now + 60_000_000 }
         var settings = PaxosProposer.Settings()

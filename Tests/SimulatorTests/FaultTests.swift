@@ -173,18 +173,11 @@ private final class Idle: Machine.Process {}
         #expect(disks.map(\.isSound) == [true, true, false])
     }
 
-    /// So that quorums of before and after have a node in common.
-    @Test func replicasComeAndGoOneByOne() {
-        // With a node to spare, so that one may leave; of three nodes one has to do with less.
-        #expect(ReplicationChanges.choices(after: [3], nodes: [5]) == [[4]])
-        #expect(ReplicationChanges.choices(after: [4], nodes: [6]) == [[5], [3]])
-        #expect(ReplicationChanges.choices(after: [4], nodes: [4]) == [[3]])
-        #expect(ReplicationChanges.choices(after: [3], nodes: [3]) == [[2]])
-        #expect(ReplicationChanges.choices(after: [2], nodes: [3]) == [[3]])
-        // The first data center keeps a replica, and one that has none is the next to get one.
-        #expect(ReplicationChanges.choices(after: [1, 2], nodes: [2, 2]) == [[1, 1]])
-        #expect(ReplicationChanges.choices(after: [2, 1], nodes: [3, 2]) == [[3, 1], [2, 2]])
-        #expect(ReplicationChanges.choices(after: [3, 0], nodes: [3, 2]) == [[3, 1]])
+    @Test func replicationChangesByAnyStep() {
+        #expect(ReplicationChanges.choices(after: [1], nodes: [3]) == [[2], [3]])
+        #expect(ReplicationChanges.choices(after: [4], nodes: [6]) == [[1], [2], [3], [5]])
+        // The first data center keeps a replica.
+        #expect(ReplicationChanges.choices(after: [2, 1], nodes: [2, 1]) == [[1, 0], [1, 1], [2, 0]])
     }
 
     @Test func shrinkingLeavesWhatIsNeeded() {

@@ -67,7 +67,6 @@ private let manyStarts = FaultSchedule((1...45).map { Fault(time: $0 * 200, kind
         #expect(result.answered > 50)
     }
 
-    /// The second change has to wait for what the first one asks for.
     @Test(arguments: [[WorkloadKind.register, .set], [.conditional]])
     func clusterKeepsItsPromisesWhileReplicasBecomeMoreOrLess(workloads: [WorkloadKind]) {
         var options = options(11, nodes: 3, seconds: 18)

@@ -42,11 +42,6 @@ struct Replication {
         self.options = options
     }
 
-    /// All replicas that stored options ask for.
-    static func factorSum(_ options: [String: String]) -> Int {
-        options.reduce(0) { $0 + ($1.key == "class" ? 0 : Int($1.value) ?? 0) }
-    }
-
     private static func completeSimple(
         _ options: inout [String: String],
         _ previous: [String: String],

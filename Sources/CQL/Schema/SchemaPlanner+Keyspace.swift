@@ -64,11 +64,8 @@ extension SchemaPlanner {
             )
             replication = changed.options
             warnings = changed.warnings
-            if Replication.factorSum(old.replication) < Replication.factorSum(replication) {
-                warnings.append(
-                    "When increasing replication factor you need to run a full (-full) repair to"
-                        + " distribute the data."
-                )
+            if replication != old.replication, !old.tables.isEmpty, nodeCounts.values.reduce(0, +) > 1 {
+                warnings.append("Rows move to their new replicas in the background; 'tholos admin netstats' shows the progress")
             }
         }
         if replication == old.replication, durableWrites == old.durableWrites { return .nothing }

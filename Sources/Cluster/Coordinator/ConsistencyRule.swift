@@ -7,6 +7,16 @@ package struct ReplicationFactors: Hashable, Sendable {
     package let total: Int
     /// Sorted by name; empty when data centers don't matter (SimpleStrategy).
     package let byDataCenter: [(name: String, factor: Int)]
+    /// While the keyspace's replication changes, the other replication that writes must satisfy.
+    package private(set) var joint: ReplicationStrategy?
+
+    package init(_ strategy: ReplicationStrategy, joint: ReplicationStrategy? = nil) {
+        switch strategy {
+        case .local, .simple: self.init(total: strategy.factor)
+        case .networkTopology(let factors): self.init(byDataCenter: factors.map { ($0.dataCenter, $0.factor) })
+        }
+        self.joint = joint
+    }
 
     package init(total: Int) {
         self.total = total
@@ -25,7 +35,7 @@ package struct ReplicationFactors: Hashable, Sendable {
     }
 
     package static func == (a: ReplicationFactors, b: ReplicationFactors) -> Bool {
-        a.total == b.total && a.byDataCenter.elementsEqual(b.byDataCenter, by: ==)
+        a.total == b.total && a.joint == b.joint && a.byDataCenter.elementsEqual(b.byDataCenter, by: ==)
     }
 
     package func hash(into hasher: inout Hasher) {
@@ -46,6 +56,8 @@ package struct ConsistencyRule: Hashable, Sendable {
     package private(set) var requiredByDataCenter: [(name: String, count: Int)]
     /// The only data center whose answers count; nil when all do.
     package let onlyDataCenter: String?
+    /// What `quorums` needs while the keyspace's replication changes.
+    let joint: (strategy: ReplicationStrategy, localDataCenter: String)?
 
     /// - Parameter localDataCenter: the coordinator's.
     package init(
@@ -54,6 +66,7 @@ package struct ConsistencyRule: Hashable, Sendable {
         localDataCenter: String
     ) {
         self.level = level
+        joint = factors.joint.map { ($0, localDataCenter) }
         let quorum = { (factor: Int) in factor / 2 + 1 }
         let isSpread = !factors.byDataCenter.isEmpty
         var each: [(name: String, count: Int)] = []

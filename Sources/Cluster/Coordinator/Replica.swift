@@ -9,12 +9,15 @@ package struct Replica: Hashable, Sendable {
     package let isAlive: Bool
     /// Whether it will own the token after a change of the ring that is under way.
     package let isPending: Bool
+    /// Whether it is among `ReplicaSet.joint`.
+    package let isJoint: Bool
 
-    package init(_ id: NodeID, dataCenter: String, isAlive: Bool, isPending: Bool = false) {
+    package init(_ id: NodeID, dataCenter: String, isAlive: Bool, isPending: Bool = false, isJoint: Bool = false) {
         self.id = id
         self.dataCenter = dataCenter
         self.isAlive = isAlive
         self.isPending = isPending
+        self.isJoint = isJoint
     }
 }
 

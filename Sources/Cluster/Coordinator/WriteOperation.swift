@@ -165,12 +165,21 @@ package struct WriteOperation: Sendable {
     }
 
     private var receivedCount: Int {
-        replicas.rule.countMet(by: dataCenters { $0 == .done }, pending: replicas.pending)
+        let count = replicas.rule.countMet(by: dataCenters { $0 == .done }, pending: replicas.pending)
+        // Clients take a count that reaches the required one for a success.
+        return meetsJointQuorums { $0 == .done } ? count : min(count, required - 1)
+    }
+
+    /// Whether the replicas whose answers `isWanted` picks satisfy both replications of a change.
+    private func meetsJointQuorums(_ isWanted: (Answer) -> Bool) -> Bool {
+        replicas.jointQuorums.allSatisfy { quorum in
+            quorum.isMet { id in replicas.ids.firstIndex(of: id).map { isWanted(answers[$0]) } ?? false }
+        }
     }
 
     /// Whether as many replicas have the mutation as the level asks for, and where it asks for them.
     private var isMet: Bool {
-        guard countedCount >= required else { return false }
+        guard countedCount >= required, meetsJointQuorums({ $0 == .done }) else { return false }
         // Only EACH_QUORUM asks where they are.
         return replicas.rule.requiredByDataCenter.isEmpty
             || replicas.rule.isMet(by: dataCenters { $0 == .done }, pending: replicas.pending)
@@ -193,6 +202,7 @@ package struct WriteOperation: Sendable {
         }
         guard !failures.isEmpty, replicas.rule.level != .any,
             !replicas.rule.isMet(by: dataCenters { $0 == .done || $0 == .missing }, pending: replicas.pending)
+                || !meetsJointQuorums({ $0 == .done || $0 == .missing })
         else { return [] }
         isComplete = true
         return [

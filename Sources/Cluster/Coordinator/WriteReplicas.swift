@@ -11,6 +11,8 @@ package final class WriteReplicas: Sendable {
     package let ids: [NodeID]
     /// The data centers of those that will own the range.
     let pending: [String]
+    /// While the keyspace's replication changes, what the level asks for under both replications; else empty.
+    let jointQuorums: [Quorum]
     /// Whether the answer of each counts for the level.
     let counted: [Bool]
     /// How many answers the level asks for.
@@ -23,7 +25,8 @@ package final class WriteReplicas: Sendable {
     let success = [WriteOperation.Action.complete(.success)]
 
     package init(_ rule: ConsistencyRule, _ replicas: [Replica]) {
-        let pending = replicas.filter(\.isPending).map(\.dataCenter)
+        let jointQuorums = rule.joint == nil ? [] : rule.quorums(of: replicas)
+        let pending = rule.joint == nil ? replicas.filter(\.isPending).map(\.dataCenter) : []
         let required = rule.required + pending.count(where: rule.counts)
         let alive = replicas.filter(\.isAlive).map(\.dataCenter)
         self.rule = rule
@@ -32,7 +35,11 @@ package final class WriteReplicas: Sendable {
         self.pending = pending
         counted = replicas.map { rule.counts($0.dataCenter) }
         self.required = required
-        if rule.level == .any || rule.isMet(by: alive, pending: pending) {
+        self.jointQuorums = jointQuorums
+        let isAlive = { (id: NodeID) in replicas.contains { $0.id == id && $0.isAlive } }
+        if let lack = jointQuorums.first(where: { !$0.isMet(by: isAlive) }) {
+            unavailable = .unavailable(required: lack.count, alive: lack.replicas.count(where: isAlive))
+        } else if rule.level == .any || rule.isMet(by: alive, pending: pending) {
             unavailable = nil
         } else if let lack = rule.lack(of: alive, pending: pending) {
             // In all there may be enough.

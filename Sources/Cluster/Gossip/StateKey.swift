@@ -36,6 +36,10 @@ package struct StateKey: Hashable, Comparable, Sendable, CustomStringConvertible
     package static let serving = StateKey(rawValue: 13)
     /// `true` if the node accepts `ReadRequest.wantsUsage`.
     package static let readUsage: StateKey = StateKey(rawValue: 14)
+    /// The `FeatureLevel` of the node's binary; absent in releases 0.1.0.
+    package static let featureLevel: StateKey = StateKey(rawValue: 15)
+    /// The `FeatureLevel` that the node's cluster has enabled.
+    package static let clusterLevel: StateKey = StateKey(rawValue: 16)
 
     /// The value of `status` after a clean stop.
     package static let shutdownStatus = "shutdown"
@@ -45,6 +49,7 @@ package struct StateKey: Hashable, Comparable, Sendable, CustomStringConvertible
     private static let names = [
         "STATUS", "LOAD", "SCHEMA", "DC", "RACK", "RELEASE_VERSION", "HOST_ID", "RPC_ADDRESS",
         "METADATA_EPOCH", "SHARDS", "SEVERITY", "SETTLED", "BUILT_VIEWS", "RPC_READY", "READ_USAGE",
+        "FEATURE_LEVEL", "CLUSTER_LEVEL",
     ]
 
     /// The name that users of `nodetool gossipinfo` know.

@@ -68,6 +68,9 @@ extension ClusterMetadata {
                 node.clientAddress = clientAddress
             }
         case .setVoters(let ids): try setVoters(ids)
+        case .raiseFeatureLevel(let level, let supporters): try raiseFeatureLevel(to: level, supporters: supporters)
+        case .advanceReplication(let name, let movement): try advanceReplicationChange(of: name, movement: movement)
+        case .suspendReplication(let name, let movement): try suspendReplicationChange(of: name, movement: movement)
         }
     }
 
@@ -84,9 +87,11 @@ extension ClusterMetadata {
         }
         for edit in edits {
             switch edit {
-            case .putKeyspace, .putRole, .dropRole: break
+            case .putRole, .dropRole: break
+            case .putKeyspace(let name, let replication, _): planReplicationChange(of: name, to: replication)
             case .dropKeyspace(let name):
                 guard schema.keyspaces[name] != nil else { throw .keyspaceMissing(name) }
+                replicationChanges.removeAll { $0.keyspace == name }
             case .putTable(let table):
                 guard schema.keyspaces[table.keyspace] != nil else {
                     throw .keyspaceMissing(table.keyspace)
@@ -121,8 +126,7 @@ extension ClusterMetadata {
 
     /// Throws if a keyspace would get other replicas while a node joins, leaves or moves.
     ///
-    /// A node that will own ranges fetches their rows by the replication with which it began, and isn't repaired before it owns
-    /// them. Ranges that another replication gives it in addition would stay without rows, even after a repair.
+    /// A node that will own ranges fetches their rows by the replication with which it began.
     ///
     /// Asked before an entry is proposed, and not when it is applied: logs of older versions may have such entries, and a node
     /// that refused one could never go on.
@@ -155,6 +159,7 @@ extension ClusterMetadata {
         replaces: NodeID?
     ) throws(MetadataRefusal) {
         try Self.checkShape(of: tokens, of: id)
+        try requireNoReplicationChange()
         if let replaces {
             guard let old = node(replaces), old.id != id else { throw .nodeUnknown(replaces) }
             guard old.state == .normal else {
@@ -187,6 +192,7 @@ extension ClusterMetadata {
         try Self.checkShape(of: tokens, of: id)
         try requireUnowned(tokens, by: id)
         try requireNotReplaced(id)
+        try requireNoReplicationChange()
         try update(id, from: [.normal]) { [epoch] node in
             node.begin(.moving, at: epoch + 1)
             node.pendingTokens = tokens
@@ -198,8 +204,11 @@ extension ClusterMetadata {
 
     private mutating func startLeave(_ id: NodeID, force: Bool) throws(MetadataRefusal) {
         try requireNotReplaced(id)
+        try requireNoReplicationChange()
         try update(id, from: [.normal]) { [epoch] in $0.begin(.leaving, at: epoch + 1) }
         try requireReplicas(without: id, force: force)
+        // The rows of a waiting change are still where its source puts them.
+        try requireReplicas(without: id, force: true, of: replicationChanges.map { ($0.keyspace, $0.source) })
         do throws(MetadataRefusal) {
             try requireOperationsApart(of: id)
         } catch {
@@ -331,13 +340,18 @@ extension ClusterMetadata {
     }
 
     /// Whether each keyspace keeps nodes enough when `id`, which is leaving, has left.
-    private func requireReplicas(without id: NodeID, force: Bool) throws(MetadataRefusal) {
+    ///
+    /// - Parameter replications: the keyspaces to check; those of the schema if nil.
+    private func requireReplicas(
+        without id: NodeID,
+        force: Bool,
+        of replications: [(String, [String: String])]? = nil
+    ) throws(MetadataRefusal) {
         let staying = nodes.filter { $0.state == .normal || $0.state == .moving }
         guard !staying.isEmpty else { throw .lastNode(id) }
         guard let dataCenter = node(id)?.location.dataCenter else { throw .nodeUnknown(id) }
-        for name in schema.keyspaceNames {
-            guard let keyspace = schema.keyspaces[name] else { continue }
-            switch ReplicaCounts(keyspace.replication) {
+        for (name, replication) in replications ?? schema.keyspaceNames.map({ ($0, schema.keyspaces[$0]?.replication ?? [:]) }) {
+            switch ReplicaCounts(replication) {
             case .none: break
             case .ring(let replicas):
                 try Self.require(replicas, of: staying.count, name, nil, force: force)

@@ -20,6 +20,10 @@ package struct ClusterMetadata: Sendable {
     package internal(set) var voters: [NodeID]
     /// The requests of the last entries, oldest first; the last one's entry has the epoch `epoch`.
     package internal(set) var recent: [MetadataRequestID]
+    /// The level that every member is known to support.
+    package internal(set) var featureLevel: FeatureLevel = .tables
+    /// At most one for each keyspace, oldest first.
+    package internal(set) var replicationChanges: [ReplicationChange] = []
 
     /// No cluster: what a node knows before it has founded or joined one.
     package init() {
@@ -40,7 +44,8 @@ package struct ClusterMetadata: Sendable {
     package init(
         founding identity: UUID,
         node: NodeRecord,
-        schema: Schema = Schema()
+        schema: Schema = Schema(),
+        featureLevel: FeatureLevel = .current
     )
         throws(MetadataRefusal)
     {
@@ -52,6 +57,7 @@ package struct ClusterMetadata: Sendable {
         try Self.checkNames(node.location)
         self.identity = identity
         self.schema = schema
+        self.featureLevel = featureLevel
         epoch = 1
         nodes = [node]
         voters = [node.id]

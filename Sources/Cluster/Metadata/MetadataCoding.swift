@@ -9,12 +9,22 @@ internal import Model
 // before memory is taken.
 
 private let formatVersion: UInt8 = 1
+/// A snapshot that begins with a feature level and ends with the replication changes. It is written once the cluster has a level.
+private let featuresVersion: UInt8 = 2
 
 extension ByteWriter {
     fileprivate mutating func append(text: String) {
         let bytes = Array(text.utf8)
         appendVarint(bytes.count)
         append(bytes)
+    }
+
+    fileprivate mutating func append(options: [String: String]) {
+        appendVarint(options.count)
+        for (key, value) in options.sorted(by: { $0.key < $1.key }) {
+            append(text: key)
+            append(text: value)
+        }
     }
 
     fileprivate mutating func append(node: NodeID) { appendUUID(node.uuid) }
@@ -56,6 +66,32 @@ extension ByteWriter {
 extension ByteReader {
     fileprivate mutating func readText() throws(MalformedBytes) -> String {
         String(decoding: try readLengthPrefixed().buffer, as: UTF8.self)
+    }
+
+    fileprivate mutating func readOptions() throws(MalformedBytes) -> [String: String] {
+        var options: [String: String] = [:]
+        for _ in 0..<(try readCount(max: remaining)) {
+            let key = try readText()
+            options[key] = try readText()
+        }
+        return options
+    }
+
+    fileprivate mutating func readFeatureLevel() throws(MalformedBytes) -> FeatureLevel {
+        let level = FeatureLevel(rawValue: try readVarint())
+        guard level <= .current else {
+            let expected = "feature level \(FeatureLevel.current.rawValue), not \(level.rawValue) of a newer Tholos"
+            throw MalformedBytes(offset: offset, expected: expected)
+        }
+        return level
+    }
+
+    fileprivate mutating func readReplicationChange() throws(MalformedBytes) -> ReplicationChange {
+        let (keyspace, source, target) = (try readText(), try readOptions(), try readOptions())
+        guard let phase = ReplicationChange.Phase(rawValue: try readByte()) else {
+            throw MalformedBytes(offset: offset - 1, expected: "a phase of a replication change")
+        }
+        return ReplicationChange(keyspace: keyspace, source: source, target: target, phase: phase, movement: try readVarint())
     }
 
     fileprivate mutating func readNode() throws(MalformedBytes) -> NodeID {
@@ -115,12 +151,14 @@ extension ByteReader {
         return MetadataVote(ballot: ballot, entry: try MetadataEntry(from: &self))
     }
 
-    fileprivate mutating func readVersion() throws(MalformedBytes) {
+    @discardableResult
+    fileprivate mutating func readVersion(upTo latest: UInt8 = formatVersion) throws(MalformedBytes) -> UInt8 {
         let version = try readByte()
-        guard version == formatVersion else {
-            let expected = "metadata format \(formatVersion), not \(version)"
+        guard (formatVersion...latest).contains(version) else {
+            let expected = "metadata format \(latest), not \(version)"
             throw MalformedBytes(offset: offset - 1, expected: expected)
         }
+        return version
     }
 }
 
@@ -238,6 +276,13 @@ extension MetadataChange {
             writer.append(14)
             writer.appendVarint(ids.count)
             for id in ids { writer.append(node: id) }
+        case .raiseFeatureLevel(let level, let supporters):
+            writer.append(18)
+            writer.appendVarint(level.rawValue)
+            writer.appendVarint(supporters.count)
+            for id in supporters { writer.append(node: id) }
+        case .advanceReplication(let keyspace, let movement): writer.append(kind: 19, keyspace, movement)
+        case .suspendReplication(let keyspace, let movement): writer.append(kind: 20, keyspace, movement)
         }
     }
 
@@ -277,6 +322,10 @@ extension MetadataChange {
         case 15: self = .handOver(try reader.readNode(), movement: 0)
         case 16: self = .handOver(try reader.readNode(), movement: try reader.readVarint())
         case 17: self = .giveUp(try reader.readNode())
+        case 18:
+            self = .raiseFeatureLevel(try reader.readFeatureLevel(), supporters: try reader.readNodes(max: MetadataLimits.nodesMax))
+        case 19: self = .advanceReplication(keyspace: try reader.readText(), movement: try reader.readVarint())
+        case 20: self = .suspendReplication(keyspace: try reader.readText(), movement: try reader.readVarint())
         default:
             throw MalformedBytes(offset: reader.offset - 1, expected: "a change of the metadata")
         }
@@ -288,12 +337,20 @@ extension ByteWriter {
         append(kind)
         append(node: node)
     }
+
+    fileprivate mutating func append(kind: UInt8, _ keyspace: String, _ movement: UInt64) {
+        append(kind)
+        append(text: keyspace)
+        appendVarint(movement)
+    }
 }
 
 extension ClusterMetadata {
     /// Appends all of it.
     package func encode(to writer: inout ByteWriter) {
-        writer.append(formatVersion)
+        let hasLevel = featureLevel >= .replicationChanges
+        writer.append(hasLevel ? featuresVersion : formatVersion)
+        if hasLevel { writer.appendVarint(featureLevel.rawValue) }
         writer.append(optional: identity.map(NodeID.init))
         writer.appendVarint(epoch)
         writer.appendVarint(schema.epoch)
@@ -307,12 +364,22 @@ extension ClusterMetadata {
         for voter in voters { writer.append(node: voter) }
         writer.appendVarint(recent.count)
         for request in recent { writer.append(request: request) }
+        guard hasLevel else { return }
+        writer.appendVarint(replicationChanges.count)
+        for change in replicationChanges {
+            writer.append(text: change.keyspace)
+            writer.append(options: change.source)
+            writer.append(options: change.target)
+            writer.append(change.phase.rawValue)
+            writer.appendVarint(change.movement)
+        }
     }
 
     /// Reads what `encode` wrote.
     package init(from reader: inout ByteReader) throws(MalformedBytes) {
         self.init()
-        try reader.readVersion()
+        let hasLevel = try reader.readVersion(upTo: featuresVersion) == featuresVersion
+        if hasLevel { featureLevel = try reader.readFeatureLevel() }
         identity = try reader.readOptionalNode()?.uuid
         epoch = try reader.readVarint()
         let schemaEpoch = try reader.readVarint()
@@ -328,6 +395,9 @@ extension ClusterMetadata {
         voters = try reader.readNodes(max: MetadataLimits.votersMax)
         for _ in 0..<(try reader.readCount(max: MetadataLimits.recentRequests)) {
             recent.append(try reader.readRequest())
+        }
+        for _ in 0..<(hasLevel ? try reader.readCount(max: reader.remaining) : 0) {
+            replicationChanges.append(try reader.readReplicationChange())
         }
         // Epochs are counted up and the requests' epochs counted back.
         guard max(epoch, schemaEpoch) < UInt64.max / 2, UInt64(recent.count) <= epoch,

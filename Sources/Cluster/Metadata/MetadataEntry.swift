@@ -64,6 +64,12 @@ package enum MetadataChange: Sendable {
     case changeAddress(NodeID, address: NodeAddress, clientAddress: NodeAddress)
     /// Who decides from the next epoch on.
     case setVoters([NodeID])
+    /// Enables the features of a level. Illegal if a member is not among `supporters`.
+    case raiseFeatureLevel(FeatureLevel, supporters: [NodeID])
+    /// Ends the phase of a keyspace's `ReplicationChange` that began at the epoch `movement`.
+    case advanceReplication(keyspace: String, movement: UInt64)
+    /// Sends a change that is not handed over back to waiting, so that nodes can be removed or replaced.
+    case suspendReplication(keyspace: String, movement: UInt64)
 }
 
 /// What bounds the metadata.

@@ -38,6 +38,12 @@ package enum MetadataRefusal: Error, Hashable, Sendable, CustomStringConvertible
     case rangesTouch(NodeID, NodeID)
     /// Replicas of the keyspace can't be others as long as the node joins, leaves or moves.
     case replicasMoving(keyspace: String, by: NodeID)
+    /// No node can join, leave or move while the keyspace's rows move to other replicas.
+    case replicationChanging(keyspace: String)
+    /// The keyspace's replication change is in another phase than the proposer saw, or over.
+    case replicationPhaseOver(keyspace: String)
+    /// The node has registered since the proposer checked the members' versions.
+    case versionUnknown(NodeID)
     /// No node would be left that owns tokens.
     case lastNode(NodeID)
     /// No node would be left to hold a replica of the keyspace (in the data center).
@@ -81,6 +87,10 @@ package enum MetadataRefusal: Error, Hashable, Sendable, CustomStringConvertible
         case .replicasMoving(let keyspace, let id):
             "the replication of keyspace '\(keyspace)' can't change while node \(id) joins, leaves or moves; "
                 + "wait until that is finished"
+        case .replicationChanging(let keyspace):
+            "the replication of keyspace '\(keyspace)' is changing; wait until that is finished"
+        case .replicationPhaseOver(let keyspace): "the replication change of keyspace '\(keyspace)' has moved on"
+        case .versionUnknown(let id): "the version of node \(id) is not known yet"
         case .lastNode(let id): "node \(id) is the last one that owns tokens"
         case .lastReplica(let keyspace, let dataCenter):
             "no node would be left for keyspace '\(keyspace)'" + Self.place(dataCenter)

@@ -49,7 +49,7 @@ struct OperationRanges {
     init(_ metadata: ClusterMetadata) {
         self.metadata = metadata
         for keyspace in metadata.schema.keyspaces.values {
-            switch ReplicaCounts(keyspace.replication) {
+            switch ReplicaCounts(metadata.effectiveReplication(of: keyspace)) {
             case .none: break
             case .ring(let replicas): ringReplicas = max(ringReplicas, replicas)
             case .dataCenters(let counts):

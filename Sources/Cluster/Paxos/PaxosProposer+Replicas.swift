@@ -18,7 +18,7 @@ extension PaxosProposer {
         if case .committing(let vote, .own) = phase { decided = vote }
         guard decided != nil || distance <= Self.epochDistanceMax && next.alive.count >= next.majority ?? 1 else { return giveUp() }
         if case .proposing(let value, .own) = phase, !isAmbiguous(value) { ambiguous.append(value) }
-        formerMajorities.append(PaxosCommitNeed(replicas: request.participants, count: majority))
+        formerMajorities += [Quorum(replicas: request.participants, count: majority)] + request.jointMajorities
         let deadline: Int64 = request.deadline
         request = next
         request.deadline = deadline
@@ -40,8 +40,8 @@ extension PaxosProposer {
         request.commitTargets.removeAll { $0 == replica }
         if case .committing(_, .own) = phase {
             checkCommit(.own, moment)
-        } else if request.alive.count < majority {
-            return hasProposed ? giveUp() : finish(.unavailable(required: majority, alive: request.alive.count))
+        } else if !isMajority(request.alive.contains) {
+            return hasProposed ? giveUp() : finish(unavailable)
         } else {
             giveUpIfHopeless(moment)
         }

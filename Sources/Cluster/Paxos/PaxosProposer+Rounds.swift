@@ -59,7 +59,7 @@ extension PaxosProposer {
         guard undecided == nil else { return false }
         var settled = latestCommit?.ballot
         if let accepted = latestAccepted, accepted.value.isEmpty,
-            promises.count(where: { $0.promise.accepted == accepted }) >= majority
+            isMajority({ id in promises.contains { $0.replica == id && $0.promise.accepted == accepted } })
         {
             settled = max(settled ?? accepted.ballot, accepted.ballot)
         }
@@ -136,7 +136,7 @@ extension PaxosProposer {
 
     /// Goes on once a majority has not committed `value`: see the type's comment, 5.
     mutating func checkInquiry(about value: PaxosValue, _ moment: PaxosMoment) {
-        let isDenied = yes.count >= majority && formerMajorities.allSatisfy { $0.replicas.count(where: yes.contains) >= $0.count }
+        let isDenied = isMajority(yes.contains) && formerMajorities.allSatisfy { $0.isMet(by: yes.contains) }
         if isDenied, ballot.micros < value.origin.micros + Self.inquiryHorizon {
             ambiguous.removeAll { $0.origin == value.origin }
             usePromises(moment)
@@ -160,7 +160,7 @@ extension PaxosProposer {
         }
         let have = promises.filter { $0.promise.committed?.ballot == commit.ballot }.map(\.replica)
         let lack = request.alive.filter { !have.contains($0) }
-        if have.count >= majority {
+        if isMajority(have.contains) {
             caughtUp(moment)
             return
         }
@@ -226,8 +226,7 @@ extension PaxosProposer {
             let unconfirmed = PaxosOutcome.appliedUnconfirmed(received: progress.received, required: progress.required)
             actions.append(.finish(isMet ? .applied : unconfirmed))
         case .finish, .empty:
-            let count = request.participants.count { yes.contains($0) }
-            if count >= majority { prepare(moment) }
+            if isMajority(yes.contains) { prepare(moment) }
         }
     }
 
@@ -250,8 +249,8 @@ extension PaxosProposer {
         case .inquiring(let value): return checkInquiry(about: value, moment)
         default: return
         }
-        let open = request.alive.count { !said.contains($0) && !no.contains($0) && (rejections == 0 || !silent.contains($0)) }
-        guard said.count + open < majority else { return }
+        let open = request.alive.filter { !no.contains($0) && (rejections == 0 || !silent.contains($0)) }
+        guard !isMajority({ said.contains($0) || open.contains($0) }) else { return }
         if !hasProposed, let failure = failure(where: \.isLasting) {
             phase = .over
             actions.append(.finish(failure))
@@ -267,7 +266,7 @@ extension PaxosProposer {
             guard let failure = failures[id], isCounted(failure) else { return nil }
             return ReplicaFailure(id, failure)
         }
-        guard request.alive.count - failing.count < majority else { return nil }
+        guard !isMajority({ id in request.alive.contains(id) && !failing.contains { $0.id == id } }) else { return nil }
         return .failure(
             received: min(promises.count, majority - 1),
             required: majority,

@@ -15,17 +15,6 @@ package struct PaxosMoment: Sendable {
     }
 }
 
-/// What a conditional write waits for after it was decided: so many commits of these replicas.
-package struct PaxosCommitNeed: Hashable, Sendable {
-    package let replicas: [NodeID]
-    package let count: Int
-
-    package init(replicas: [NodeID], count: Int) {
-        self.replicas = replicas
-        self.count = count
-    }
-}
-
 /// What one replica read.
 package struct PaxosRead: Hashable, Sendable {
     package let replica: NodeID
@@ -122,6 +111,8 @@ package struct PaxosProposer: Sendable {
         /// How many of them make a majority, if more than half of them: while a range moves, so many that any two
         /// majorities of the owners before and after meet.
         package var majority: Int?
+        /// What a majority must also include while the keyspace's replication changes.
+        package var jointMajorities: [Quorum] = []
         /// Those of them whose ranges move. Who has yet to get the rows may know that something was committed, and not have it:
         /// it removes what it had of them from before.
         package var pending: [NodeID]
@@ -131,7 +122,7 @@ package struct PaxosProposer: Sendable {
         package var commitTargets: [NodeID]
         /// What is waited for after the decision; nothing for none. A target that is not alive
         /// gets a hint from the driver.
-        package var commitNeeds: [PaxosCommitNeed]
+        package var commitNeeds: [Quorum]
         package var isRead: Bool
         /// When the request ends at the latest, in the clock of `PaxosMoment.now`.
         package var deadline: Int64
@@ -146,7 +137,7 @@ package struct PaxosProposer: Sendable {
             pending: [NodeID] = [],
             alive: [NodeID],
             commitTargets: [NodeID],
-            commitNeeds: [PaxosCommitNeed] = [],
+            commitNeeds: [Quorum] = [],
             isRead: Bool,
             deadline: Int64,
             floor: UInt64 = 0
@@ -225,7 +216,7 @@ package struct PaxosProposer: Sendable {
     /// Every replica that a proposal may have been sent to.
     var asked: [NodeID]
     /// The majorities of the epochs before `reconfigure`.
-    var formerMajorities: [PaxosCommitNeed] = []
+    var formerMajorities: [Quorum] = []
     /// Replicas that seem to hang. They are asked, but an attempt that another one has refused does not wait for them.
     package var silent: [NodeID] = []
     var attempts = 0
@@ -245,6 +236,11 @@ package struct PaxosProposer: Sendable {
     /// How many of the participants are a majority.
     package var majority: Int { request.majority ?? request.participants.count / 2 + 1 }
 
+    /// Whether the participants that `isAmong` picks are a majority.
+    func isMajority(_ isAmong: (NodeID) -> Bool) -> Bool {
+        request.participants.count(where: isAmong) >= majority && request.jointMajorities.allSatisfy { $0.isMet(by: isAmong) }
+    }
+
     /// The current attempt's ballot: its time is the timestamp of the mutation to propose.
     package var currentBallot: Ballot { ballot }
 
@@ -260,9 +256,7 @@ package struct PaxosProposer: Sendable {
 
     /// Begins.
     package mutating func start(at moment: PaxosMoment) -> [PaxosAction] {
-        guard request.alive.count >= majority else {
-            return finish(.unavailable(required: majority, alive: request.alive.count))
-        }
+        guard isMajority(request.alive.contains) else { return finish(unavailable) }
         prepare(moment)
         return takeActions()
     }
@@ -293,16 +287,16 @@ package struct PaxosProposer: Sendable {
             let next = promises.firstIndex { (participants.firstIndex(of: $0.replica) ?? 0) > place }
             promises.insert((replica, promise), at: next ?? promises.count)
             no.remove(replica)
-            if promises.count == majority { promised(moment) }
+            if isMajority({ id in promises.contains { $0.replica == id } }) { promised(moment) }
         case (.accepted(ballot), .proposing(let value, let purpose)):
             guard request.participants.contains(where: { $0 == replica }) else { break }
             yes.insert(replica)
-            if yes.count == majority { decided(value, purpose, moment) }
+            if isMajority(yes.contains) { decided(value, purpose, moment) }
         case (.committed(let committed), .catchingUp):
             guard committed == latestCommit?.ballot else { break }
             guard request.participants.contains(where: { $0 == replica }) else { break }
             yes.insert(replica)
-            if yes.count >= majority { caughtUp(moment) }
+            if isMajority(yes.contains) { caughtUp(moment) }
         case (.committed(let committed), .committing(let vote, let purpose)):
             guard committed == vote.ballot else { break }
             yes.insert(replica)
@@ -388,6 +382,13 @@ package struct PaxosProposer: Sendable {
         let result = actions
         actions = []
         return result
+    }
+
+    /// The outcome when the live participants are no majority.
+    var unavailable: PaxosOutcome {
+        let lack = request.jointMajorities.first { !$0.isMet(by: request.alive.contains) }
+            ?? Quorum(replicas: request.participants, count: majority)
+        return .unavailable(required: lack.count, alive: lack.replicas.count(where: request.alive.contains))
     }
 
     /// What is true when the time is over.

@@ -14,10 +14,14 @@ package struct ReplicaSet: Hashable, Sendable {
     ///
     /// A write waits for so many acknowledgements more as there are pending nodes.
     package let pending: [NodeID]
+    /// While the keyspace's replication changes, all replicas under the other replication. A write then needs its level of these
+    /// too, instead of one more acknowledgement for each pending node.
+    package let joint: [NodeID]
 
-    package init(natural: [NodeID], pending: [NodeID] = []) {
+    package init(natural: [NodeID], pending: [NodeID] = [], joint: [NodeID] = []) {
         self.natural = natural
         self.pending = pending
+        self.joint = joint
     }
 }
 
@@ -48,11 +52,13 @@ package final class ReplicaMap: Sendable {
     private let readLasts: [Token]
 
     /// - Parameters:
+    ///   - joint: the other strategy of a `ReplicationChange`.
     ///   - nodes: all records of the metadata log, in any order.
     ///   - local: this node: under the local strategy it has all tokens.
     ///   - withPending: whether those that will own ranges are told; false for a planted bug only.
     package init(
         _ strategy: ReplicationStrategy,
+        joint: ReplicationStrategy? = nil,
         nodes: [NodeRecord],
         local: NodeID,
         withPending: Bool = true
@@ -76,17 +82,19 @@ package final class ReplicaMap: Sendable {
         var placement = ReplicaPlacement(strategy, ring)
         var placements = futures.map { ReplicaPlacement(strategy, $0) }
         var ranges: [ReplicatedRange] = []
-        if !withPending { placements = [] }
+        var other = joint.map { ReplicaPlacement($0, ring) }
+        if !withPending { (placements, other) = ([], nil) }
         for range in ReplicaMap.cut([ring] + futures) {
             let natural = placement.replicas(of: range.last)
-            var pending: [NodeID] = []
+            let others = other?.replicas(of: range.last) ?? []
+            var pending = others.filter { !natural.contains($0) }
             for index in placements.indices {
                 for node in placements[index].replicas(of: range.last)
                 where !natural.contains(node) && !pending.contains(node) {
                     pending.append(node)
                 }
             }
-            let replicas = ReplicaSet(natural: natural, pending: pending)
+            let replicas = ReplicaSet(natural: natural, pending: pending, joint: others)
             if let last = ranges.last, last.replicas == replicas {
                 let joined = TokenRange(last.range.first, range.last)
                 ranges[ranges.count - 1] = ReplicatedRange(range: joined, replicas: replicas)

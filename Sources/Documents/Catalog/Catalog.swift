@@ -69,7 +69,7 @@ final class Catalog: Sendable {
     var replicationWarnings: [String] {
         let wanted = min(ReplicationStrategy(options: newReplication)?.factor ?? 1, Self.replicasMax)
         return databases.filter { replicas(of: $0) < wanted && tables(of: $0).contains { $0.collection != nil } }.map {
-            "database \(ExtendedJSON.quoted($0)) has \(replicas(of: $0)) of \(wanted) possible replicas; run ALTER KEYSPACE, then repair"
+            "database \(ExtendedJSON.quoted($0)) has \(replicas(of: $0)) of \(wanted) possible replicas; add them with ALTER KEYSPACE"
         }
     }
 

@@ -229,7 +229,8 @@ package final class Coordinator: Sendable {
                 id,
                 dataCenter: view.dataCenter(of: id) ?? "",
                 isAlive: id == view.local || alive.place(of: id) != nil && (suspects.isEmpty || suspects[id] != .unreachable),
-                isPending: isPending
+                isPending: isPending,
+                isJoint: set.joint.contains(id)
             )
         }
         var replicas: [Replica] = []

@@ -56,7 +56,8 @@ extension ClusterMember {
     ///
     /// - Parameter force: even if keyspaces will have fewer replicas than they want.
     package func decommission(force: Bool, done: @escaping @Sendable (String?) -> Void) {
-        control.execute { [self] in
+        whenReplicated(nil) { [self] obstacle in
+            if let obstacle { return done(obstacle) }
             if group.metadata.node(id)?.state == .leaving {
                 membership.onLeft.append(done)
                 return
@@ -74,7 +75,8 @@ extension ClusterMember {
     /// - Parameter tokens: sorted, as many as there are to be; none that another node owns. If empty, as many as now,
     ///   such that all nodes own about the same.
     package func move(to tokens: [Token], done: @escaping @Sendable (String?) -> Void) {
-        control.execute { [self] in
+        whenReplicated(nil) { [self] obstacle in
+            if let obstacle { return done(obstacle) }
             let tokens = tokens.isEmpty ? allocateTokens() : tokens
             carryOut(.startMove(id, tokens: tokens)) { [self] failure in
                 if let failure { return done(failure) }
@@ -203,10 +205,13 @@ extension ClusterMember {
         done: @escaping @Sendable (TransferProgress, String?) -> Void
     ) {
         let options = RepairRun.Options(isFull: isFull, among: among)
-        repair("repair", keyspace: keyspace, tables: tables, options, { [id] map in
-            let ranges = primaryOnly ? map.primaryRanges(of: id, among: among) : map.ranges(of: id)
-            return ranges.common(with: parts)
-        }, done)
+        whenReplicated(keyspace) { [self] obstacle in
+            if let obstacle { return done(TransferProgress(), obstacle) }
+            repair("repair", keyspace: keyspace, tables: tables, options, { [id] map in
+                let ranges = primaryOnly ? map.primaryRanges(of: id, among: among) : map.ranges(of: id)
+                return ranges.common(with: parts)
+            }, done)
+        }
     }
 
     func repair(

@@ -39,7 +39,8 @@ extension ClusterMember {
         }
         guard discovery.supersession == nil else { return spreadSupersession() }
         checkReach()
-        guard !membership.isBusy else { return }
+        endReplicationWaits()
+        guard !membership.isBusy, !isTooOld() else { return }
         membership.waitsFor = nil
         guard group.metadata.identity != nil else { return askSeeds() }
         // What is decided is acted on when requests go by it, too.
@@ -142,7 +143,7 @@ extension ClusterMember {
 
     /// What stands in the way of this node's next step, in a sentence; nil if nothing does.
     package func reasonToWait(done: @escaping @Sendable (String?) -> Void) {
-        control.execute { [self] in done(membership.waitsFor) }
+        control.execute { [self] in done(group.metadata.replicationChanges.lazy.compactMap(obstacle(to:)).first ?? membership.waitsFor) }
     }
 
     // MARK: Coming
@@ -246,7 +247,10 @@ extension ClusterMember {
         default:
             let join = MetadataChange.startJoin(id, tokens: old.tokens, replaces: old.id)
             // Who is in the way may wait for rows of the lost node, and doesn't when that is given up.
-            if case .rangesTouch? = refusal(of: join), !old.isLost { return step(.giveUp(old.id)) }
+            switch refusal(of: join) {
+            case .rangesTouch?, .replicationChanging?: if !old.isLost { return step(.giveUp(old.id)) }
+            default: break
+            }
             step(join)
         }
     }
@@ -328,7 +332,7 @@ extension ClusterMember {
         return true
     }
 
-    private func hasAdopted(_ epoch: UInt64, _ other: NodeID) -> Bool {
+    func hasAdopted(_ epoch: UInt64, _ other: NodeID) -> Bool {
         (other == id ? adoption.epoch : adoption.ofOthers[other] ?? 0) >= epoch
     }
 
@@ -370,6 +374,10 @@ extension ClusterMember {
         guard gossip.hasSettled(self) else { return }
         let nodes = group.metadata.nodes
         guard nodes.first(where: isFree)?.id == id else { return }
+        // Before removals, which may need a change to end or to give way.
+        advanceReplicationChanges()
+        raiseFeatureLevel()
+        guard !membership.isBusy else { return }
         let replaced = nodes.compactMap(\.replaces)
         // Who is back sees to its leave by itself, with its hints, and so to that of those that leave together with it.
         let lost = nodes.filter { node in

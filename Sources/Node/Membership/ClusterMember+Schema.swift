@@ -161,6 +161,7 @@ extension ClusterMember {
         let waiting = adoption.waitingForOthers
         adoption.waitingForOthers = waiting.filter { !othersHaveAdopted($0.epoch) }
         for (epoch, body) in waiting where othersHaveAdopted(epoch) { body() }
+        if group.metadata.replicationChanges.contains(where: { $0.phase == .handedOver }) { tickMembership() }
     }
 
     private func othersHaveAdopted(_ epoch: UInt64) -> Bool {
@@ -255,6 +256,10 @@ extension ClusterMember {
         } catch {
             found = .failure(.refused(error))
         }
+        if let reason = upgradeNeeded(for: edits) {
+            endTurn()
+            return done(.failure(.untimely(reason)))
+        }
         guard !edits.isEmpty else {
             endTurn()
             // Who hears that a table is there already looks for it on any node.
@@ -269,7 +274,7 @@ extension ClusterMember {
             base: group.metadata.schema.epoch,
             version: version
         )
-        let answer = { @Sendable [self] (result: Result<UInt64, MetadataFailure>) in
+        let answer = { @Sendable [self, edits] (result: Result<UInt64, MetadataFailure>) in
             // It may still happen: then no statement tells clients of it.
             if case .failure = result { adoption.own.remove(version) }
             switch result {
@@ -277,7 +282,9 @@ extension ClusterMember {
                 endTurn()
                 whenAdopted { [self] in
                     adoption.own.remove(version)
-                    whenOthersHaveAdopted(decided) { [self] in done(.success(node.schema)) }
+                    awaitReplicationBriefly(after: edits) { [self] in
+                        whenOthersHaveAdopted(decided) { [self] in done(.success(node.schema)) }
+                    }
                 }
             case .failure(.refused(.schemaChanged)): whenAdopted { [self] in attempt(plan, until: end, done) }
             case .failure(.refused(let refusal)):

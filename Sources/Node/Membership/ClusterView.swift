@@ -15,6 +15,9 @@ package final class ClusterView: Sendable {
     package let placementEpoch: UInt64
     /// By id.
     package let nodes: [NodeRecord]
+    /// The level whose messages and formats every member understands.
+    package let featureLevel: FeatureLevel
+    package let replicationChanges: [ReplicationChange]
     /// This node's data center; empty before it is registered.
     package let localDataCenter: String
     /// Whether there is no other node that owns or will own anything: then nothing is sent anywhere.
@@ -28,6 +31,9 @@ package final class ClusterView: Sendable {
     package struct Placement: Sendable {
         package let map: ReplicaMap
         package let factors: ReplicationFactors
+
+        /// All that the placement depends on beside the nodes.
+        fileprivate var strategies: [ReplicationStrategy?] { [map.strategy, factors.joint] }
     }
 
     /// - Parameter old: the view of an earlier epoch.
@@ -40,13 +46,15 @@ package final class ClusterView: Sendable {
         self.local = local
         epoch = metadata.epoch
         nodes = metadata.nodes
+        featureLevel = metadata.featureLevel
+        replicationChanges = metadata.replicationChanges
         // Most epochs change the schema and no node: then rows are where they were.
         let hasSameNodes = old?.nodes == metadata.nodes
-        var maps: [ReplicationStrategy: Placement] = [:]
+        var maps: [[ReplicationStrategy?]: Placement] = [:]
         if hasSameNodes, let old {
             ids = old.ids
             byAddress = old.byAddress
-            for placement in old.placements.values { maps[placement.map.strategy] = placement }
+            for placement in old.placements.values { maps[placement.strategies] = placement }
         } else {
             var byAddress: [NodeAddress: NodeID] = [:]
             for node in metadata.nodes where node.state != .left { byAddress[node.address] = node.id }
@@ -59,24 +67,26 @@ package final class ClusterView: Sendable {
         }
         var placements: [String: Placement] = [:]
         for keyspace in metadata.schema.keyspaces.values {
-            let strategy = ReplicationStrategy(options: keyspace.replication) ?? .local
-            let placement = maps[strategy] ?? Placement(
+            let strategy = ReplicationStrategy(options: metadata.effectiveReplication(of: keyspace)) ?? .local
+            let joint = metadata.replicationChange(of: keyspace.name)?.joint.flatMap { ReplicationStrategy(options: $0) }
+            let placement = maps[[strategy, joint]] ?? Placement(
                 map: ReplicaMap(
                     strategy,
+                    joint: joint,
                     nodes: metadata.nodes,
                     local: local,
                     withPending: !planted.contains(.skipPendingWrites)
                 ),
-                factors: ReplicationFactors(strategy)
+                factors: ReplicationFactors(strategy, joint: joint)
             )
-            maps[strategy] = placement
+            maps[[strategy, joint]] = placement
             placements[keyspace.name] = placement
         }
         self.placements = placements
         let isSame = old.map { old in
             hasSameNodes
                 && old.placements.allSatisfy { name, placement in
-                    placements[name].map { $0.map.strategy == placement.map.strategy } ?? true
+                    placements[name].map { $0.strategies == placement.strategies } ?? true
                 }
         }
         if planted.contains(.serveStaleEpoch) {
@@ -137,16 +147,5 @@ extension Array where Element == NodeID {
     func place(of id: NodeID) -> Int? {
         let index = firstIndexAtLeast(id)
         return index < count && self[index] == id ? index : nil
-    }
-}
-
-extension ReplicationFactors {
-    init(_ strategy: ReplicationStrategy) {
-        switch strategy {
-        case .local: self.init(total: 1)
-        case .simple(let factor): self.init(total: factor)
-        case .networkTopology(let factors):
-            self.init(byDataCenter: factors.map { ($0.dataCenter, $0.factor) })
-        }
     }
 }

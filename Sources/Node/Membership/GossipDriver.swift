@@ -41,6 +41,7 @@ final class GossipDriver: @unchecked Sendable {  // Owner: the member's control 
                 (.clientAddress, settings.clientAddress.description),
                 (.shards, String(node.shards.count)),
                 (.readUsage, "true"),
+                (.featureLevel, String(FeatureLevel.current.rawValue)),
             ],
             configuration: Gossiper.Configuration(cluster: settings.clusterName)
         )
@@ -106,6 +107,7 @@ final class GossipDriver: @unchecked Sendable {  // Owner: the member's control 
             told = state
             gossiper.set(.status, "\(state)".uppercased())
         }
+        say(clusterLevel: view.featureLevel)
         for node in view.nodes where node.state == .left {
             gossiper.quarantine(node.id)
             member.hints.look(for: node.id)
@@ -125,6 +127,8 @@ final class GossipDriver: @unchecked Sendable {  // Owner: the member's control 
 
     /// Says before which moment all that this node was to pass on has come to its replicas.
     func say(settled time: Int64) { gossiper.set(.settled, String(time)) }
+
+    func say(clusterLevel: FeatureLevel) { gossiper.set(.clusterLevel, String(clusterLevel.rawValue)) }
 
     /// Says whether this node serves clients.
     func say(isServing: Bool) { gossiper.set(.serving, isServing ? "true" : "false") }

@@ -37,6 +37,9 @@ struct Membership {
     var onMoved: [(tokens: [Token], done: @Sendable (String?) -> Void)] = []
     /// Who waits for a node that is lost to be gone.
     var onRemoved: [(node: NodeID, done: @Sendable (String?) -> Void)] = []
+    /// Callers that wait for the replication change of a keyspace, or of all, to end.
+    var onReplicated: [(keyspace: String?, done: @Sendable (String?) -> Void)] = []
+    var whenTooOld: (@Sendable (String) -> Void)?
     var whenLeft: @Sendable () -> Void = {}
     /// What is to be done before a node has left; calls back when it is. Nil as long as a node that was just started can't do it.
     var beforeLeaving: (@Sendable (@escaping @Sendable () -> Void) -> Void)?

@@ -159,34 +159,21 @@ final class PaxosDriver: @unchecked Sendable {  // Owner: the shard's executor.
     ) -> PaxosProposer.Request {
         let participants = participants(among: replicas, operation, view)
         let rule = ConsistencyRule(operation.level, factors, localDataCenter: view.localDataCenter)
+        let pendingCount = factors.joint == nil ? participants.count(where: \.isPending) : 0
         var request = PaxosProposer.Request(
             participants: participants.map(\.id),
-            majority: participants.count { !$0.isPending } / 2 + 1 + participants.count(where: \.isPending),
+            majority: participants.count { !$0.isPending } / 2 + 1 + pendingCount,
             pending: participants.filter(\.isPending).map(\.id),
             alive: participants.filter(\.isAlive).map(\.id),
             commitTargets: replicas.filter(\.isAlive).map(\.id),
-            commitNeeds: operation.decide == nil ? [] : PaxosDriver.needs(rule, replicas),
+            commitNeeds: operation.decide == nil ? [] : rule.quorums(of: replicas),
             isRead: operation.decide == nil,
             deadline: deadline,
             floor: PaxosStore.floor(of: operation.table, now: clock.secondsSinceEpoch())
         )
+        if factors.joint != nil { request.jointMajorities = Quorum.jointMajorities(of: participants) }
         request.commitTimeout = operation.commitTimeout.map { Int64($0 / 1000) }
         return request
-    }
-
-    /// The commits that a level asks for.
-    private static func needs(_ rule: ConsistencyRule, _ replicas: [Replica]) -> [PaxosCommitNeed] {
-        if rule.level == .any { return [] }
-        if !rule.requiredByDataCenter.isEmpty {
-            return rule.requiredByDataCenter.map { name, count in
-                let own = replicas.filter { $0.dataCenter == name }
-                let pending = own.count(where: \.isPending)
-                return PaxosCommitNeed(replicas: own.map(\.id), count: count + pending)
-            }
-        }
-        let counted = replicas.filter { rule.counts($0.dataCenter) }
-        let pending = counted.count(where: \.isPending)
-        return [PaxosCommitNeed(replicas: counted.map(\.id), count: rule.required + pending)]
     }
 
     func start() {

@@ -8,7 +8,7 @@ internal import Model
 ///
 /// This node may go by it, too. What an owner knows to be proven, it has; the rows were read from a quorum of the owners, among
 /// which there is one of those that stay; so what all who stay know to be proven has come with the rows. A node that becomes an
-/// owner otherwise, since a keyspace has more replicas than before, has no rows yet, and inherits nothing.
+/// owner otherwise, since a keyspace has more replicas than before, inherits nothing.
 struct ProofInheritance {
     struct Part: Hashable {
         let table: UUID
@@ -40,7 +40,9 @@ struct ProofInheritance {
         var parts: [Part] = []
         for keyspace in metadata.schema.keyspaces.values {
             let tables = keyspace.tables.values.filter(\.purging.isByRepair)
-            guard !tables.isEmpty, let strategy = ReplicationStrategy(options: keyspace.replication) else { continue }
+            guard !tables.isEmpty, let strategy = ReplicationStrategy(options: metadata.effectiveReplication(of: keyspace)) else {
+                continue
+            }
             let old = ReplicaMap(strategy, nodes: before, local: local)
             let new = ReplicaMap(strategy, nodes: metadata.nodes, local: local)
             for range in old.ranges where range.replicas.pending.contains(local) {

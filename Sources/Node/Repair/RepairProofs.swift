@@ -275,7 +275,8 @@ final class RepairProofs: @unchecked Sendable {  // Owner: the member's control 
     /// that it is settled.
     private func isClean(_ tables: [TableSchema], _ member: ClusterMember) -> Bool {
         let view = member.coordinator.view
-        let isAnyMoving = view.nodes.contains(where: \.state.isUnderWay) || !member.membership.abandoned.isEmpty
+        let isAnyMoving = view.nodes.contains(where: \.state.isUnderWay) || !view.replicationChanges.isEmpty
+            || !member.membership.abandoned.isEmpty
         guard !isCleaning, !isAnyMoving else { return false }
         let ranges = tables.map { (table: $0, checksum: Self.checksum(view.rangesKept(of: $0.keyspace) ?? [])) }
         var stale: [(table: TableSchema, checksum: UInt64)] = []

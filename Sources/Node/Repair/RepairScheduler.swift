@@ -61,7 +61,7 @@ final class RepairScheduler: @unchecked Sendable {  // Owner: the member's contr
         guard !member.isStopped, !isRunning else { return }
         let nodes = member.coordinator.view.nodes
         let down = Set(nodes.filter { $0.state.ownsTokens && !member.coordinator.isAlive($0.id) }.map(\.id))
-        let isSteady = down.isEmpty && !nodes.contains(where: \.state.isUnderWay)
+        let isSteady = down.isEmpty && !nodes.contains(where: \.state.isUnderWay) && member.coordinator.view.replicationChanges.isEmpty
         let now = member.node.environment.clock.microsecondsSinceEpoch()
         let due = work.compactMap { work in
             schedule.next(tables: [work.table], ranges: isSteady ? work.ranges : Self.ranges(of: work, without: down), now: now)

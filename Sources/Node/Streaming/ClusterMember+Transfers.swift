@@ -12,6 +12,8 @@ struct Fetch {
     /// Of a rebuild, the tokens of each keyspace whose rows it brings, and whose writes have come here since it was planned.
     var covered: [String: [TokenRange]] = [:]
     var isDone = false
+    /// The node that last asked for its progress, and is told of its end at once.
+    var asker: NodeID?
     /// Who waits for its end.
     var onEnd: [@Sendable (TransferProgress, String?) -> Void] = []
 }
@@ -43,7 +45,7 @@ extension ClusterMember {
     /// Takes the next step of a movement.
     func seeThrough(_ mover: NodeRecord) {
         guard !mover.isHandedOver else { return finish(mover) }
-        let handover = askReceivers(of: mover)
+        let handover = askReceivers(of: .node(mover))
         if let other = handover.missing.first(where: { !coordinator.isAlive($0) }) {
             if coordinator.view.node(other)?.isLost == true { return giveWay(mover, to: other) }
             return tell(ofWaiting: "node \(other), which will own ranges of node \(mover.id), is down")
@@ -52,42 +54,34 @@ extension ClusterMember {
     }
 
     /// Asks those who gain something by a movement and don't have it yet how far they are; returns what is known by now.
-    private func askReceivers(of mover: NodeRecord) -> Handover {
+    func askReceivers(of movement: Movement) -> Handover {
         let view = coordinator.view
-        let known = membership.handovers[mover.movement]
+        let known = membership.handovers[movement.number]
         var handover: Handover
         if let known, known.placementEpoch == view.placementEpoch {
             handover = known
         } else {
             handover = Handover(
                 placementEpoch: view.placementEpoch,
-                receivers: Self.receivers(of: mover, view),
+                receivers: movement.receivers(in: view),
                 answers: known?.answers ?? [:]
             )
         }
         for receiver in handover.missing {
             if receiver == id {
-                handover.answers[id] = fetch(mover)
+                handover.answers[id] = fetch(movement)
             } else {
-                send(.fetch(movement: mover.movement), to: receiver)
+                send(.fetch(movement: movement.number), to: receiver)
             }
         }
-        membership.handovers[mover.movement] = handover
+        membership.handovers[movement.number] = handover
         return handover
-    }
-
-    private static func receivers(of mover: NodeRecord, _ view: ClusterView) -> [NodeID] {
-        var strategies: Set<ReplicationStrategy> = []
-        var receivers: Set<NodeID> = []
-        for (_, placement) in view.replicated where strategies.insert(placement.map.strategy).inserted {
-            receivers.formUnion(placement.map.gains(by: mover.id, in: view.nodes).keys)
-        }
-        return receivers.sorted()
     }
 
     /// Gives up what was done for movements that are over.
     func forgetMovements() {
-        let underWay = Set(coordinator.view.nodes.filter(\.state.isUnderWay).map(\.movement))
+        let view = coordinator.view
+        let underWay = Set(view.nodes.filter(\.state.isUnderWay).map(\.movement) + view.movements.map(\.number))
         let isKept = { (task: TransferRecord.Task) in
             guard case .movement(let number) = task else { return true }
             return underWay.contains(number)
@@ -117,9 +111,9 @@ extension ClusterMember {
         learned(epoch: message.epoch, from: sender, at: address)
         switch told {
         case .fetch(let movement):
-            let mover = view.nodes.first { $0.state.isUnderWay && !$0.isHandedOver && $0.movement == movement }
-            guard let mover else { return }
-            let (isDone, progress) = fetch(mover)
+            guard let known = view.movements.first(where: { $0.number == movement }) else { return }
+            let (isDone, progress) = fetch(known)
+            membership.fetches[.movement(movement)]?.asker = sender
             send(.fetched(movement: movement, isDone: isDone, progress), to: sender)
         case .fetched(let movement, let isDone, let progress):
             membership.handovers[movement]?.answers[sender] = (isDone, progress)
@@ -130,10 +124,10 @@ extension ClusterMember {
     // MARK: Fetching
 
     /// Fetches what this node gains by a movement, if it hasn't begun; returns how far that is.
-    private func fetch(_ mover: NodeRecord) -> (isDone: Bool, progress: TransferProgress) {
-        let task = TransferRecord.Task.movement(mover.movement)
+    private func fetch(_ movement: Movement) -> (isDone: Bool, progress: TransferProgress) {
+        let task = TransferRecord.Task.movement(movement.number)
         // What an earlier one still brings must not come when this one has removed what was there.
-        if membership.abandoned.isEmpty { fetch(task, .gain(by: mover)) }
+        if membership.abandoned.isEmpty { fetch(task, movement.purpose) }
         let known = membership.fetches[task]
         return (known?.isDone ?? false, known?.transfer?.progress ?? TransferProgress())
     }
@@ -143,11 +137,14 @@ extension ClusterMember {
         membership.fetches[task] = Fetch()
         // Planned before, it would leave out tables that the shards have yet to hear of.
         whenAdopted { [self] in
+            if case .replicate(let change) = purpose, change.phase == .clearing {
+                return clear(for: .replication(change)) { [self] in noteDone(task, TransferProgress()) }
+            }
             // What a movement has brought before a restart stays.
             guard case .gain(let mover) = purpose, !transferNotes.record.has(task), transferNotes.isComplete else {
                 return transfer(task, purpose)
             }
-            clear(for: mover) { [self] in noteBeginning(of: task) { [self] in transfer(task, purpose) } }
+            clear(for: .node(mover)) { [self] in noteBeginning(of: task) { [self] in transfer(task, purpose) } }
         }
     }
 
@@ -177,7 +174,6 @@ extension ClusterMember {
         } else if progress.rangesTotal > 0 {
             LogLevel.info.write("Streaming is complete: \(progress)", to: notice)
         }
-        membership.fetches[task]?.isDone = true
         if failure != nil { membership.fetches[task] = nil }
         if case .rebuild(let keyspace, _) = task {
             membership.fetches[task] = nil
@@ -185,7 +181,15 @@ extension ClusterMember {
         }
         for body in fetch.onEnd { body(progress, failure) }
         // After a failure the next tick is soon enough.
-        if failure == nil { tickMembership() }
+        if failure == nil { noteDone(task, progress) }
+    }
+
+    private func noteDone(_ task: TransferRecord.Task, _ progress: TransferProgress) {
+        membership.fetches[task]?.isDone = true
+        if case .movement(let number) = task, let asker = membership.fetches[task]?.asker {
+            send(.fetched(movement: number, isDone: true, progress), to: asker)
+        }
+        tickMembership()
     }
 
     /// The tokens of each keyspace that this node owns.
@@ -238,7 +242,8 @@ extension ClusterMember {
         source: String? = nil,
         done: @escaping @Sendable (TransferProgress, String?) -> Void
     ) {
-        control.execute { [self] in
+        whenReplicated(keyspace) { [self] obstacle in
+            if let obstacle { return done(TransferProgress(), obstacle) }
             let task = TransferRecord.Task.rebuild(keyspace: keyspace, source: source)
             rebuild(task)
             membership.fetches[task]?.onEnd.append(done)
@@ -263,17 +268,15 @@ extension ClusterMember {
     ///
     /// What was written since this movement began goes, too, and comes back with the rest: beside this node, as many owners have
     /// it as its level asks for.
-    private func clear(for mover: NodeRecord, then body: @escaping @Sendable () -> Void) {
+    private func clear(for movement: Movement, then body: @escaping @Sendable () -> Void) {
         // A removal that is forced makes this node an owner at any moment.
-        let isAwaited = { @Sendable [coordinator] in
-            coordinator.view.nodes.contains { $0.movement == mover.movement && $0.state.isUnderWay && !$0.isHandedOver }
-        }
-        node.remove(remains(before: mover), while: isAwaited) { [self] error in
+        let isAwaited = { @Sendable [coordinator] in coordinator.view.movements.contains { $0.number == movement.number } }
+        node.remove(remains(before: movement), while: isAwaited) { [self] error in
             control.execute { [self] in
                 guard !isStopped else { return }
                 // Nothing comes to a full disk either. When there is room again, what was there before must not be left.
                 if let error, error.isOfFullDisk, isAwaited() {
-                    return control.schedule(after: Self.noteDelay) { [self] in clear(for: mover, then: body) }
+                    return control.schedule(after: Self.noteDelay) { [self] in clear(for: movement, then: body) }
                 }
                 if let error {
                     notice(
@@ -287,16 +290,15 @@ extension ClusterMember {
     }
 
     /// Of each table, by storage id, the tokens that this node gains and that are to be had from others.
-    private func remains(before mover: NodeRecord) -> [UUID: [TokenRange]] {
+    private func remains(before movement: Movement) -> [UUID: [TokenRange]] {
         let view = coordinator.view
-        let lost = TransferPlan.Purpose.gain(by: mover).lost(view.nodes)
+        let lost = movement.purpose.lost(coordinator)
         var gained: [ReplicationStrategy: [TokenRange]] = [:]
         var remains: [UUID: [TokenRange]] = [:]
-        for table in node.schema.tables {
+        for table in node.schema.tables where movement.purpose.concerns(table.keyspace) {
             guard let map = view.placement(of: table.keyspace)?.map else { continue }
             if gained[map.strategy] == nil {
-                let own = map.gains(by: mover.id, in: view.nodes)[id] ?? []
-                let parts = own.flatMap { map.ranges(in: $0) }
+                let parts = movement.gains(from: map, in: view)
                 gained[map.strategy] = parts.filter { Self.isQuorumLeft(of: $0.replicas.natural, without: lost, view) }
                     .map(\.range)
             }
@@ -343,7 +345,7 @@ extension ClusterMember {
     package func removals(done: @escaping @Sendable ([Removal]) -> Void) {
         control.execute { [self] in
             let known = Set(membership.handovers.keys)
-            for mover in underRemoval { _ = askReceivers(of: mover) }
+            for mover in underRemoval { _ = askReceivers(of: .node(mover)) }
             control.schedule(after: Self.answerTime) { [self] in
                 let removals = group.metadata.nodes.filter(\.isLost).map { node -> Removal in
                     let handover = membership.handovers[node.movement]
@@ -379,6 +381,7 @@ extension ClusterMember {
     // MARK: Progress
 
     /// The transfers that run, by what they are for: of a movement that this node sees through, that of all who gain ranges.
+    /// Every node lists the replication changes, in all their phases.
     package func transfers(done: @escaping @Sendable ([(purpose: String, progress: TransferProgress)]) -> Void) {
         control.execute { [self] in
             var all: [(purpose: String, progress: TransferProgress)] = []
@@ -389,10 +392,24 @@ extension ClusterMember {
                     all.append((name(of: mover), fetch.transfer?.progress ?? TransferProgress()))
                 }
             }
+            for change in coordinator.view.replicationChanges {
+                let progress = membership.handovers[change.movement]?.progress
+                    ?? membership.fetches[.movement(change.movement)]?.transfer?.progress
+                all.append(("replication change of \(change.keyspace) (\(change.phase.name))", progress ?? TransferProgress()))
+            }
             for (task, fetch) in membership.fetches {
                 if case .rebuild = task { all.append(("rebuild", fetch.transfer?.progress ?? TransferProgress())) }
             }
             done(all + membership.repairs.map { ($0.purpose, $0.run.progress) })
+        }
+    }
+
+    /// Asks the new replicas of the replication changes for their progress, so that `transfers` on any node shows all of it.
+    package func pollReplicationChanges(done: @escaping @Sendable () -> Void) {
+        control.execute { [self] in
+            let streaming = coordinator.view.replicationChanges.filter { $0.phase == .streaming }
+            for change in streaming { _ = askReceivers(of: .replication(change)) }
+            streaming.isEmpty ? done() : control.schedule(after: Self.answerTime, done)
         }
     }
 

@@ -292,7 +292,7 @@ final class RangeTransfer: Sendable {
         )
         let token = request.bounds.lower.withView { Key.token(of: $0) }
         // What has come with SSTables is compared.
-        let isHere = notes?.isCopied(piece.range, part.subject) ?? false
+        let isHere = part.isOwned || notes?.isCopied(piece.range, part.subject) == true
         // Of what this node knows to be decided from before it may have removed the rows since: they come with the states.
         let knowsMore = part.table.id == PaxosStore.table.id && piece.tries < Self.failuresMax
         let displaced = displaced(part)
@@ -307,7 +307,7 @@ final class RangeTransfer: Sendable {
                 among: part.among,
                 needed: (isHere || knowsMore ? [coordinator.view.local] : []) + part.needed + displaced,
                 // Another may have been given up since this was planned.
-                lost: purpose.lost(coordinator.view.nodes) + part.unsure
+                lost: purpose.lost(coordinator) + part.unsure
             ) { [self] result in
                 switch result {
                 case .success(let merged):

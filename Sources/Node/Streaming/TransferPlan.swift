@@ -8,6 +8,8 @@ struct TransferPlan: Sendable {
     enum Purpose: Sendable {
         /// This node gets the rows that it will own when a movement is finished.
         case gain(by: NodeRecord)
+        /// This node gets the rows that it will own under a keyspace's new replication.
+        case replicate(ReplicationChange)
         /// This node gets the rows that it owns: of a keyspace, or of all; from some nodes only, if that is wished.
         case rebuild(keyspace: String?, among: Set<NodeID>? = nil)
         /// Nobody gets rows: all replicas are read, or those among some nodes, and what one of them lacks is repaired.
@@ -30,6 +32,8 @@ struct TransferPlan: Sendable {
         let paxosTables: [TableSchema]
         /// Whose answer doesn't count, since it may lack what it should have.
         let unsure: [NodeID]
+        /// Whether this node owns the rows already, so that it only compares them.
+        let isOwned: Bool
     }
 
     /// A table whose rows are on their way.
@@ -47,8 +51,11 @@ struct TransferPlan: Sendable {
         let ranges: [TokenRange]
         /// Who will own what when the movement is finished; nil without one.
         let next: ReplicaMap?
+        /// Nil unless the replication changes.
+        let delta: ReplicaDelta?
 
         init(_ purpose: Purpose, _ map: ReplicaMap, _ view: ClusterView) {
+            delta = if case .replicate(let change) = purpose { ReplicaDelta(change, nodes: view.nodes) } else { nil }
             ranges = TransferPlan.ranges(purpose, map, view)
             next = if case .gain(let mover) = purpose {
                 ReplicaMap(map.strategy, nodes: view.nodes.completing(mover.id), local: view.local)
@@ -78,7 +85,7 @@ struct TransferPlan: Sendable {
             let map = source.placement.map
             let goal = goals[map.strategy] ?? Goal(purpose, map, view)
             goals[map.strategy] = goal
-            let wanted = add(source, goal, purpose, view, notes)
+            let wanted = add(source, goal, purpose, view, purpose.lost(member.coordinator), notes)
             copies += Self.copies(of: wanted, source, purpose, member, view)
         }
     }
@@ -89,8 +96,7 @@ struct TransferPlan: Sendable {
         let schema = member.node.schema
         var tables = schema.tables
         switch purpose {
-        case .gain: break
-        case .rebuild(let keyspace, _): tables.removeAll { keyspace != nil && $0.keyspace != keyspace }
+        case .gain, .replicate, .rebuild: tables.removeAll { !purpose.concerns($0.keyspace) }
         case .repair(let table, _, _):
             return view.placement(of: table.keyspace).map {
                 [Source(table: table, keyspace: table.keyspace, placement: $0)]
@@ -120,9 +126,14 @@ struct TransferPlan: Sendable {
 
     private static func ranges(_ purpose: Purpose, _ map: ReplicaMap, _ view: ClusterView) -> [TokenRange] {
         switch purpose {
-        case .gain(let mover): map.gains(by: mover.id, in: view.nodes)[view.local] ?? []
-        case .rebuild: map.ranges(of: view.local)
-        case .repair(_, let ranges, _): ranges
+        case .gain(let mover): return map.gains(by: mover.id, in: view.nodes)[view.local] ?? []
+        case .replicate(let change):
+            let delta = ReplicaDelta(change, nodes: view.nodes)
+            // A keyspace without replicas has nobody to read from.
+            return delta.ranges.filter { !$0.replicas.natural.isEmpty && delta.receivers(of: $0.replicas).contains(view.local) }
+                .map(\.range)
+        case .rebuild: return map.ranges(of: view.local)
+        case .repair(_, let ranges, _): return ranges
         }
     }
 
@@ -132,10 +143,11 @@ struct TransferPlan: Sendable {
         _ goal: Goal,
         _ purpose: Purpose,
         _ view: ClusterView,
+        _ lostNodes: [NodeID],
         _ notes: TaskNotes?
     ) -> [CopyPlan.Wanted] {
         let unsure = purpose.unsure(view.local)
-        let gone = purpose.lost(view.nodes) + unsure
+        let gone = lostNodes + unsure
         let subject = TransferRecord.Subject(table: source.table.storageID, keyspace: source.keyspace)
         let isPaxos = source.table.id == PaxosStore.table.id
         let among = purpose.among
@@ -149,20 +161,24 @@ struct TransferPlan: Sendable {
                 continue
             }
             let displaced = goal.displaced(from: part).filter { owners.contains($0) && $0 != purpose.giver }
+            let isOwned = goal.delta != nil && owners.contains(view.local) && !isPaxos
+            // A replica that no longer counts afterwards may have the only copy of a write.
+            let needsAll = goal.delta.map { !$0.onlyGrows(part.replicas) } ?? false
             parts.append(
                 Part(
                     table: source.table,
                     subject: subject,
                     range: part.range,
-                    level: purpose.level(source.placement.factors),
+                    level: needsAll ? .all : purpose.level(source.placement.factors),
                     among: among,
                     needed: owners.filter { $0 == purpose.giver },
                     displaced: Self.oneEach(displaced, view),
                     paxosTables: source.paxosTables,
-                    unsure: unsure
+                    unsure: unsure,
+                    isOwned: isOwned
                 )
             )
-            guard let notes, !isPaxos, !source.hasViews else { continue }
+            guard let notes, !isPaxos, !source.hasViews, !isOwned else { continue }
             // Where a damaged one has kept some from coming, the others aren't fetched anew, nor for rows that have come since.
             let missing = notes.rest(of: part.range, subject).flatMap { notes.uncopied(of: $0, subject) }
             wanted += missing.map { CopyPlan.Wanted($0, sources: owners) }
@@ -202,9 +218,21 @@ struct TransferPlan: Sendable {
 extension TransferPlan.Purpose {
     /// Nodes that are down for good: who is given up has to wait with its removal until this movement is finished, so this
     /// can't wait for its rows.
-    func lost(_ nodes: [NodeRecord]) -> [NodeID] {
-        guard case .gain(let mover) = self else { return [] }
-        return nodes.filter { $0.isLost || $0.id == mover.replaces }.map(\.id)
+    func lost(_ coordinator: Coordinator) -> [NodeID] {
+        switch self {
+        case .gain(let mover): coordinator.view.nodes.filter { $0.isLost || $0.id == mover.replaces }.map(\.id)
+        case .replicate(let change): coordinator.lostNodes(in: change)
+        case .rebuild, .repair: []
+        }
+    }
+
+    func concerns(_ keyspace: String) -> Bool {
+        switch self {
+        case .gain: true
+        case .replicate(let change): change.keyspace == keyspace
+        case .rebuild(let wanted, _): wanted ?? keyspace == keyspace
+        case .repair(let table, _, _): table.keyspace == keyspace
+        }
     }
 
     /// Who gets the rows that it owns anew: a quorum with it may know less than a quorum has promised or acknowledged. Another
@@ -217,7 +245,7 @@ extension TransferPlan.Purpose {
     /// The only nodes that are asked; all owners if nil.
     fileprivate var among: Set<NodeID>? {
         switch self {
-        case .gain: nil
+        case .gain, .replicate: nil
         case .rebuild(_, let nodes): nodes
         case .repair(_, _, let nodes): nodes
         }

@@ -181,6 +181,7 @@ extension NodeCommand {
             own.load = load
             own.hostId = context.system.hostID.description
             own.rack = context.system.rack
+            own.version = ProductVersion.text
             own.tokens = context.system.tokens.sorted().map(\.description)
             return ClusterStatus(
                 dataCenters: [.init(name: context.system.dataCenter, nodes: [own])]
@@ -208,8 +209,9 @@ extension NodeCommand {
             node.address = record.address.host
             node.isUp = member.coordinator.isAlive(record.id)
             node.state = "\(record.state)"
-            let told = endpoints.first { $0.state.id == record.id }?.state[.load]
-            node.load = record.id == view.local ? load : told.flatMap { Int($0) } ?? 0
+            let told = endpoints.first { $0.state.id == record.id }?.state
+            node.load = record.id == view.local ? load : told?[.load].flatMap { Int($0) } ?? 0
+            node.version = told?[.releaseVersion]
             node.owns = ownership.percent(of: record.id) / 100
             node.hostId = record.id.description
             node.rack = record.location.rack
@@ -341,6 +343,7 @@ extension NodeCommand {
         // Monitors ask nodes on their own, too.
         guard let member = context.node.member else { return facts }
         let view = member.coordinator.view
+        await withCheckedContinuation { continuation in member.pollReplicationChanges { continuation.resume() } }
         let reason = await withCheckedContinuation { continuation in
             member.reasonToWait { continuation.resume(returning: $0) }
         }

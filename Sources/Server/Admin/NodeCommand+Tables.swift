@@ -36,7 +36,12 @@ extension NodeCommand {
             "Delete the data of ranges that this node no longer owns.",
             [keyspace, tables]
         ) { (arguments, context) throws(AdminFailure) in
-            try await work(arguments, context) { $0.cleanUp($1, done: $2) }
+            let keyspace = arguments.text("keyspace")
+            return try await work(arguments, context) { node, tables, done in
+                guard let member = node.member else { return node.cleanUp(tables, done: done) }
+                // After ALTER KEYSPACE, the former replicas keep their rows until the change has ended.
+                member.whenReplicated(keyspace) { _ in node.cleanUp(tables, done: done) }
+            }
         },
         NodeCommand(
             "compactionstats",

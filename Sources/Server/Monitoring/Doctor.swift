@@ -179,7 +179,7 @@ struct Doctor {
         }
         for warning in context.documents.replicationWarnings {
             let fact: Substring = warning[..<(warning.lastIndex(of: ";") ?? warning.endIndex)]
-            add("under_replicated", .warning, "The \(fact).", "Raise its replication factor with ALTER KEYSPACE, then repair it.")
+            add("under_replicated", .warning, "The \(fact).", "Raise its replication factor with ALTER KEYSPACE.")
         }
     }
 

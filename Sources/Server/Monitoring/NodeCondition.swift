@@ -33,6 +33,8 @@ struct NodeCondition: Sendable {
     var disk: (size: Int, free: Int)?
     /// The other members of the cluster.
     var peers: [Peer] = []
+    /// The releases that nodes have announced.
+    var versions: [NodeID: String] = [:]
     var hints: HintCounts?
     var repairs: RepairCounts = RepairCounts()
     var transfers: [(purpose: String, progress: TransferProgress)] = []
@@ -54,6 +56,8 @@ struct NodeCondition: Sendable {
         repairs = await withCheckedContinuation { continuation in member.repairCounts { continuation.resume(returning: $0) } }
         transfers = await withCheckedContinuation { continuation in member.transfers { continuation.resume(returning: $0) } }
         peers = Self.peers(of: member.coordinator, hints: hints)
+        let endpoints = await withCheckedContinuation { continuation in member.endpoints { continuation.resume(returning: $0) } }
+        for endpoint in endpoints { versions[endpoint.state.id] = endpoint.state[.releaseVersion] }
     }
 
     static func measure(_ schemas: [TableSchema], on node: Node) async -> [Table] {

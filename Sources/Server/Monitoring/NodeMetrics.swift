@@ -199,6 +199,8 @@ struct NodeMetrics {
         }
         text.begin("tholos_peer_up", .gauge, "1 if this node sees the peer as up.")
         for (peer, labels) in peers { text.sample(peer.isUp ? 1 : 0, labels) }
+        text.begin("tholos_peer_info", .gauge, "Always 1; the label names the release that the peer last announced.")
+        for (peer, labels) in peers { text.sample(1, labels.adding("version", state.versions[peer.record.id] ?? "unknown")) }
         text.begin("tholos_peer_hint_bytes", .gauge, "Size of the hints stored for the peer.")
         for (peer, labels) in peers { text.sample(peer.hintBytes, labels) }
         text.gauge(
@@ -219,13 +221,13 @@ struct NodeMetrics {
     }
 
     private mutating func addTransfers() {
-        let repairs: Int = state.transfers.count { $0.purpose.contains("repair") }
-        let streams: [TransferProgress] = state.transfers.filter { !$0.purpose.contains("repair") }.map(\.progress)
+        let repairs: Int = state.transfers.count { $0.purpose.hasSuffix("repair") }
+        let streams: [TransferProgress] = state.transfers.filter { !$0.purpose.hasSuffix("repair") }.map(\.progress)
         text.gauge("tholos_repairs_active", repairs, "Running repairs.")
         text.counter("tholos_scheduled_repairs_completed_total", state.repairs.done, "Scheduled repairs of a range that succeeded.")
         text.counter("tholos_scheduled_repairs_failed_total", state.repairs.failed, "Scheduled repairs of a range that failed.")
         text.gauge("tholos_repair_overdue_ranges", state.repairs.overdue, "Ranges of tables not repaired within gc_grace_seconds.")
-        text.gauge("tholos_streams_active", streams.count, "Running joins, moves, removals and rebuilds.")
+        text.gauge("tholos_streams_active", streams.count, "Running joins, moves, removals, replication changes and rebuilds.")
         text.gauge(
             "tholos_stream_transferred_bytes",
             streams.sum { $0.bytes + $0.repairedBytes + $0.fileBytes },

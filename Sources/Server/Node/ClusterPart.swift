@@ -61,6 +61,11 @@ final class ClusterPart: Sendable {
                 hintOptions: HintOptions(configuration),
                 notice: { notice(node.coordinator?.view.withAddresses($0) ?? $0) }
             )
+            // Everything acknowledged is in the commit log, and a node that cannot follow its cluster must not serve on.
+            member.whenTooOld { reason in
+                LogLevel.error.write(reason, to: notice)
+                _exit(1)
+            }
             let resolver = SeedResolver(member) { [text = configuration.seeds ?? "", port = configuration.storagePort] in
                 try? ClusterSettings.seeds(text, port: port, of: settings.address)
             }

@@ -129,7 +129,7 @@ final class ClusterOperations {
 
     private func replace(_ machine: Machine) -> Bool {
         guard world.machines.count < nodeCount + ClusterOperations.newcomersMax, nodeCount >= 3,
-            isQuiet, isNormal(machine), !replication.isUnderWay
+            isQuiet, isNormal(machine), replication.bearsLostDisk
         else { return false }
         if members.count > 4, random.next() % 2 == 0, isSpare(machine) { return remove(machine) }
         machine.crash(.torn)
@@ -144,7 +144,7 @@ final class ClusterOperations {
     /// Restarts a machine with an empty disk. An operator steps in only if it had the only replica of something.
     private func emptyDisk(_ fault: Fault, _ machine: Machine) -> Bool {
         let center: String = location(of: machine).dataCenter
-        guard members.count >= 3, isQuiet, !leaving.contains(machine.index), !replication.isUnderWay,
+        guard members.count >= 3, isQuiet, !leaving.contains(machine.index), replication.bearsLostDisk,
             members.contains(where: { $0 !== machine && location(of: $0).dataCenter == center }),
             let view, let id = view.node(at: machine.address),
             members.allSatisfy({ member(of: $0).map { $0.voters.count >= 3 } ?? true })
@@ -278,7 +278,7 @@ final class ClusterOperations {
     var hasSettled: Bool {
         guard nodeCount > 1 else { return true }
         retire()
-        guard isQuiet, let view else { return false }
+        guard isQuiet, let view, view.replicationChanges.isEmpty else { return false }
         return members.allSatisfy { member(of: $0)?.coordinator.view.epoch == view.epoch }
     }
 

@@ -17,9 +17,6 @@ package enum WorkloadKind: String, Sendable, CaseIterable {
     case retry
     case indexBuild = "index-build"
 
-    /// Whether its writes go through Paxos.
-    var isConditional: Bool { [.conditional, .list, .document, .unique, .retry, .indexBuild].contains(self) }
-
     func make(_ context: WorkloadContext) -> any Workload {
         switch self {
         case .conditional: ConditionalWorkload(context)

@@ -1,0 +1,80 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import Model
+
+/// A generation of messages and formats.
+///
+/// A binary understands every level up to its own. A cluster uses a level once all of its members understand it, and never goes back.
+package struct FeatureLevel: Hashable, Comparable, Sendable {
+    package let rawValue: UInt64
+
+    package init(rawValue: UInt64) { self.rawValue = rawValue }
+
+    /// Release d41f2f23.
+    package static let tables: FeatureLevel = FeatureLevel(rawValue: 1)
+    /// Release 098ab25c.
+    package static let documents: FeatureLevel = FeatureLevel(rawValue: 2)
+    /// Release 0.2.0, the first whose metadata log records the level.
+    package static let replicationChanges: FeatureLevel = FeatureLevel(rawValue: 3)
+    /// This binary's level.
+    package static let current: FeatureLevel = .replicationChanges
+
+    package static func < (a: FeatureLevel, b: FeatureLevel) -> Bool { a.rawValue < b.rawValue }
+}
+
+/// A capability that nodes below some level cannot understand.
+///
+/// The raw value names it in error messages.
+package enum ClusterFeature: String, Sendable {
+    case collections = "document collections"
+    case roles = "roles and users"
+    case columnMasks = "column masks"
+    case readdedColumns = "adding a dropped column again"
+    case partitionRateLimits = "partition rate limits"
+    case vectorIndexes = "vector indexes"
+    case replicationChanges = "changing the replication of a keyspace"
+
+    package var level: FeatureLevel {
+        switch self {
+        case .collections, .roles, .columnMasks, .readdedColumns, .partitionRateLimits, .vectorIndexes: .documents
+        case .replicationChanges: .replicationChanges
+        }
+    }
+}
+
+extension ClusterMetadata {
+    /// The feature with the highest level that some edits need; nil if every release understands them.
+    package func feature(neededBy edits: [SchemaEdit]) -> ClusterFeature? {
+        edits.compactMap(feature(neededBy:)).max { $0.level < $1.level }
+    }
+
+    private func feature(neededBy edit: SchemaEdit) -> ClusterFeature? {
+        switch edit {
+        case .putKeyspace(let name, let replication, _):
+            return movesRows(of: name, to: replication) ? .replicationChanges : nil
+        case .putRole, .dropRole: return .roles
+        case .putTable(let table):
+            if table.collection != nil || table.folderName != table.name { return .collections }
+            if !table.masks.isEmpty { return .columnMasks }
+            if table.dropTimes.affectsReads { return .readdedColumns }
+            if !table.options.partitionRateLimit.isEmpty { return .partitionRateLimits }
+            return table.indexes.contains { VectorIndexSettings($0, of: table) != nil } ? .vectorIndexes : nil
+        case .dropKeyspace, .dropTable, .putType, .dropType: return nil
+        }
+    }
+
+    /// The level that the cluster uses already.
+    ///
+    /// Releases 0.1.0 record none, so their schema has to show it.
+    package var levelInUse: FeatureLevel { max(featureLevel, feature(neededBy: schema.edits)?.level ?? .tables) }
+
+    /// The nodes that must support a feature before it is used, whether they are up or down.
+    package var members: [NodeRecord] { nodes.filter { $0.state != .left } }
+
+    /// - Parameter supporters: the members that the proposer has checked; an older node may have registered since.
+    mutating func raiseFeatureLevel(to level: FeatureLevel, supporters: [NodeID]) throws(MetadataRefusal) {
+        guard level <= .current else { throw .tooMany("feature levels", limit: Int(FeatureLevel.current.rawValue)) }
+        if let unchecked = members.first(where: { !supporters.contains($0.id) }) { throw .versionUnknown(unchecked.id) }
+        featureLevel = max(featureLevel, level)
+    }
+}

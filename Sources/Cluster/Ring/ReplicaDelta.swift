@@ -1,0 +1,38 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import Model
+
+/// The replicas of each range before and after a change of replication, and who must fetch rows for it.
+package struct ReplicaDelta: Sendable {
+    /// All tokens in order. `natural` are the replicas before the change, and `joint` those after it.
+    package let ranges: [ReplicatedRange]
+    package let source: ReplicationStrategy
+    package let target: ReplicationStrategy
+
+    package init(_ change: ReplicationChange, nodes: [NodeRecord]) {
+        source = ReplicationStrategy(options: change.source) ?? .networkTopology([])
+        target = ReplicationStrategy(options: change.target) ?? .networkTopology([])
+        ranges = ReplicaMap(source, joint: target, nodes: nodes, local: NodeID(UUID(high: 0, low: 0))).ranges
+    }
+
+    /// Whether a range only gains replicas, and local levels keep their meaning.
+    ///
+    /// A write that a quorum had is then on a quorum again once the new replicas have it. Otherwise it may be only on replicas
+    /// that no longer count, so the remaining ones must compare their rows with all old ones.
+    package func onlyGrows(_ replicas: ReplicaSet) -> Bool {
+        switch (source, target) {
+        case (.simple, .simple), (.networkTopology, .networkTopology): replicas.natural.allSatisfy(replicas.joint.contains)
+        default: false
+        }
+    }
+
+    /// The nodes that fetch a range's rows.
+    package func receivers(of replicas: ReplicaSet) -> [NodeID] { onlyGrows(replicas) ? replicas.pending : replicas.joint }
+
+    package var receivers: Set<NodeID> { Set(ranges.flatMap { receivers(of: $0.replicas) }) }
+
+    /// The nodes without which the change cannot finish, unless they are lost.
+    package var required: Set<NodeID> {
+        receivers.union(ranges.filter { !onlyGrows($0.replicas) && !$0.replicas.joint.isEmpty }.flatMap(\.replicas.natural))
+    }
+}

@@ -1,0 +1,83 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import Bytes
+import Cluster
+import Environment
+import Model
+import Storage
+import Testing
+
+@testable import ModelTest
+@testable import Node
+
+/// Features wait for every member, and a binary that is too old stops.
+@Suite struct FeatureLevelTests {
+    private static let next = FeatureLevel(rawValue: FeatureLevel.current.rawValue + 1)
+
+    /// Rewrites the cluster logs as release 0.1.0 keeps them, and restarts all nodes, with the last one cut off.
+    private func upgradeAllButLast(_ cluster: TestCluster) throws {
+        cluster.run(seconds: 3)
+        // Format 1 is format 2 without its level at the start and its count of replication changes at the end.
+        var writer = ByteWriter()
+        cluster.members[0].member.group.metadata.encode(to: &writer)
+        let metadata = try ([1] + writer.array.dropFirst(2).dropLast()).withView { view in
+            var reader = ByteReader(view)
+            return try ClusterMetadata(from: &reader)
+        }
+        for index in cluster.members.indices {
+            let node = cluster.members[index].node.node
+            let folder = "\(node.options.dataDirectory)/cluster"
+            let number = try ClusterLog.read(node.environment, folder: folder).number
+            try ClusterLog(node.environment, folder: folder, after: number, [.snapshot(metadata)]).close()
+            try cluster.restart(index)
+        }
+        cluster.network.lost = [try #require(cluster.members.last).address]
+        cluster.run(seconds: 8)
+    }
+
+    @Test func featuresWaitForAMemberThatIsDownAndThenSwitchOn() throws {
+        let cluster = try TestCluster(count: 3, replicas: 1)
+        try cluster.change(.putTable(TestTables.table("rows", number: 1)))
+        try upgradeAllButLast(cluster)
+        let role = SchemaEdit.putRole(RoleSchema(id: UUID(random: 3, 3), name: "reader"))
+        for (feature, change) in [("replication", { try cluster.change(replicas: 2) }), ("roles", { try cluster.change(role) })] {
+            let error = "\(try #require(throws: SchemaChangeError<Never>.self) { try change() })"
+            #expect(error.contains(feature) && error.contains("10.0.0.3:7000 (down, version unknown)"))
+        }
+        try cluster.change(.putTable(TestTables.table("plain", number: 2)))
+        cluster.network.lost = []
+        try cluster.run("the level rises") { cluster.members.allSatisfy { $0.member.coordinator.view.featureLevel == .current } }
+        try cluster.change(replicas: 2)
+        try cluster.change(role)
+    }
+
+    @Test func aFeatureThatIsInUseStaysOn() throws {
+        let cluster = try TestCluster(count: 3)
+        try cluster.change(.putRole(RoleSchema(id: UUID(random: 3, 3), name: "reader")))
+        try upgradeAllButLast(cluster)
+        try cluster.change(.putRole(RoleSchema(id: UUID(random: 4, 4), name: "writer")))
+        #expect(cluster.members[0].node.node.schema.roles.all.count == 2)
+    }
+
+    @Test func aNodeThatIsTooOldForItsClusterDoesNotJoin() throws {
+        let cluster = try TestCluster(count: 1)
+        cluster.members[0].member.gossip.say(clusterLevel: Self.next)
+        // It could not read that cluster's metadata.
+        cluster.network.isLost = { kind, _ in kind == .metadata }
+        let (isReady, reason) = (try cluster.begin(), Box<String?>(nil))
+        cluster.members[1].member.whenTooOld { reason.value = $0 }
+        try cluster.run("the node stops") { reason.value != nil }
+        #expect(reason.value?.contains("too old for this cluster") == true)
+        #expect(!isReady.value)
+    }
+
+    @Test func aFolderOfANewerReleaseIsRefused() throws {
+        let files = MemoryFileSystem()
+        let root = try TestNode(files).node.options.dataDirectory
+        let copy = files.crashClone(keepUnsynced: .all)
+        #expect(try FolderVersion(copy, root: root).check())
+        FolderVersion(copy, root: root).write(Self.next, release: "9.9.9")
+        let error = try #require(throws: NodeError.self) { try TestNode(copy) }
+        #expect("\(error)".contains("Tholos 9.9.9"))
+    }
+}
