@@ -30,7 +30,7 @@ extension ConsistencyRule {
         guard let (strategy, localDataCenter) = joint else { return ownQuorums(of: replicas) { $0.count(where: \.isPending) } }
         // A local level must not leave a write only in a data center that is losing its replicas.
         let spread: Consistency = level == .localOne ? .one : .quorum
-        let isDropped = onlyDataCenter != nil && strategy.factor(in: localDataCenter) == 0
+        let isDropped = [.localOne, .localQuorum].contains(level) && strategy.factor(in: localDataCenter) == 0
         let other = ConsistencyRule(isDropped ? spread : level, ReplicationFactors(strategy), localDataCenter: localDataCenter)
         // The other replication may have fewer replicas than the level names.
         let others = other.ownQuorums(of: replicas.filter(\.isJoint)) { _ in 0 }

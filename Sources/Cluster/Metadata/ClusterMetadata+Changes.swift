@@ -204,11 +204,9 @@ extension ClusterMetadata {
 
     private mutating func startLeave(_ id: NodeID, force: Bool) throws(MetadataRefusal) {
         try requireNotReplaced(id)
-        try requireNoReplicationChange()
+        try requireNoReplicationChange(dropping: node(id)?.location.dataCenter)
         try update(id, from: [.normal]) { [epoch] in $0.begin(.leaving, at: epoch + 1) }
         try requireReplicas(without: id, force: force)
-        // The rows of a waiting change are still where its source puts them.
-        try requireReplicas(without: id, force: true, of: replicationChanges.map { ($0.keyspace, $0.source) })
         do throws(MetadataRefusal) {
             try requireOperationsApart(of: id)
         } catch {
@@ -340,18 +338,13 @@ extension ClusterMetadata {
     }
 
     /// Whether each keyspace keeps nodes enough when `id`, which is leaving, has left.
-    ///
-    /// - Parameter replications: the keyspaces to check; those of the schema if nil.
-    private func requireReplicas(
-        without id: NodeID,
-        force: Bool,
-        of replications: [(String, [String: String])]? = nil
-    ) throws(MetadataRefusal) {
+    private func requireReplicas(without id: NodeID, force: Bool) throws(MetadataRefusal) {
         let staying = nodes.filter { $0.state == .normal || $0.state == .moving }
         guard !staying.isEmpty else { throw .lastNode(id) }
         guard let dataCenter = node(id)?.location.dataCenter else { throw .nodeUnknown(id) }
-        for (name, replication) in replications ?? schema.keyspaceNames.map({ ($0, schema.keyspaces[$0]?.replication ?? [:]) }) {
-            switch ReplicaCounts(replication) {
+        for name in schema.keyspaceNames {
+            guard let keyspace = schema.keyspaces[name] else { continue }
+            switch ReplicaCounts(keyspace.replication) {
             case .none: break
             case .ring(let replicas):
                 try Self.require(replicas, of: staying.count, name, nil, force: force)

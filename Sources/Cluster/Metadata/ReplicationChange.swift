@@ -107,8 +107,14 @@ extension ClusterMetadata {
     }
 
     /// Throws while rows move between replications, because that relies on a fixed ring.
-    func requireNoReplicationChange() throws(MetadataRefusal) {
-        if let change = replicationChanges.first(where: { $0.phase != .waiting }) {
+    ///
+    /// - Parameter dataCenter: that of a node that leaves. A waiting change that drops the data center goes first too, or rows
+    ///   would be sent to nodes that are to lose them, and may be gone.
+    func requireNoReplicationChange(dropping dataCenter: String? = nil) throws(MetadataRefusal) {
+        let isUsed = { (options: [String: String]) in
+            dataCenter.flatMap { ReplicationStrategy(options: options)?.factor(in: $0) } ?? 0 > 0
+        }
+        if let change = replicationChanges.first(where: { $0.phase != .waiting || isUsed($0.source) && !isUsed($0.target) }) {
             throw .replicationChanging(keyspace: change.keyspace)
         }
     }

@@ -61,15 +61,19 @@ final class Catalog: Sendable {
         return keyspace.tables.values.filter { !CollectionTables.isHidden($0) }.sorted { $0.name < $1.name }
     }
 
-    /// How many replicas a database has, or would get.
+    /// How many replicas a database has now, or would get.
     func replicas(of database: String) -> Int {
+        node.coordinator?.view.placement(of: database)?.factors.total ?? declaredReplicas(of: database)
+    }
+
+    private func declaredReplicas(of database: String) -> Int {
         ReplicationStrategy(options: node.schema.keyspaces[database]?.replication ?? newReplication)?.factor ?? 1
     }
 
     var replicationWarnings: [String] {
         let wanted = min(ReplicationStrategy(options: newReplication)?.factor ?? 1, Self.replicasMax)
-        return databases.filter { replicas(of: $0) < wanted && tables(of: $0).contains { $0.collection != nil } }.map {
-            "database \(ExtendedJSON.quoted($0)) has \(replicas(of: $0)) of \(wanted) possible replicas; add them with ALTER KEYSPACE"
+        return databases.filter { declaredReplicas(of: $0) < wanted && tables(of: $0).contains { $0.collection != nil } }.map {
+            "database \(ExtendedJSON.quoted($0)) has \(declaredReplicas(of: $0)) of \(wanted) possible replicas; add them with ALTER KEYSPACE"
         }
     }
 

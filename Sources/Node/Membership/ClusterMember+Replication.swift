@@ -32,30 +32,50 @@ extension ClusterMember {
         if let obstacle = obstacle(to: change) { tell(ofWaiting: obstacle) }
     }
 
-    /// Whether no quorum of a range's old replicas, overall or in one data center, is still unaware of the handover.
+    /// Whether no quorum of a range's old replicas is still unaware of the handover.
     private func isFenced(_ change: ReplicationChange, _ delta: ReplicaDelta) -> Bool {
-        if node.environment.planted.contains(.endUnfenced) { return true }
+        node.environment.planted.contains(.endUnfenced) || unawareQuorum(of: change, delta) { _ in true } == nil
+    }
+
+    /// Old replicas that could still answer a stale coordinator, overall or in a data center whose replicas change.
+    private func unawareQuorum(of change: ReplicationChange, _ delta: ReplicaDelta, among isCounted: (NodeID) -> Bool) -> [NodeID]?
+    {
         let view = coordinator.view
-        let lost = coordinator.lostNodes(in: change).filter { !coordinator.isAlive($0) }
-        return delta.ranges.allSatisfy { range in
-            let owners = range.replicas.natural
-            let centers = Dictionary(grouping: owners) { view.dataCenter(of: $0) }.values.filter { center in
-                let after = range.replicas.joint.filter { view.dataCenter(of: $0) == view.dataCenter(of: center[0]) }
-                return Set(after) != Set(center)
-            }
-            return ([owners] + centers).allSatisfy { group in
-                group.count { !lost.contains($0) && !hasAdopted(change.movement, $0) } <= group.count / 2
+        let lost = view.nodes.filter { $0.isLost && !coordinator.isAlive($0.id) }.map(\.id)
+        for range in delta.ranges {
+            let centers = byDataCenter(range.replicas.natural).filter { !byDataCenter(range.replicas.joint).contains($0) }
+            for group in [range.replicas.natural] + centers {
+                let unaware = group.filter { !lost.contains($0) && !hasAdopted(change.movement, $0) && isCounted($0) }
+                if unaware.count > group.count / 2 { return unaware }
             }
         }
+        return nil
+    }
+
+    /// Sorted, within each data center and among them.
+    private func byDataCenter(_ ids: [NodeID]) -> [[NodeID]] {
+        Dictionary(grouping: ids.sorted(), by: coordinator.view.dataCenter(of:)).values.sorted { $0[0] < $1[0] }
     }
 
     /// Names a node that is down and holds a change up; nil if there is none.
     func obstacle(to change: ReplicationChange) -> String? {
-        guard change.phase != .handedOver, gossip.hasSettled(self) else { return nil }
-        let required = ReplicaDelta(change, nodes: group.metadata.nodes).required.subtracting(coordinator.lostNodes(in: change))
-        return required.sorted().first { !coordinator.isAlive($0) }.map {
-            "the replication change of keyspace '\(change.keyspace)' waits for node \($0), which is down; start it, remove it,"
-                + " or alter the keyspace back"
+        let nodes = group.metadata.nodes
+        let down = Set(nodes.filter { $0.state.ownsTokens && !$0.isLost && !coordinator.isAlive($0.id) }.map(\.id))
+        guard !down.isEmpty, gossip.hasSettled(self) else { return nil }
+        let delta = ReplicaDelta(change, nodes: nodes)
+        let awaited: [NodeID]
+        if change.phase == .handedOver {
+            awaited = unawareQuorum(of: change, delta, among: down.contains) ?? []
+        } else {
+            // New replicas read from a quorum of the old ones, in each data center if the replication knows them.
+            let sources = delta.ranges.filter { !$0.replicas.pending.isEmpty }.flatMap { range -> [[NodeID]] in
+                if case .simple = delta.source { [range.replicas.natural] } else { byDataCenter(range.replicas.natural) }
+            }
+            awaited = Array(delta.required) + sources.filter { $0.count(where: down.contains) * 2 >= $0.count }.joined()
+        }
+        return awaited.filter(down.contains).min().map {
+            "the replication change of keyspace '\(change.keyspace)' waits for node \($0), which is down; start or remove it"
+                + (change.phase == .handedOver ? "" : ", or alter the keyspace back")
         }
     }
 
@@ -70,6 +90,13 @@ extension ClusterMember {
     }
 
     func endReplicationWaits() {
+        // An operator who removes lost nodes one by one must get to name the next, which the first one waits for.
+        if !membership.onRemoved.isEmpty, let obstacle = group.metadata.replicationChanges.lazy.compactMap(obstacle(to:)).first {
+            for (node, done) in membership.onRemoved {
+                done("node \(node) is marked as lost, and will be removed later: \(obstacle)")
+            }
+            membership.onRemoved = []
+        }
         let waiting = membership.onReplicated
         membership.onReplicated = []
         for (keyspace, done) in waiting {
@@ -89,19 +116,5 @@ extension ClusterMember {
         let once = Once<Void> { done() }
         control.schedule(after: Self.alterWait) { once.call(()) }
         whenReplicated(keyspace) { _ in once.call(()) }
-    }
-}
-
-extension Coordinator {
-    /// The nodes that a replication change does without.
-    ///
-    /// These are the lost ones. A data center that is being dropped counts as lost when all its nodes are down and one is being
-    /// removed, so that they can be removed one by one.
-    func lostNodes(in change: ReplicationChange) -> [NodeID] {
-        let target = ReplicationStrategy(options: change.target)
-        return Dictionary(grouping: view.nodes.filter(\.state.ownsTokens), by: \.location.dataCenter).flatMap { name, nodes in
-            let isGone = target?.factor(in: name) == 0 && nodes.contains(where: \.isLost) && !nodes.contains { isAlive($0.id) }
-            return nodes.filter { isGone || $0.isLost }.map(\.id)
-        }.sorted()
     }
 }

@@ -292,7 +292,7 @@ extension ClusterMember {
     /// Of each table, by storage id, the tokens that this node gains and that are to be had from others.
     private func remains(before movement: Movement) -> [UUID: [TokenRange]] {
         let view = coordinator.view
-        let lost = movement.purpose.lost(coordinator)
+        let lost = movement.purpose.lost(view.nodes)
         var gained: [ReplicationStrategy: [TokenRange]] = [:]
         var remains: [UUID: [TokenRange]] = [:]
         for table in node.schema.tables where movement.purpose.concerns(table.keyspace) {

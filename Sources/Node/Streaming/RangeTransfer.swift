@@ -307,7 +307,7 @@ final class RangeTransfer: Sendable {
                 among: part.among,
                 needed: (isHere || knowsMore ? [coordinator.view.local] : []) + part.needed + displaced,
                 // Another may have been given up since this was planned.
-                lost: purpose.lost(coordinator) + part.unsure
+                lost: purpose.lost(coordinator.view.nodes) + part.unsure
             ) { [self] result in
                 switch result {
                 case .success(let merged):

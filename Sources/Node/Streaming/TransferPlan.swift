@@ -85,7 +85,7 @@ struct TransferPlan: Sendable {
             let map = source.placement.map
             let goal = goals[map.strategy] ?? Goal(purpose, map, view)
             goals[map.strategy] = goal
-            let wanted = add(source, goal, purpose, view, purpose.lost(member.coordinator), notes)
+            let wanted = add(source, goal, purpose, view, notes)
             copies += Self.copies(of: wanted, source, purpose, member, view)
         }
     }
@@ -143,11 +143,10 @@ struct TransferPlan: Sendable {
         _ goal: Goal,
         _ purpose: Purpose,
         _ view: ClusterView,
-        _ lostNodes: [NodeID],
         _ notes: TaskNotes?
     ) -> [CopyPlan.Wanted] {
         let unsure = purpose.unsure(view.local)
-        let gone = lostNodes + unsure
+        let gone = purpose.lost(view.nodes) + unsure
         let subject = TransferRecord.Subject(table: source.table.storageID, keyspace: source.keyspace)
         let isPaxos = source.table.id == PaxosStore.table.id
         let among = purpose.among
@@ -218,10 +217,10 @@ struct TransferPlan: Sendable {
 extension TransferPlan.Purpose {
     /// Nodes that are down for good: who is given up has to wait with its removal until this movement is finished, so this
     /// can't wait for its rows.
-    func lost(_ coordinator: Coordinator) -> [NodeID] {
+    func lost(_ nodes: [NodeRecord]) -> [NodeID] {
         switch self {
-        case .gain(let mover): coordinator.view.nodes.filter { $0.isLost || $0.id == mover.replaces }.map(\.id)
-        case .replicate(let change): coordinator.lostNodes(in: change)
+        case .gain(let mover): nodes.filter { $0.isLost || $0.id == mover.replaces }.map(\.id)
+        case .replicate: nodes.filter(\.isLost).map(\.id)
         case .rebuild, .repair: []
         }
     }

@@ -133,6 +133,6 @@ extension Coordinator {
             chosen = index < others.count ? others[index] : targets.first
         }
         guard let chosen else { return replicas }
-        return replicas.filter { $0.isPending || $0.id == chosen }
+        return replicas.filter { $0.isPending || $0.isJoint || $0.id == chosen }
     }
 }

@@ -36,12 +36,14 @@ extension NodeCommand {
             "Delete the data of ranges that this node no longer owns.",
             [keyspace, tables]
         ) { (arguments, context) throws(AdminFailure) in
-            let keyspace = arguments.text("keyspace")
-            return try await work(arguments, context) { node, tables, done in
-                guard let member = node.member else { return node.cleanUp(tables, done: done) }
-                // After ALTER KEYSPACE, the former replicas keep their rows until the change has ended.
-                member.whenReplicated(keyspace) { _ in node.cleanUp(tables, done: done) }
+            // After ALTER KEYSPACE, the former replicas keep their rows until the change has ended.
+            if let member = context.node.member {
+                let obstacle = await withCheckedContinuation { continuation in
+                    member.whenReplicated(arguments.text("keyspace")) { continuation.resume(returning: $0) }
+                }
+                if let obstacle { throw AdminFailure(.failed, member.coordinator.view.withAddresses(obstacle)) }
             }
+            return try await work(arguments, context) { $0.cleanUp($1, done: $2) }
         },
         NodeCommand(
             "compactionstats",

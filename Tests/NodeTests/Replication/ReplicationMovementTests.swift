@@ -114,12 +114,15 @@ import Testing
         replication["dc2"] = nil
         try cluster.change(.putKeyspace(name: "k", replication: replication, durableWrites: true))
         #expect(!view(cluster).replicationChanges.isEmpty)
-        for lost in cluster.members[3...] {
+        for (lost, isLast) in zip(cluster.members[3...], [false, true]) {
             let failure = Box<String??>(nil)
             cluster.members[0].member.removeNode(lost.member.id) { failure.value = .some($0) }
             try cluster.run("the removal ends") { failure.value != nil }
-            #expect(failure.value == .some(nil))
+            // The other node may only be cut off, with writes that nobody else has.
+            #expect(isLast ? failure.value == .some(nil) : failure.value??.contains("which is down") == true)
+            #expect(view(cluster).replicationChanges.isEmpty == isLast)
         }
+        try cluster.run("both are gone") { view(cluster).nodes.count { $0.state == .left } == 2 }
         try expectAllRows(in: cluster, replicas: 2)
     }
 
