@@ -59,7 +59,7 @@ enum ImportRule {
         (
             "Server",
             [
-                "Access", "Admission", "Assembly", "BSON", "CConsoleFiles", "Client", "Documents", "ShellLanguage",
+                "Access", "Admission", "Assembly", "BSON", "CConsoleFiles", "Client", "ClientOptions", "Documents", "ShellLanguage",
                 "AdminProtocol", "ArgumentParser", "Bytes", "CQL", "CQLProtocol", "Cluster",
                 "Environment", "Foundation", "Logging", "Model", "Node", "Storage", "Synchronization", "Transport", "Yams",
             ]
@@ -107,13 +107,13 @@ enum ImportRule {
             "SSTableTool",
             [
                 "ArgumentParser", "Assembly", "BSON", "Bytes", "CQL", "CQLProtocol", "Documents", "Environment", "Glibc", "Model",
-                "Node", "Shell", "ShellLanguage", "Storage",
+                "ClientOptions", "Node", "Shell", "ShellLanguage", "Storage",
             ]
         ),
         (
             "Bench",
             [
-                "ArgumentParser", "Bytes", "Client", "Cluster", "Environment", "Glibc", "Model", "Node",
+                "ArgumentParser", "Bytes", "Client", "ClientOptions", "Cluster", "Environment", "Glibc", "Model", "Node",
                 "Simulator", "Storage",
             ]
         ),
