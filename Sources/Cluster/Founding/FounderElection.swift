@@ -135,15 +135,18 @@ package struct FounderElection: Sendable {
 
 extension UUID {
     /// Makes the identity of a new cluster, by which its founder later recognizes that it founded it, and where.
-    package init(clusterFoundedBy founder: NodeID, at address: NodeAddress, random: UInt64) {
+    package init(clusterFoundedBy founder: NodeID, at address: NodeAddress, seconds: UInt64) {
         let origin: [UInt8] = founder.uuid.bytes + Array(address.description.utf8)
-        self.init(high: random, low: origin.withView { Checksum.xxh3($0, seed: random) })
+        self.init(high: seconds, low: origin.withView { Checksum.xxh3($0, seed: seconds) })
     }
 }
 
 extension ClusterMetadata {
     /// Whether a node founded this cluster at an address; false for clusters that older releases founded.
     package func wasFounded(by node: NodeID, at address: NodeAddress) -> Bool {
-        identity.map { $0 == UUID(clusterFoundedBy: node, at: address, random: $0.high) } ?? false
+        identity.map { $0 == UUID(clusterFoundedBy: node, at: address, seconds: $0.high) } ?? false
     }
+
+    /// When the cluster was founded, in seconds since 1970; 0 for the random identities of older releases.
+    package var foundingTime: UInt64 { identity.flatMap { $0.high < 1 << 36 ? $0.high : nil } ?? 0 }
 }

@@ -114,7 +114,8 @@ extension ClusterMember {
                 // One missed heartbeat is enough, since a restart can be quick.
                 guard isSilent(peer, phi: 0.6) else { continue }
                 send(MetadataMessage(identity: identity, .fetch(after: group.metadata.epoch)), to: seed)
-            } else if missesMember {
+            } else if missesMember, !group.metadata.nodes.contains(where: { $0.address == seed }) {
+                // The machine of a seed that has left may run another cluster by now.
                 send(FoundingMessage.missesMember(cluster: identity), to: seed)
             }
         }

@@ -42,7 +42,9 @@ extension ClusterMember {
 
     /// Stops serving if another cluster has a member at this node's address.
     func checkForOlderCluster(_ other: ClusterMetadata, from address: NodeAddress) {
-        guard other.identity != identity, isFounder,
+        // A founder that got its disk back sees the same of the cluster that was founded without it.
+        let isYounger: Bool = discovery.hasFounded || other.foundingTime < group.metadata.foundingTime
+        guard other.identity != identity, isFounder, isYounger,
             other.nodes.contains(where: { $0.address == settings.address && $0.state.ownsTokens })
         else { return }
         supersede("the cluster of the node at \(address) has a member at this node's address")

@@ -195,8 +195,9 @@ package final class ClusterMember: @unchecked Sendable {  // Owner: `control`.
             state: .normal,
             tokens: tokens
         )
+        let seconds = node.environment.clock.secondsSinceEpoch()
         return try ClusterMetadata(
-            founding: UUID(clusterFoundedBy: record.id, at: settings.address, random: random.next()),
+            founding: UUID(clusterFoundedBy: record.id, at: settings.address, seconds: UInt64(max(seconds, 1))),
             node: record,
             schema: Schema(
                 edits: node.userSchemaEdits,

@@ -98,6 +98,8 @@ final class PaxosDriver: @unchecked Sendable {  // Owner: the shard's executor.
     /// Those that decide.
     private var participants: [Replica]
     private var dead: [NodeID]
+    /// The dead replicas that have a hint for the last commit.
+    private var hinted: (ballot: Ballot?, replicas: [NodeID]) = (nil, [])
     /// In the clock of `PaxosMoment.now`.
     private let deadline: Int64
     private var number: UInt64 = 0
@@ -351,7 +353,10 @@ final class PaxosDriver: @unchecked Sendable {  // Owner: the shard's executor.
     /// Replicas that are down get what was decided as a hint, the others if they don't say that they have it.
     private func note(_ vote: PaxosVote, _ ids: [NodeID]) {
         guard !vote.value.isEmpty else { return }
-        for id in dead { hint(vote.value, for: id) }
+        // A commit is repeated until it is confirmed, and one hint is enough.
+        if hinted.ballot != vote.ballot { hinted = (vote.ballot, []) }
+        for id in dead where !hinted.replicas.contains(id) { hint(vote.value, for: id) }
+        hinted.replicas += dead.filter { !hinted.replicas.contains($0) }
         guard !ids.isEmpty else { return }
         guard let index = unconfirmed.firstIndex(where: { $0.vote.ballot == vote.ballot }) else {
             return unconfirmed.append((vote, ids))

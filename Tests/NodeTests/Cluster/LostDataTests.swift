@@ -65,6 +65,19 @@ import Testing
         #expect(cluster.members[0].member.outage == .superseded && !cluster.members[0].member.membership.isReady)
     }
 
+    @Test func theRealClusterGoesOnWhenItsFounderGetsItsDiskBack() throws {
+        let cluster: TestCluster = try makeCluster()
+        let disk: MemoryFileSystem = cluster.members[0].disk
+        cluster.network.lost = [cluster.members[1].address, cluster.members[2].address]
+        try cluster.restartEmpty(0)
+        try cluster.join()
+        try cluster.restart(0, disk: disk)
+        cluster.network.lost = []
+        cluster.run(seconds: 20)
+        #expect(hasLogged("belongs to another cluster", cluster.members[0]))
+        #expect(cluster.members[...2].allSatisfy { $0.member.outage == nil })
+    }
+
     /// As a pod does, whose name the members resolve again.
     @Test func aSecondClusterAtANewAddressStops() throws {
         let cluster: TestCluster = try makeCluster()

@@ -156,11 +156,11 @@ final class TestCluster {
     }
 
     /// Cuts a node's power, so that it loses what isn't synced, and starts it again.
-    func restart(_ index: Int, configure: (inout ClusterSettings) -> Void = { _ in }) throws {
+    func restart(_ index: Int, disk: MemoryFileSystem? = nil, configure: (inout ClusterSettings) -> Void = { _ in }) throws {
         let old = members[index]
         var settings = old.member.settings
         configure(&settings)
-        members[index] = try start(settings, on: old.disk.crashClone(keepUnsynced: .none))
+        members[index] = try start(settings, on: (disk ?? old.disk).crashClone(keepUnsynced: .none))
     }
 
     /// Starts a node again on an empty disk.
