@@ -90,8 +90,9 @@ enum StringOperators {
         let start = try call.truncatedInt64(first, notNumber: 16034)
         guard start >= 0 else { throw call.error(50752, "a start that is not negative", got: first) }
         let length = try call.truncatedInt64(second, notNumber: 16035)
-        let rest = bytes.dropFirst(Int(start))
-        let count = length < 0 ? rest.count : Int(length)
+        // A string adds an offset to its position before it compares with its end, which can overflow.
+        let rest = bytes.dropFirst(min(Int(start), bytes.count))
+        let count = length < 0 ? rest.count : min(Int(length), rest.count)
         if rest.first.map(isContinuation) == true { throw call.error(28656, "a start between two characters", got: first) }
         if rest.dropFirst(count).first.map(isContinuation) == true {
             throw call.error(28657, "a length that ends between two characters", got: second)
