@@ -22,6 +22,8 @@ package struct PaxosMessage: MessageBody {
     package var request: PaxosRequest
     /// The `nextIndexID` of the schema that a proposal was planned with. A replica with a later one refuses it.
     package var indexFence: UInt32?
+    /// Whether the step belongs to a deletion or a serial read, which a replica serves below `disk_reserve` too.
+    package var usesReserve: Bool = false
 
     package init(
         timeout: UInt64,
@@ -44,7 +46,9 @@ package struct PaxosMessage: MessageBody {
         writer.appendVarint(reads.count)
         for read in reads { read.bytes.withView { writer.appendLengthPrefixed($0) } }
         request.encode(to: &writer)
-        if let indexFence { writer.appendVarint(UInt64(indexFence)) }
+        // The flag follows a proposal's fence, and the highest fence refuses nothing.
+        if case .propose = request, indexFence != nil || usesReserve { writer.appendVarint(UInt64(indexFence ?? .max)) }
+        if usesReserve { writer.append(UInt8(1)) }
     }
 
     package init(from reader: inout ByteReader) throws(MalformedBytes) {
@@ -61,6 +65,9 @@ package struct PaxosMessage: MessageBody {
         }
         request = try PaxosRequest(from: &reader)
         if case .propose = request, !reader.isAtEnd { indexFence = UInt32(try reader.readCount(max: Int(UInt32.max))) }
+        guard !reader.isAtEnd else { return }
+        usesReserve = try reader.readByte() == 1
+        guard usesReserve else { throw MalformedBytes(offset: reader.offset - 1, expected: "the flag of a deletion") }
     }
 }
 

@@ -33,11 +33,12 @@ package enum ClusterFeature: String, Sendable {
     case partitionRateLimits = "partition rate limits"
     case vectorIndexes = "vector indexes"
     case replicationChanges = "changing the replication of a keyspace"
+    case deletionsOnFullDisks = "conditional deletes on a full disk"
 
     package var level: FeatureLevel {
         switch self {
         case .collections, .roles, .columnMasks, .readdedColumns, .partitionRateLimits, .vectorIndexes: .documents
-        case .replicationChanges: .replicationChanges
+        case .replicationChanges, .deletionsOnFullDisks: .replicationChanges
         }
     }
 }

@@ -4,6 +4,7 @@ internal import BSON
 internal import Bytes
 internal import DocumentQuery
 package import Model
+internal import Storage
 
 /// The tables behind collections (docs/formats/documents.md).
 ///
@@ -14,7 +15,7 @@ package enum CollectionTables {
     static let version: Value = 1
     /// Of the definition of a view, which a node that knows only version 1 must not take for a collection.
     static let viewVersion: Value = 2
-    static let receiptsName = "$receipts"
+    static let receiptsName: String = TableSchema.receiptsName
     static let documentColumn: UInt32 = 2
     static let originColumn: UInt32 = 3
 

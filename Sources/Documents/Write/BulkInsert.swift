@@ -33,6 +33,7 @@ final class BulkInsert: Sendable {
         private var firstKey: [UInt8] { insert.withKey(at: positions[positions.startIndex]) { $0.array } }
         var partition: [UInt8] { firstKey.withView { Key.partition(of: $0).array } }
         var expiryTime: Int64? { nil }
+        var isDeletion: Bool { false }
         func rowKeys() throws(ProxyError) -> [RowKey] { [RowKey(table, firstKey)] }
         func failure(_ error: ProxyError) -> ProxyError { error }
 

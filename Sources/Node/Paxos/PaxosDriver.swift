@@ -30,6 +30,8 @@ package struct PaxosOperation: Sendable {
     var otherTables: [TableSchema] = []
     /// Whether the write is abandoned if the table has gained an index since `table`.
     var fencesIndexes = false
+    /// Whether the write only deletes, so that replicas with a full disk take part.
+    var isDeletion: Bool = false
     /// Called with the time that `decide` was given for a value, when that value is committed.
     var onCommit: (@Sendable (Int64) -> Void)?
 
@@ -314,6 +316,8 @@ final class PaxosDriver: @unchecked Sendable {  // Owner: the shard's executor.
             reads: reads,
             request: request
         )
+        message.usesReserve = (operation.isDeletion || operation.decide == nil)
+            && view.featureLevel >= ClusterFeature.deletionsOnFullDisks.level
         // A value from an earlier attempt may be decided already, so it has to be finished whatever the schema.
         if operation.fencesIndexes, case .propose(let vote) = request, vote.value.origin == vote.ballot, !vote.value.isEmpty {
             message.indexFence = operation.table.nextIndexID

@@ -54,7 +54,7 @@ extension ReplicaService {
                         }
                     }
                     step.mutation.withView { view in
-                        shard.store.write(view, atOnce: true, step.changes) { error in
+                        shard.store.write(view, atOnce: true, usesReserve: message.usesReserve, step.changes) { error in
                             if let error { return done(.failure(RequestFailure(error))) }
                             shard.store.beforeTelling { error in
                                 done(error.map { .failure(RequestFailure($0)) } ?? .success(step.answer))

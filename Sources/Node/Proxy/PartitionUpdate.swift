@@ -75,6 +75,8 @@ package protocol PartitionUpdate: Sendable {
     var partition: [UInt8] { get }
     /// The time by which replicas judge expiry, in seconds since 1970; nil for the present.
     var expiryTime: Int64? { get }
+    /// Whether it only deletes, or is a step of a deletion. Replicas then keep its Paxos state below `disk_reserve` too.
+    var isDeletion: Bool { get }
 
     /// All rows that `decide` may look at.
     func rowKeys() throws(Failure) -> [RowKey]
@@ -94,16 +96,18 @@ package struct CompareAndSet<Value: Sendable>: PartitionUpdate {
     package typealias Decide = @Sendable (_ fragments: [[UInt8]?], _ timestamp: Int64) -> UpdateDecision<Value>
 
     package let partition: [UInt8]
+    package let isDeletion: Bool
     private let rows: [RowKey]
     private let body: Decide
 
     /// - Parameters:
     ///   - rows: at least one, all with one partition key. The first one's table is the update's `table`.
     ///   - decide: may be called several times, on a shard's executor.
-    package init(_ rows: [RowKey], decide: @escaping Decide) {
+    package init(_ rows: [RowKey], isDeletion: Bool = false, decide: @escaping Decide) {
         invariant(!rows.isEmpty, "a compare-and-set names a row")
         partition = rows[0].key.withView { Key.partition(of: $0).array }
         self.rows = rows
+        self.isDeletion = isDeletion
         body = decide
     }
 

@@ -125,6 +125,7 @@ final class PaxosUpdate<Update: PartitionUpdate>: @unchecked Sendable {  // Owne
         operation.deadline = proxy.deadline
         operation.commitTimeout = options.commitTimeout
         operation.fencesIndexes = options.fencesIndexes
+        operation.isDeletion = update.isDeletion
         operation.onCommit = { [self] in committedTime = $0 }
         coordinator.perform(operation, in: update.table.keyspace, owner: shard) { [self] in finish(outcome(of: $0)) }
     }

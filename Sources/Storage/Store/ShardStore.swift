@@ -223,11 +223,13 @@ package final class ShardStore: @unchecked Sendable {  // Owner: the shard's exe
     /// - Parameters:
     ///   - atOnce: whether it is not held up however far background work is behind: a write that
     ///     follows from a read of the same turn. The caller has asked `hasRoom`.
+    ///   - usesReserve: whether it is accepted below the disk's reserve whatever it holds. Only with `atOnce`.
     ///   - changes: what it changes in views, if that was worked out in the same turn.
     ///   - home: a shard that waits for the write. If all goes well, `completion` may be called there.
     package func write(
         _ mutation: ByteView,
         atOnce: Bool = false,
+        usesReserve: Bool = false,
         _ changes: ViewChanges? = nil,
         for home: Int? = nil,
         completion: @escaping @Sendable (WriteError?) -> Void
@@ -244,7 +246,7 @@ package final class ShardStore: @unchecked Sendable {  // Owner: the shard's exe
             }
         }
         if !atOnce, holdUp(mutation, completion) { return }
-        admit(mutation, changes, for: home, completion: completion)
+        admit(mutation, changes, usesReserve: usesReserve, for: home, completion: completion)
     }
 
     /// Tells the commit log that the next write has read first, so that its client takes longer to send another.
@@ -262,6 +264,7 @@ package final class ShardStore: @unchecked Sendable {  // Owner: the shard's exe
         _ mutation: ByteView,
         _ changes: ViewChanges? = nil,
         withViews: Bool = false,
+        usesReserve: Bool = false,
         for home: Int? = nil,
         completion: @escaping @Sendable (WriteError?) -> Void
     ) {
@@ -276,7 +279,7 @@ package final class ShardStore: @unchecked Sendable {  // Owner: the shard's exe
         let only = try? MutationReader.onlyEntry(of: mutation)
         let table = only.flatMap { writableTable(storageID: $0.storageID, for: $0.key) }
         if table == nil, let refusal = refusal(byTablesOf: mutation) { return completion(refusal) }
-        if disk.isFull, !withViews, !ShardStore.isTakenByFullDisk(mutation, only) {
+        if disk.isFull, !withViews, !usesReserve, !ShardStore.isTakenByFullDisk(mutation, only), !isDeletionWithReceipts(mutation) {
             admission.refusedWrites += 1
             noteAdmission()
             return completion(.diskFull(path: files.root, reserve: options.diskReserve))

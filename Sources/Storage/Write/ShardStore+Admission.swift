@@ -225,6 +225,12 @@ extension ShardStore {
         return (try? hasOnlyDeletions(batch ?? mutation)) ?? false
     }
 
+    /// Whether a mutation is nothing but deletions and receipts: the deletion of a document writes both, and receipts expire.
+    func isDeletionWithReceipts(_ mutation: ByteView) -> Bool {
+        let isReceipts: (UUID) -> Bool = { self.table(storageID: $0)?.schema.name == TableSchema.receiptsName }
+        return (try? ShardStore.hasOnlyDeletions(mutation, exceptIn: isReceipts)) ?? false
+    }
+
     /// Whether a mutation is nothing but deletions.
     static func isDeletion(_ mutation: ByteView) -> Bool {
         do throws(MalformedBytes) {
@@ -234,11 +240,15 @@ extension ShardStore {
         }
     }
 
-    private static func hasOnlyDeletions(_ mutation: ByteView) throws(MalformedBytes) -> Bool {
+    private static func hasOnlyDeletions(
+        _ mutation: ByteView,
+        exceptIn isExempt: (UUID) -> Bool = { _ in false }
+    ) throws(MalformedBytes) -> Bool {
         var reader = MutationReader(mutation)
         while let group = try reader.nextGroup() {
             for _ in 0..<group.count {
                 let (_, value) = try reader.nextEntry()
+                if isExempt(group.storageID) { continue }
                 guard value.count > 0 else { throw MalformedBytes(offset: 0, expected: "an entry's value") }
                 if value[0] & (EntryHeader.marker | EntryHeader.partitionDeletion) != 0 { continue }
                 var row = try RowFragment(value)
@@ -342,6 +352,11 @@ extension ShardStore {
             if disk.isFull { checkDisk() }
         }
     }
+}
+
+extension TableSchema {
+    /// The name of a database's table of receipts and pins, which make writes of documents retryable.
+    package static let receiptsName: String = "$receipts"
 }
 
 /// What a shard knows of the room on its disk.

@@ -250,6 +250,7 @@ struct BatchExecution: Sendable {
     private struct OnePartition: Sendable {
         let key: [UInt8]
         let table: TableSchema
+        let isDeletion: Bool
     }
 
     /// The one partition that all writes are of; nil if there are several, which conditions don't allow.
@@ -263,7 +264,7 @@ struct BatchExecution: Sendable {
             for write in writes { try write.restrictions.requireOneRow(write.kind == .delete ? "deletions" : "updates") }
         }
         if isOneTable, partitions.count == 1, let key = partitions.first {
-            return OnePartition(key: key, table: writes[0].table)
+            return OnePartition(key: key, table: writes[0].table, isDeletion: writes.allSatisfy { $0.kind == .delete })
         }
         guard isConditional else { return nil }
         throw .invalid("Batch with conditions cannot span multiple \(isOneTable ? "partitions" : "tables")")
@@ -306,6 +307,7 @@ struct BatchExecution: Sendable {
             table: partition.table,
             partition: partition.key,
             isConditional: isConditional,
+            isDeletion: partition.isDeletion,
             nowInSeconds: nowInSeconds,
             consistency: consistency,
             serialConsistency: serialConsistency ?? .serial,

@@ -56,6 +56,8 @@ struct PartitionWrite: Sendable {
     /// The partition part of its keys.
     let partition: [UInt8]
     let isConditional: Bool
+    /// Whether all its statements are DELETEs.
+    let isDeletion: Bool
     /// The time for expiry that the request gives, if it does.
     let nowInSeconds: Int32?
     let consistency: Consistency
@@ -337,6 +339,7 @@ extension PartitionWrite {
             table: plan.table,
             partition: partition,
             isConditional: plan.condition.isConditional,
+            isDeletion: plan.kind == .delete,
             nowInSeconds: nowInSeconds,
             consistency: consistency,
             serialConsistency: serialConsistency,
