@@ -42,6 +42,8 @@ package struct PlantedBugs: OptionSet, Sendable {
     package static let skipRetryReceipt = PlantedBugs(rawValue: 1 << 13)
     /// A keyspace's new replicas serve reads without having fetched its rows.
     package static let skipReplicationStreaming: PlantedBugs = PlantedBugs(rawValue: 1 << 20)
+    /// A retryable write that changes nothing, or fails, leaves no receipt to stop its other attempts.
+    package static let allowLateAttempt: PlantedBugs = PlantedBugs(rawValue: 1 << 24)
 
     /// All, with the names that `tholos simulate --planted` knows them by.
     package static let named: [(name: String, bug: PlantedBugs)] = [
@@ -61,5 +63,6 @@ package struct PlantedBugs: OptionSet, Sendable {
         ("skip-unique-claim", .skipUniqueClaim),
         ("skip-retry-receipt", .skipRetryReceipt),
         ("skip-replication-streaming", .skipReplicationStreaming),
+        ("allow-late-attempt", .allowLateAttempt),
     ]
 }

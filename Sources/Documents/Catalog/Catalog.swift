@@ -202,13 +202,19 @@ final class Catalog: Sendable {
             throw DocumentError(.invalidNamespace, "the name '\(database)' is reserved for a system keyspace; choose another")
         }
         var edits: [SchemaEdit] = []
-        if schema.keyspaces[database]?.name.utf8.elementsEqual(database.utf8) != true {
+        let exists: Bool = schema.keyspaces[database]?.name.utf8.elementsEqual(database.utf8) == true
+        // A keyspace that has only receipts is no database to clients, so it reserves no other spelling.
+        func hasOnlyReceipts(_ name: String) -> Bool {
+            schema.keyspaces[name]?.tables.keys.elementsEqual([CollectionTables.receiptsName]) == true
+        }
+        if !exists || hasOnlyReceipts(database) {
             let folded = database.lowercased()
-            if let twin = schema.keyspaceNames.first(where: { $0.lowercased() == folded }) {
+            let twin = schema.keyspaceNames.first { $0.lowercased() == folded && ($0 == database ? !exists : !hasOnlyReceipts($0)) }
+            if let twin {
                 throw DocumentError(.databaseDifferCase, "database '\(twin)' exists; '\(database)' differs only in case or accents")
             }
-            edits.append(.putKeyspace(name: database, replication: newReplication, durableWrites: true))
         }
+        if !exists { edits.append(.putKeyspace(name: database, replication: newReplication, durableWrites: true)) }
         guard schema.table(database, namespace.collection) == nil else {
             throw DocumentError(.namespaceExists, "\(namespace) exists, or a collection whose name is equivalent in Unicode")
         }

@@ -72,7 +72,8 @@ struct RowMutation: ~Copyable {
     private var row: ByteWriter
     /// The table of the last row.
     private var storageID: UUID?
-    private let timestamp: Int64
+    /// Of the rows that are added next.
+    var timestamp: Int64
     private var now: Int64 { timestamp / 1_000_000 }
 
     /// - Parameter capacity: the bytes of the documents that it will get.

@@ -33,7 +33,7 @@ struct ExpiryPass {
             guard case .page(let page) = result else { return }
             let changes = page.rows.compactMap { ScanContext.document(in: $0.fragment) }.map { document in
                 // The scan's copy may be out of date, so the write decides again.
-                DocumentChange(id: DocumentRow.id(of: document)) { (current) throws(DocumentError) in
+                DocumentChange(id: DocumentRow.id(of: document), isDeletion: true) { (current) throws(DocumentError) in
                     // The index may have been changed since, or the collection replaced by another of its name.
                     guard node.schema.table(id: id)?.indexes.contains(index.schema) == true, let current,
                         try expired.matches(current),

@@ -14,7 +14,7 @@ internal import Storage
 final class BulkInsert: Sendable {
     /// Fewer documents are cheap enough one by one.
     static let countMin: Int = 8
-    private static let countMax: Int = 1024
+    private static let countMax: Int = DocumentWriter.batchMax
     private static let sizeMax: Int = 1 << 20
     /// A row's bytes besides its key and document, at most.
     private static let rowOverhead: Int = 128

@@ -10,8 +10,8 @@ internal import Node
 struct ChangeUpdate: Sendable {
     enum Verdict: Sendable {
         case decided(PlannedChange)
-        /// An earlier attempt was applied.
-        case repeated(WriteResult)
+        /// An earlier attempt has ended the statement.
+        case repeated(Result<WriteResult, DocumentError>)
         /// Nothing was written: the claims must be taken first.
         case needsClaims(PlannedChange)
         /// Nothing was written, since another attempt has taken over.
@@ -68,18 +68,26 @@ struct ChangeUpdate: Sendable {
     var needsClaims: Bool { !isClaimed && plan?.gained.isEmpty == false }
 
     var compareAndSet: CompareAndSet<StorageProxy.Boxed> {
-        CompareAndSet(target.rows) { fragments, timestamp in
+        CompareAndSet(target.rows, isDeletion: target.change.isDeletion) { fragments, timestamp in
             do throws(DocumentError) {
                 let receipt: Document? = fragments.count == 1 ? nil : try DocumentRow(fragments[1]).document
-                let row: DocumentRow = try DocumentRow(fragments[0])
-                let verdict: Verdict = try evaluate(row, receipt: receipt)
-                guard case .decided(let plan) = verdict, let mutation = mutation(plan, row, timestamp) else {
-                    return .keep(Box(verdict))
-                }
-                return .write(mutation, Box(verdict))
+                return decide(try DocumentRow(fragments[0]), receipt: receipt, timestamp)
             } catch {
                 return .keep(Box(.failed(error)))
             }
+        }
+    }
+
+    private func decide(_ row: DocumentRow, receipt: Document?, _ timestamp: Int64) -> UpdateDecision<StorageProxy.Boxed> {
+        do throws(DocumentError) {
+            let verdict: Verdict = try evaluate(row, receipt: receipt)
+            guard case .decided(let plan) = verdict, let mutation = mutation(plan, row, timestamp) else {
+                return .keep(Box(verdict))
+            }
+            return .write(mutation, Box(verdict))
+        } catch {
+            guard let mutation = receiptAlone(.failure(error), timestamp) else { return .keep(Box(.failed(error))) }
+            return .write(mutation, Box(.failed(error)))
         }
     }
 
@@ -89,8 +97,11 @@ struct ChangeUpdate: Sendable {
 
     func evaluate(_ row: DocumentRow, receipt: Document?) throws(DocumentError) -> Verdict {
         if let attempt = target.change.attempt, !target.planted.contains(.skipRetryReceipt) {
-            if target.change.isInsert, let origin = row.origin, origin.attempt == attempt.origin {
-                return .repeated(WriteResult(count: 1))
+            if target.change.isInsert, let origin = row.origin, let insert = Attempt(origin: origin.attempt),
+                insert.id.session == attempt.id.session, insert.statement == attempt.statement,
+                try attempt.isSame(as: insert.id.number)
+            {
+                return .repeated(.success(WriteResult(count: 1)))
             }
             if let receipt, try attempt.isSame(as: Receipt.number(in: receipt)) {
                 let receipt: Receipt = Receipt(receipt)
@@ -110,7 +121,7 @@ struct ChangeUpdate: Sendable {
         let (attempt, isInsert, collection) = (target.change.attempt, target.change.isInsert, target.collection)
         var size: Int = plan.result.image?.size ?? 0
         switch plan.effect {
-        case .keep: return nil
+        case .keep: return receiptAlone(.success(plan.result), timestamp)
         case .put(let document): size += document.size
         case .delete: break
         }
@@ -123,15 +134,33 @@ struct ChangeUpdate: Sendable {
             if let origin = row.origin, let insert = Attempt(origin: origin.attempt),
                 timestamp - origin.timestamp < Int64(Attempt.lifetime) * 1_000_000
             {
-                let receipt: Document = Receipt(number: insert.id.number, result: WriteResult(count: 1)).document
+                let receipt: Document = Receipt(number: insert.id.number, result: .success(WriteResult(count: 1))).document
                 let receiptKey: [UInt8] = insert.receiptKey(besides: key, isInsert: true)
+                // With the insert's timestamp, it does not replace the receipt of a later insert of that session that failed.
+                mutation.timestamp = origin.timestamp
                 mutation.put(receipt, at: receiptKey, in: collection.receipts, lifetime: Attempt.lifetime)
+                mutation.timestamp = timestamp
             }
         }
         if let attempt, !isInsert {
-            let receipt: Document = Receipt(number: attempt.id.number, result: plan.result).document
+            let receipt: Document = Receipt(number: attempt.id.number, result: .success(plan.result)).document
             mutation.put(receipt, at: target.rows[1].key, in: collection.receipts, lifetime: Attempt.lifetime)
         }
+        return mutation.bytes
+    }
+
+    /// The receipt of a client's statement that ends without a write, so that no other attempt makes one; nil if none is needed.
+    private func receiptAlone(_ result: Result<WriteResult, DocumentError>, _ timestamp: Int64) -> [UInt8]? {
+        guard let attempt = change.attempt, attempt.id.number != Attempt.internalNumber, change.id.count <= DocumentRow.idSizeMax,
+            !target.planted.contains(.allowLateAttempt)
+        else { return nil }
+        switch result {
+        case .success(let result): if change.isTentative, result.count == 0 { return nil }
+        case .failure(let error): if change.isTentative || error.endsCommand { return nil }
+        }
+        let receipt: Document = Receipt(number: attempt.id.number, result: result).document
+        var mutation: RowMutation = RowMutation(timestamp: timestamp, capacity: receipt.size)
+        mutation.put(receipt, at: target.rows[1].key, in: target.collection.receipts, lifetime: Attempt.lifetime)
         return mutation.bytes
     }
 }

@@ -112,7 +112,7 @@ struct Claims {
     func release(_ requests: [Request]) {
         let updates: [RowUpdate<Void>] = requests.compactMap { request in
             request.claim.row.map { row in
-                RowUpdate(row: row) { row, _ in
+                RowUpdate(row: row, isDeletion: true) { row, _ in
                     let isOwn = Holder(row).map { $0.owner == request.owner && $0.version <= request.version } ?? false
                     return (isOwn ? .delete : .keep, ())
                 }

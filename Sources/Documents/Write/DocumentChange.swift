@@ -28,10 +28,14 @@ struct DocumentChange: Sendable {
     var attempt: Attempt?
     /// An insert records its attempt in its own row, other changes in a receipt.
     var isInsert = false
+    /// Whether it never stores a document, so that a full disk accepts it.
+    var isDeletion: Bool = false
+    /// Whether the statement goes on with another choice if this one fails or does not match.
+    var isTentative: Bool = false
     /// Gets the current document.
     ///
     /// It may be called more than once, on any shard.
-    let decide: @Sendable (Document?) throws(DocumentError) -> (Effect, WriteResult)
+    var decide: @Sendable (Document?) throws(DocumentError) -> (Effect, WriteResult)
 }
 
 /// A change as it was decided for one version of its document.

@@ -48,14 +48,15 @@ final class DocumentValidator: Sendable {
         let filter: Filter = try filter(for: operation)
         let isValid: @Sendable (Document) -> Bool = { (try? filter.matches($0)) ?? false }
         return changes.map { change in
-            DocumentChange(id: change.id, attempt: change.attempt, isInsert: change.isInsert) {
-                [self, decide = change.decide] (current) throws(DocumentError) in
+            var validated: DocumentChange = change
+            validated.decide = { [self, decide = change.decide] (current) throws(DocumentError) in
                 let (effect, result) = try decide(current)
                 if case .put(let new) = effect, !isValid(new), !isModerate || current.map(isValid) != false {
                     try report(new, operation)
                 }
                 return (effect, result)
             }
+            return validated
         }
     }
 

@@ -13,15 +13,26 @@ final class DocumentWriter {
     enum Outcome: Sendable {
         case done(WriteResult)
         case failed(DocumentError)
+        /// Another attempt of the same statement has ended it.
+        case repeated(Result<WriteResult, DocumentError>)
         /// Another attempt of the same statement has taken over.
         case stopped
+
+        fileprivate var error: DocumentError? {
+            switch self {
+            case .failed(let error), .repeated(.failure(let error)): error
+            default: nil
+            }
+        }
     }
 
     private(set) var collection: Collection
     private let operation: Operation
-    private static let batchMax = 1024
+    static let batchMax = 1024
     /// The bytes of old and new documents at which a batch ends.
     private static let batchSizeMax = 32 << 20
+    /// What the receipts of `skip` say, with MongoDB's code CallbackCanceled.
+    private static let skipped: DocumentError = DocumentError(90, "an earlier statement of the ordered batch failed")
 
     init(_ collection: Collection, _ operation: Operation) {
         self.collection = collection
@@ -43,13 +54,29 @@ final class DocumentWriter {
         while outcomes.count < changes.count {
             try operation.checkDeadline()
             let batch = try await applyBatch(changes[outcomes.count...].prefix(size), isOrdered: isOrdered)
+            if isOrdered, let failed = batch.firstIndex(where: { $0.error != nil }) {
+                if batch[failed].error?.endsCommand == false { try await skip(changes[(outcomes.count + batch.count)...]) }
+                return outcomes + batch[...failed] + batch[(failed + 1)...].prefix { $0.error?.code != Self.skipped.code }
+            }
             if batch.count == changes.count { return batch }
             outcomes += batch
-            if isOrdered, batch.contains(where: { if case .failed = $0 { true } else { false } }) { break }
             // What is cut off a batch is planned again, so short batches are followed by short ones.
             size = min(Self.batchMax, batch.count * 2 + 8)
         }
         return outcomes
+    }
+
+    /// Stops other attempts of the changes that follow a failure in an ordered command.
+    ///
+    /// Such an attempt ends at the failure's receipt, but it may have sent one batch of later changes together with that one.
+    func skip(_ changes: some Sequence<DocumentChange>) async throws(DocumentError) {
+        guard operation.retry != nil else { return }
+        let failing: [DocumentChange] = changes.prefix(Self.batchMax).map { change in
+            var change: DocumentChange = change
+            change.decide = { (_) throws(DocumentError) in throw Self.skipped }
+            return change
+        }
+        _ = try await apply(failing, isOrdered: false)
     }
 
     /// Applies one change.
@@ -229,7 +256,7 @@ final class DocumentWriter {
         if let error = update.unconfirmed { operation.note(unconfirmed: error) }
         return switch ChangeUpdate.verdict(of: update) {
         case .decided(let plan): .done(plan.result)
-        case .repeated(let result): .done(result)
+        case .repeated(let result): .repeated(result)
         case .needsClaims: nil
         case .stopped: .stopped
         case .failed(let error): .failed(error)

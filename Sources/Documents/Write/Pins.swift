@@ -8,13 +8,13 @@ internal import Node
 ///
 /// The statement records the document that it chose under its session before it writes. An attempt that finds such a pin
 /// looks for the receipt in that document's partition. If there is none, it leaves one that stops the earlier attempt, and
-/// only then pins its own choice.
+/// only then pins its own choice. A statement that matches nothing, or fails, pins `noDocument` and leaves its receipt there.
 struct Pins {
     enum Outcome: Sendable {
         /// Go on with this attempt.
         case pinned(Attempt)
-        /// An earlier attempt was applied.
-        case repeated(WriteResult)
+        /// An earlier attempt has ended the statement.
+        case repeated(Result<WriteResult, DocumentError>)
         /// An earlier attempt was stopped; choose again.
         case cleared
     }
@@ -26,20 +26,25 @@ struct Pins {
 
     private let attempt: Attempt
     private let operation: Operation
+    private let isDeletion: Bool
     /// The version of the pin whose attempt is known not to be applied, ever.
     private var settled: Int64?
 
-    init(_ attempt: Attempt, _ operation: Operation) {
+    init(_ attempt: Attempt, _ operation: Operation, isDeletion: Bool = false) {
         self.attempt = attempt
         self.operation = operation
+        self.isDeletion = isDeletion
     }
 
-    /// Pins the document `id`; with nil it only settles an earlier pin.
+    /// A partition key of the session that no document has, and that is not that of its pins.
+    var noDocument: [UInt8] { [0xFF] + attempt.id.session.bytes + [0] }
+
+    /// Pins the document `id`.
     ///
     /// Call it again only when the attempt that it returned has certainly not been applied.
-    mutating func pin(_ id: [UInt8]?, in collection: Collection) async throws(DocumentError) -> Outcome {
+    mutating func pin(_ id: [UInt8], in collection: Collection) async throws(DocumentError) -> Outcome {
         let (attempt, settled) = (attempt, settled)
-        let update = RowUpdate<Found>(row: Self.row(attempt, collection), lifetime: Attempt.lifetime) {
+        let update = RowUpdate<Found>(row: Self.row(attempt, collection), lifetime: Attempt.lifetime, isDeletion: isDeletion) {
             (row, version) throws(DocumentError) in
             var generation = 0
             if let pin = row.document, try attempt.isSame(as: pin["txn"]?.asExactInt64 ?? 0) {
@@ -48,7 +53,6 @@ struct Pins {
                     return (.keep, .earlier(id: earlier, generation: generation, version: row.version))
                 }
             }
-            guard let id else { return (.keep, .own(generation: generation, version: row.version)) }
             let pin: Document = [
                 "txn": .int64(attempt.id.number), "generation": .integer(generation + 1), "id": .binary(subtype: 0, id),
             ]
@@ -82,13 +86,18 @@ struct Pins {
         )
     }
 
-    /// Returns the result if the attempt was applied to the document; otherwise it never will be.
-    private func stop(_ generation: Int, at id: [UInt8], in collection: Collection) async throws(DocumentError) -> WriteResult? {
+    /// Returns the result if the attempt has left one at the document; otherwise it will never be applied.
+    private func stop(
+        _ generation: Int,
+        at id: [UInt8],
+        in collection: Collection
+    ) async throws(DocumentError) -> Result<WriteResult, DocumentError>? {
         let attempt = attempt
-        let update = RowUpdate<WriteResult?>(
+        let update = RowUpdate<Result<WriteResult, DocumentError>?>(
             row: RowKey(collection.receipts, attempt.receiptKey(besides: DocumentRow.key(id))),
             orderedBy: RowKey(collection.table, DocumentRow.key(id)),
-            lifetime: Attempt.lifetime
+            lifetime: Attempt.lifetime,
+            isDeletion: isDeletion
         ) { (row, _) throws(DocumentError) in
             if let receipt = row.document.map(Receipt.init), try attempt.isSame(as: receipt.number),
                 receipt.result != nil || receipt.stoppedGeneration >= generation

@@ -77,15 +77,15 @@ struct Attempt: Sendable {
     }
 }
 
-/// The record, in a document's partition, that an attempt was applied to it or must not be any more.
+/// The record, in a document's partition, of how a statement ended, or that an attempt must not be applied any more.
 struct Receipt: Sendable {
     let number: Int64
     /// Nil if the attempt was stopped.
-    let result: WriteResult?
+    let result: Result<WriteResult, DocumentError>?
     /// Attempts up to this generation must not be applied.
     let stoppedGeneration: Int
 
-    init(number: Int64, result: WriteResult?, stoppedGeneration: Int = 0) {
+    init(number: Int64, result: Result<WriteResult, DocumentError>?, stoppedGeneration: Int = 0) {
         self.number = number
         self.result = result
         self.stoppedGeneration = stoppedGeneration
@@ -95,24 +95,36 @@ struct Receipt: Sendable {
         let integer = { (name: String) -> Int? in document[name]?.asExactInt64.map(Int.init) }
         number = Self.number(in: document)
         stoppedGeneration = integer("stopped") ?? 0
-        result = integer("n").map {
-            WriteResult(count: $0, modified: integer("m") ?? 0, upsertedID: document["id"], image: document["image"]?.asDocument)
+        if let code = integer("code") {
+            let (message, details) = (document["errmsg"]?.asString ?? "", document["details"]?.asDocument ?? Document())
+            result = .failure(DocumentError(ErrorCode(integerLiteral: Int32(clamping: code)), message, details: details))
+        } else {
+            result = integer("n").map { count in
+                let image: Document? = document["image"]?.asDocument
+                return .success(WriteResult(count: count, modified: integer("m") ?? 0, upsertedID: document["id"], image: image))
+            }
         }
     }
 
-    static func number(in document: Document) -> Int64 { document["txn"]?.asExactInt64 ?? 0 }
+    static func number(in document: Document) -> Int64 { (document["failed"] ?? document["txn"])?.asExactInt64 ?? 0 }
 
     var document: Document {
-        var builder = DocumentBuilder(capacity: 64 + (result?.image?.size ?? 0))
-        builder.append("txn", .int64(number))
-        if let result {
+        switch result {
+        case .success(let result):
+            var builder = DocumentBuilder(capacity: 64 + (result.image?.size ?? 0))
+            builder.append("txn", .int64(number))
             builder.append("n", .integer(result.count))
             builder.append("m", .integer(result.modified))
             if let id = result.upsertedID { builder.append("id", id) }
             if let image = result.image { builder.append("image", .document(image)) }
-        } else {
-            builder.append("stopped", .integer(stoppedGeneration))
+            return builder.finish()
+        case .failure(let error):
+            // Release 098ab25c knows only `txn` and `stopped`. To it the session has moved on, and its next write is not stopped.
+            return [
+                "txn": .int64(min(number, .max - 1) + 1), "stopped": .integer(-1), "failed": .int64(number),
+                "code": .int32(error.code.number), "errmsg": .string(error.shortMessage), "details": .document(error.details),
+            ]
+        case nil: return ["txn": .int64(number), "stopped": .integer(stoppedGeneration)]
         }
-        return builder.finish()
     }
 }

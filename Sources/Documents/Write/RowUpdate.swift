@@ -12,6 +12,8 @@ struct RowUpdate<Value: Sendable>: Sendable {
     var orderedBy: RowKey?
     /// Of what is written, in seconds; 0 keeps it.
     var lifetime: UInt32 = 0
+    /// Whether it is a step of a deletion, which a full disk accepts.
+    var isDeletion: Bool = false
     /// Gets the row, and the version that a write would give it.
     let decide: @Sendable (DocumentRow, Int64) throws(DocumentError) -> (DocumentChange.Effect, Value)
 
@@ -23,7 +25,7 @@ struct RowUpdate<Value: Sendable>: Sendable {
     }
 
     fileprivate var compareAndSet: CompareAndSet<StorageProxy.Boxed> {
-        CompareAndSet(orderedBy.map { [$0, row] } ?? [row]) { fragments, timestamp in
+        CompareAndSet(orderedBy.map { [$0, row] } ?? [row], isDeletion: isDeletion) { fragments, timestamp in
             do throws(DocumentError) {
                 let (effect, value) = try decide(try DocumentRow(fragments[fragments.count - 1]), timestamp)
                 var mutation = RowMutation(timestamp: timestamp)

@@ -52,7 +52,9 @@ struct StatementRunner {
             for (position, outcome) in zip(others, try await writer.apply(others.map(change), isOrdered: false)) {
                 outcomes[position] = try outcome.checkedResult()
             }
-            if isOrdered, others.contains(where: { outcomes[$0].isFailure }) { return outcomes }
+            guard isOrdered, others.contains(where: { outcomes[$0].isFailure }) else { continue }
+            try await writer.skip((outcomes.count..<documents.count).lazy.compactMap { try? change($0) })
+            return outcomes
         }
         var batch = Batch(runner: self, collection: writer.collection)
         for position in outcomes.count..<documents.count {
@@ -96,10 +98,26 @@ struct StatementRunner {
         } catch {
             return try refusing(1, statementsWith: error)
         }
-        guard let collection = found else { return [.success(WriteResult())] }
+        if let found { return try await run(statements, first: first, on: found) }
+        // Another attempt may arrive when the collection exists.
+        guard operation.retry != nil, let placeholder = try await catalog.placeholder(for: namespace, operation) else {
+            return [.success(WriteResult())]
+        }
+        let outcomes: [Outcome] = try await run(statements, first: first, on: placeholder)
+        // If it exists by now, only its own Paxos rounds settle an attempt that is under way.
+        guard let created = try catalog.collection(namespace) else { return outcomes }
+        return try await run(statements, first: first, on: created)
+    }
+
+    private func run(
+        _ statements: ArraySlice<Result<WriteStatement, DocumentError>>,
+        first: WriteStatement,
+        on collection: Collection
+    ) async throws(DocumentError) -> [Outcome] {
         var batch = Batch(runner: self, collection: collection)
         for (position, parsed) in zip(statements.indices, statements) {
             guard let statement = try? parsed.get(), var change = direct(statement) else { break }
+            if collection.isPlaceholder, statement.upsert != nil { break }
             change.attempt = attempt(position)
             batch.add(change)
         }
@@ -157,37 +175,62 @@ struct StatementRunner {
         _ attempt: Attempt?,
         _ writer: DocumentWriter
     ) async throws(DocumentError) -> WriteResult {
-        var pins = attempt.map { Pins($0, operation) }
-        let query = statement.selection
+        var pins = attempt.map { Pins($0, operation, isDeletion: statement.isDeletion) }
         var duplicate: DocumentError?
+        var failure: DocumentError?
         var rounds = 0
         while true {
             if rounds > 2 { try await operation.backOff(attempt: min(rounds - 3, 3)) }
             rounds += 1
-            let match = try await QueryStream(query, on: .collection(writer.collection), operation).first()
-            var change = match.map { statement.change(DocumentRow.id(of: $0), in: namespace) }
-            if match == nil, duplicate == nil, let update = statement.upsert {
-                let new = try update.upserted(from: query.filter) { operation.service.newObjectID() }
-                change = statement.change(DocumentRow.id(of: new), in: namespace) { new }
+            var choice: (change: DocumentChange, isInsert: Bool)?
+            do throws(DocumentError) {
+                if failure == nil { choice = try await choose(for: statement, in: writer.collection, mayInsert: duplicate == nil) }
+            } catch {
+                guard !error.endsCommand else { throw error }
+                failure = error
             }
-            switch try await pins?.pin(change?.id, in: writer.collection) {
-            case .repeated(let result): return result
+            let ending: Outcome = (failure ?? duplicate).map(Outcome.failure) ?? .success(WriteResult())
+            var change: DocumentChange
+            if let choice {
+                change = choice.change
+                change.isTentative = true
+            } else {
+                guard let id = pins?.noDocument else { return try ending.get() }
+                change = DocumentChange(id: id, isDeletion: statement.isDeletion) { (_) throws(DocumentError) in
+                    (.keep, try ending.get())
+                }
+            }
+            switch try await pins?.pin(change.id, in: writer.collection) {
+            case .repeated(let result): return try result.get()
             case .cleared: continue
-            case .pinned(let pinned): change?.attempt = pinned
+            case .pinned(let pinned): change.attempt = pinned
             case nil: break
             }
-            guard let change else {
-                if let duplicate { throw duplicate }
-                return WriteResult()
-            }
             switch try await writer.apply(change) {
-            case .done(let result) where result.count > 0: return result
+            case .repeated(let result): return try result.get()
+            case .done(let result) where result.count > 0 || choice == nil: return result
+            case .failed(let error) where error.endsCommand || choice == nil: throw error
             // An upsert that loses a race on a unique index may match the winner's document.
-            case .failed(let error) where error.code == .duplicateKey && match == nil: duplicate = error
-            case .failed(let error): throw error
-            default: duplicate = nil
+            case .failed(let error) where error.code == .duplicateKey && choice?.isInsert == true: duplicate = error
+            case .failed(let error): failure = error
+            case .done, .stopped: duplicate = nil
             }
         }
+    }
+
+    /// The change of the first match, or else the insert of an upsert; nil if there is neither.
+    private func choose(
+        for statement: WriteStatement,
+        in collection: Collection,
+        mayInsert: Bool
+    ) async throws(DocumentError) -> (change: DocumentChange, isInsert: Bool)? {
+        guard !collection.isPlaceholder else { return nil }
+        if let match = try await QueryStream(statement.selection, on: .collection(collection), operation).first() {
+            return (statement.change(DocumentRow.id(of: match), in: namespace), false)
+        }
+        guard mayInsert, let update = statement.upsert else { return nil }
+        let new: Document = try update.upserted(from: statement.query.filter) { operation.service.newObjectID() }
+        return (statement.change(DocumentRow.id(of: new), in: namespace) { new }, true)
     }
 
     private func attempt(_ position: Int) -> Attempt? { operation.retry.map { Attempt($0, statement: firstPosition + position) } }
@@ -233,6 +276,7 @@ extension DocumentWriter.Outcome {
         switch self {
         case .done(let result): .success(result)
         case .failed(let error): .failure(error)
+        case .repeated(let result): result
         case .stopped: .failure(DocumentError(.transactionTooOld, "this txnNumber was used for another statement"))
         }
     }
@@ -251,5 +295,5 @@ extension Result {
 
 extension DocumentError {
     /// Whether it is no fault of one statement.
-    fileprivate var endsCommand: Bool { isTransient || [.maxTimeMSExpired, .interrupted, .transactionTooOld].contains(code) }
+    var endsCommand: Bool { isTransient || [.maxTimeMSExpired, .interrupted, .transactionTooOld].contains(code) }
 }

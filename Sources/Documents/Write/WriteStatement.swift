@@ -40,6 +40,8 @@ final class WriteStatement: Sendable {
     /// The update, if the statement inserts a document when none matches.
     var upsert: Update? { if case .update(let update, isUpsert: true) = action { update } else { nil } }
 
+    var isDeletion: Bool { if case .delete = action { true } else { false } }
+
     /// The change of the document `id`, which does nothing if the document does not match by then.
     ///
     /// - Parameter inserting: makes the document of an upsert; nil if this change inserts none.
@@ -48,7 +50,7 @@ final class WriteStatement: Sendable {
         in namespace: Namespace,
         inserting: (@Sendable () throws(DocumentError) -> Document)? = nil
     ) -> DocumentChange {
-        DocumentChange(id: id) { [self] (current) throws(DocumentError) in
+        DocumentChange(id: id, isDeletion: isDeletion) { [self] (current) throws(DocumentError) in
             if let current, try query.filter.matches(current) { return try apply(to: current) }
             guard let new = try inserting?() else { return (.keep, WriteResult()) }
             guard current == nil else { throw .duplicateID(of: new, in: namespace) }

@@ -70,17 +70,19 @@ final class CollectionClient {
 extension RequestOutcome {
     /// What a client knows after a command's reply.
     ///
-    /// Of all errors, only a duplicate key is taken as a definite answer.
+    /// Of all errors, only a duplicate key and a type mismatch are taken as definite answers.
     init(reply: Document) {
         let isFailed = reply["ok"] != 1.0 || reply["writeErrors"] != nil
-        let isDefinite = reply["writeConcernError"] == nil && (!isFailed || reply.isDuplicateKey)
+        let isDefinite = reply["writeConcernError"] == nil && (!isFailed || reply.isDuplicateKey || reply.errorCode == 14)
         self = isDefinite ? .answer(Answer(reply: reply)) : .unknown(reply.json)
     }
 }
 
 extension Document {
-    /// Whether a reply reports error 11000, for the command or for its first statement.
-    var isDuplicateKey: Bool { (self["writeErrors"]?.asArray?.first?.asDocument ?? self)["code"]?.asExactInt64 == 11000 }
+    /// The code of the error that a reply reports, for the command or for its first statement that failed.
+    var errorCode: Int64? { (self["writeErrors"]?.asArray?.first?.asDocument ?? self).integer("code") }
+
+    var isDuplicateKey: Bool { errorCode == 11000 }
 
     var json: String { ExtendedJSON.text(.document(self), .relaxed) }
 

@@ -16,6 +16,7 @@ package enum WorkloadKind: String, Sendable, CaseIterable {
     case unique
     case retry
     case indexBuild = "index-build"
+    case lateAttempt = "late-attempt"
 
     func make(_ context: WorkloadContext) -> any Workload {
         switch self {
@@ -33,6 +34,7 @@ package enum WorkloadKind: String, Sendable, CaseIterable {
         case .unique: UniqueIndexWorkload(context)
         case .retry: RetryWorkload(context)
         case .indexBuild: IndexBuildWorkload(context)
+        case .lateAttempt: LateAttemptWorkload(context)
         }
     }
 }

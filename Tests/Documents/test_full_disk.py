@@ -1,0 +1,122 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Below `disk_reserve`, every way to delete works and writes that add data are refused, on a lone node and in a cluster."""
+
+import datetime
+import urllib.request
+
+import pytest
+from cassandra import ConsistencyLevel, WriteFailure
+from cassandra.cluster import EXEC_PROFILE_DEFAULT, Cluster, ExecutionProfile, NoHostAvailable
+from cassandra.policies import WhiteListRoundRobinPolicy
+from nodes import Node, wait_for
+from pymongo import DeleteOne
+from pymongo.errors import OperationFailure
+from pymongo.read_concern import ReadConcern
+
+
+def cql(node, *statements, level=ConsistencyLevel.QUORUM):
+    """Returns the rows of the last statement."""
+    policy = WhiteListRoundRobinPolicy(["127.0.0.1"])
+    profile = ExecutionProfile(policy, consistency_level=level, request_timeout=60)
+    with Cluster(["127.0.0.1"], port=node.cql_port, execution_profiles={EXEC_PROFILE_DEFAULT: profile}) as driver:
+        session = driver.connect()
+        return [list(session.execute(each)) for each in statements][-1]
+
+
+def is_full(node):
+    with urllib.request.urlopen(f"http://127.0.0.1:{node.admin_port}/metrics") as reply:
+        return b"\ntholos_disk_full 1" in reply.read()
+
+
+def start(nodes):
+    for each in nodes:
+        # New nodes join one by one. Members that restart need each other.
+        if each.process:
+            each.launch()
+        else:
+            each.start()
+    for each in nodes:
+        each.wait_until_ready()
+    for each in nodes:
+        wait_for(lambda each=each: each.admin("status").count("\nUN ") == len(nodes), "all nodes to be up")
+
+
+@pytest.fixture(scope="module", params=[1, 3])
+def full(request, tmp_path_factory):
+    """Nodes that have data and were restarted with a reserve above their free space."""
+    patient = {"read_request_timeout": "20s", "write_request_timeout": "10s", "cas_contention_timeout": "10s"}
+    settings = {"num_shards": 1, "num_tokens": 4, "auto_repair": "disabled"} | patient
+    nodes = [Node(tmp_path_factory.mktemp("full"), **settings) for _ in range(request.param)]
+    try:
+        for each in nodes if len(nodes) > 1 else []:
+            each.settings["seeds"] = f"127.0.0.1:{nodes[0].storage_port}"
+        start(nodes)
+        with nodes[0].connect(w=len(nodes)) as client:
+            client.shop.items.create_index("u", unique=True)
+            for name in ("items", "expiring", "dropped"):
+                client.shop[name].insert_many({"_id": key, "u": key, "at": datetime.datetime(2000, 1, 1)} for key in range(10))
+            client.other.items.insert_one({})
+        inserts = [f"INSERT INTO shop.rows (k) VALUES ({key})" for key in range(3)]
+        cql(nodes[0], "CREATE TABLE shop.rows (k int PRIMARY KEY)", *inserts, level=ConsistencyLevel.ALL)
+        for each in nodes:
+            each.kill()
+            each.settings["disk_reserve"] = "1TiB"
+        start(nodes)
+        for each in nodes:
+            wait_for(lambda each=each: is_full(each), "the disk to count as full")
+        yield nodes
+    finally:
+        for each in nodes:
+            each.kill()
+
+
+@pytest.fixture
+def shop(full):
+    with full[0].connect() as client:
+        yield client.shop
+
+
+def test_documents_are_deleted(shop):
+    assert shop.items.delete_one({"_id": 0}).deleted_count == 1
+    assert shop.items.delete_one({"u": 1}).deleted_count == 1
+    assert shop.items.delete_one({"u": 1}).deleted_count == 0
+    assert shop.items.find_one_and_delete({"_id": 2})["u"] == 2
+    assert shop.items.bulk_write([DeleteOne({"_id": 3}), DeleteOne({"_id": 4}), DeleteOne({"u": 5})]).deleted_count == 3
+    assert shop.items.delete_many({"u": {"$in": [6, 7]}}).deleted_count == 2
+    assert shop.items.distinct("_id") == [8, 9]
+
+
+def test_writes_that_add_data_are_refused(shop):
+    for write in [
+        lambda: shop.items.insert_one({"u": 100}),
+        lambda: shop.expiring.insert_one({"_id": 100}),
+        lambda: shop.items.update_one({"_id": 9}, {"$set": {"more": 1}}),
+        lambda: shop.items.find_one_and_update({"u": 9}, {"$set": {"more": 1}}),
+    ]:
+        with pytest.raises(OperationFailure) as failure:
+            write()
+        assert failure.value.code == 14031
+    assert "more" not in shop.items.with_options(read_concern=ReadConcern("linearizable")).find_one({"_id": 9})
+
+
+def test_documents_expire(full, shop):
+    shop.expiring.create_index("at", expireAfterSeconds=0)
+    for each in full:
+        with each.connect() as client:
+            client.admin.command("setParameter", 1, ttlMonitorSleepSecs=1)
+    wait_for(lambda: shop.expiring.count_documents({}) == 0, "the documents to expire")
+
+
+def test_conditional_deletes_of_rows_apply_and_inserts_do_not(full):
+    assert cql(full[0], "DELETE FROM shop.rows WHERE k = 0 IF EXISTS")[0].applied
+    assert cql(full[0], "BEGIN BATCH DELETE FROM shop.rows WHERE k = 1 IF EXISTS APPLY BATCH")[0].applied
+    with pytest.raises((NoHostAvailable, WriteFailure)):
+        cql(full[0], "INSERT INTO shop.rows (k) VALUES (5) IF NOT EXISTS")
+    assert cql(full[0], "SELECT k FROM shop.rows WHERE k IN (0, 1, 2, 5)") == [(2,)]
+
+
+def test_collections_and_databases_are_dropped(shop):
+    shop.dropped.drop()
+    shop.client.drop_database("other")
+    assert "dropped" not in shop.list_collection_names()
+    assert "other" not in shop.client.list_database_names()

@@ -1,0 +1,214 @@
+# SPDX-License-Identifier: Apache-2.0
+"""An answered retryable write stops its other attempts, also if it matched nothing, changed nothing or failed."""
+
+import itertools
+import signal
+import socket
+import struct
+import uuid
+
+import bson
+import pytest
+from bson import Binary, Int64
+
+NUMBERS = itertools.count(1)
+
+
+class Connection:
+    """Sends commands as they are, so that one session and txnNumber can go through several nodes."""
+
+    def __init__(self, node):
+        self.socket = socket.create_connection(("127.0.0.1", node.port), timeout=120)
+
+    def send(self, command):
+        body = bson.encode(command)
+        self.socket.sendall(struct.pack("<iiiiIB", 21 + len(body), 1, 0, 2013, 0, 0) + body)
+
+    def receive(self):
+        (length,) = struct.unpack("<i", self.socket.recv(4, socket.MSG_WAITALL))
+        return bson.decode(self.socket.recv(length - 4, socket.MSG_WAITALL)[17:])
+
+    def run(self, command):
+        self.send(command)
+        return self.receive()
+
+
+class Deployment:
+    """A database that does not exist yet, a session, and connections for a retry and for a late attempt."""
+
+    def __init__(self, nodes):
+        self.client = nodes[0].connect()
+        self.db = self.client[f"late{uuid.uuid4().hex[:8]}"]
+        self.retry, self.late = Connection(nodes[0]), Connection(nodes[-1])
+        self.session = {"id": Binary(uuid.uuid4().bytes, 4)}
+
+    def retryable(self, command):
+        return command | {"lsid": self.session, "txnNumber": Int64(next(NUMBERS)), "$db": command.get("$db", self.db.name)}
+
+    def replace_documents(self, documents):
+        self.db.c.delete_many({})
+        if documents:
+            self.db.c.insert_many(documents)
+
+    def check(self, command, later):
+        """Answers the command, stores the documents `later`, and expects the same answer and no effect from a late attempt."""
+        command = self.retryable(command)
+        answer = self.retry.run(command)
+        self.replace_documents(later)
+        assert self.late.run(command) == answer
+        assert list(self.db.c.find()) == later
+        return answer
+
+    def close(self):
+        self.client.drop_database(self.db.name)
+        for each in (self.client, self.retry.socket, self.late.socket):
+            each.close()
+
+
+@pytest.fixture(params=["node", "cluster"])
+def deployment(request):
+    nodes = request.getfixturevalue(request.param)
+    made = Deployment(nodes if isinstance(nodes, list) else [nodes])
+    yield made
+    made.close()
+
+
+def insert(*documents, **options):
+    return {"insert": "c", "documents": list(documents)} | options
+
+
+def update(*filters, change=None, upsert=False):
+    return {"update": "c", "updates": [{"q": each, "u": change or {"$inc": {"n": 1}}, "upsert": upsert} for each in filters]}
+
+
+def delete(*filters):
+    return {"delete": "c", "deletes": [{"q": each, "limit": 1} for each in filters]}
+
+
+def error_codes(answer):
+    return [error["code"] for error in answer.get("writeErrors", [answer] if "code" in answer else [])]
+
+
+@pytest.mark.parametrize("chosen", [{"_id": 1}, {"k": 1}])
+def test_a_write_without_effect_has_none_later(deployment, chosen):
+    zero, one, text = ([{"_id": 1, "k": 1, "n": value}] for value in (0, 1, "text"))
+    reset = {"$set": {"n": 0}}
+    for before, command, codes in [
+        ([], delete(chosen), []),
+        ([], update(chosen), []),
+        ([], {"findAndModify": "c", "query": chosen, "remove": True}, []),
+        (zero, update(chosen | {"n": 1}), []),
+        (zero, update(chosen, change=reset), []),
+        (zero, update(chosen, change=reset, upsert=True), []),
+        (zero, {"findAndModify": "c", "query": chosen, "update": reset}, []),
+        (text, update(chosen), [14]),
+        (text, {"findAndModify": "c", "query": chosen, "update": {"$inc": {"n": 1}}}, [14]),
+        (zero, update(chosen | {"$expr": {"$divide": [1, "$n"]}}), [2]),
+    ]:
+        deployment.replace_documents(one)
+        deployment.replace_documents(before)
+        assert error_codes(deployment.check(command, later=one)) == codes, command
+
+
+def test_a_duplicate_is_not_stored_when_its_key_is_free(deployment):
+    deployment.db.c.create_index("u", unique=True)
+    for command in [
+        insert({"_id": 1}),
+        insert({"_id": 2, "u": 1}),
+        insert({"u": 1}),
+        insert(*[{"_id": key, "u": 1} for key in range(10)], ordered=False),
+        update({"_id": 2}, change={"$set": {"u": 1}}, upsert=True),
+        update({"k": 2}, change={"$set": {"u": 1}}, upsert=True),
+    ]:
+        deployment.replace_documents([{"_id": 1, "u": 1}])
+        assert set(error_codes(deployment.check(command, later=[]))) == {11000}, command
+
+
+def test_an_invalid_document_is_not_stored_when_the_validator_is_gone(deployment):
+    deployment.db.create_collection("c", validator={"n": 1})
+    command = deployment.retryable(insert({"n": 2}))
+    answer = deployment.retry.run(command)
+    assert error_codes(answer) == [121]
+    deployment.db.command("collMod", "c", validator={})
+    assert deployment.late.run(command) == answer
+    assert deployment.db.c.count_documents({}) == 0
+
+
+def test_a_delete_keeps_the_receipt_of_a_duplicate_from_the_inserting_session(deployment):
+    first = deployment.retryable(insert({"_id": "lock"}))
+    assert deployment.retry.run(first)["n"] == 1
+    assert error_codes(deployment.check(insert({"_id": "lock"}), later=[])) == [11000]
+    assert deployment.late.run(first)["code"] == 225
+
+
+def test_statements_behind_a_failure_stay_unapplied(deployment):
+    numbers = [{"_id": key, "n": 0} for key in range(4)]
+    operations = [{"insert": 0, "document": {"_id": 1}}, {"insert": 0, "document": {"_id": 9}}, {"delete": 0, "filter": {}}]
+    for command, later in [
+        (insert({"_id": 0}, {"_id": 1}, {"_id": 2}), []),
+        (insert(*[{"_id": key} for key in range(1, 30)]), []),
+        (update({"_id": 1}, {"_id": 2}, {"n": 0}, {"_id": 3}), numbers),
+        ({"bulkWrite": 1, "ops": operations, "nsInfo": [{"ns": f"{deployment.db.name}.c"}], "$db": "admin"}, numbers[2:]),
+    ]:
+        deployment.replace_documents([{"_id": 1, "n": "text"}])
+        answer = deployment.check(command, later)
+        assert answer.get("nErrors", len(error_codes(answer))) == 1, command
+
+
+@pytest.mark.parametrize("has_database", [False, True])
+def test_a_write_to_a_missing_collection_has_no_effect_when_it_exists(deployment, has_database):
+    if has_database:
+        deployment.db.create_collection("other")
+    command = deployment.retryable(delete({"_id": 1}, {"k": 1}, {"_id": "a"}))
+    answer = deployment.retry.run(command)
+    assert answer["n"] == 0
+    assert deployment.db.list_collection_names() == ["other"] * has_database
+    assert (deployment.db.name in deployment.client.list_database_names()) == has_database
+    # With a collation, a text as `_id` no longer names one document.
+    deployment.db.create_collection("c", collation={"locale": "en"})
+    documents = [{"_id": 1}, {"_id": 2, "k": 1}, {"_id": "a"}]
+    deployment.replace_documents(documents)
+    assert deployment.late.run(command) == answer
+    assert list(deployment.db.c.find()) == documents
+
+
+def test_an_upsert_behind_a_statement_on_a_missing_collection_creates_it(deployment):
+    command = update({"_id": 1}, {"_id": 2})
+    command["updates"][1]["upsert"] = True
+    assert deployment.retry.run(deployment.retryable(command))["n"] == 1
+    assert list(deployment.db.c.find()) == [{"_id": 2, "n": 1}]
+
+
+def test_a_write_to_a_missing_database_reserves_no_spelling(client):
+    name = f"late{uuid.uuid4().hex[:8]}"
+    assert client[name.upper()].c.delete_one({}).deleted_count == 0
+    client[name].c.insert_one({})
+    assert [each for each in client.list_database_names() if each.lower() == name] == [name]
+    for each in (name, name.upper()):
+        client.drop_database(each)
+
+
+@pytest.mark.parametrize("chosen", [{"_id": 1}, {"k": 1}])
+def test_a_late_attempt_is_refused_when_its_session_has_moved_on(deployment, chosen):
+    deployment.db.create_collection("c")
+    command = deployment.retryable(delete(chosen))
+    assert deployment.retry.run(command)["n"] == 0
+    assert deployment.retry.run(deployment.retryable(update(chosen, change={"$set": {"k": 1}}, upsert=True)))["n"] == 1
+    assert deployment.late.run(command)["code"] == 225
+    assert deployment.db.c.count_documents({}) == 1
+
+
+def test_a_frozen_node_does_not_undo_a_later_insert(cluster):
+    deployment = Deployment(cluster)
+    deployment.db.create_collection("c")
+    command = deployment.retryable(delete({"_id": "cart"}))
+    cluster[-1].process.send_signal(signal.SIGSTOP)
+    try:
+        deployment.late.send(command)
+        assert deployment.retry.run(command)["n"] == 0
+        deployment.db.c.insert_one({"_id": "cart"})
+    finally:
+        cluster[-1].process.send_signal(signal.SIGCONT)
+    assert deployment.late.receive()["n"] == 0
+    assert deployment.db.c.find_one() == {"_id": "cart"}
+    deployment.close()
