@@ -133,7 +133,8 @@ class Writer:
 
     def __init__(self, load: "Load", number: int) -> None:
         self.load, self.number = load, number
-        self.session, self.database = load.session, load.database
+        self.session: Any = load.session
+        self.database: Any = load.database
         self.rows: list[int] = []
         self.documents: list[int] = []
         self.register = 0  # The last acknowledged value.

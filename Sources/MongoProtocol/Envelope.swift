@@ -17,7 +17,7 @@ package struct Envelope: Sendable, Equatable {
     package var compressor: Compressor?
     /// Of OP_MSG: whether it ends with a CRC-32C.
     package var hasChecksum = false
-    /// Of OP_MSG: whether the sender wants no reply. In a reply: whether another follows without a request.
+    /// Of OP_MSG: whether a request wants no reply, or another reply follows this one.
     package var isMoreToCome = false
     /// Of OP_MSG: whether the sender accepts several replies.
     package var isExhaustAllowed = false
