@@ -76,7 +76,6 @@ final class Operation: Sendable {
         return proxy
     }
 
-
     /// The id of the role that has logged in; nil if logins are off.
     var user: UUID? { permissions?.privileges.principal.login?.id }
 

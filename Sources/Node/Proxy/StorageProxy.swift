@@ -12,7 +12,9 @@ internal import Storage
 /// The async forms resume on the task's preferred executor.
 package struct StorageProxy: Sendable {
     let node: Node
-    /// When waits for replicas end with a timeout, on the monotonic clock. The coordinator's own timeouts apply too.
+    /// When waits for replicas end with a timeout, on the monotonic clock.
+    ///
+    /// The coordinator's own timeouts apply too.
     package var deadline: UInt64 = .max
 
     /// A timeout in nanoseconds, shortened so that it ends just after the deadline.

@@ -11,7 +11,9 @@ import Testing
 extension ConditionalCoordinatorTests {
     private static let stale: [UInt8] = RequestFailure(.staleEpoch, "said by the test").bytes
 
-    /// Lets nodes promise and accept, and returns the number of the request. Its commits are left unanswered.
+    /// Lets nodes promise and accept, and returns the number of the request.
+    ///
+    /// Its commits are left unanswered.
     private func decide(_ test: TestCoordinator, by numbers: [Int]) throws -> UInt64 {
         var number: UInt64 = 0
         for _ in 0..<2 {
