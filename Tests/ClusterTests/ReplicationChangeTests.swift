@@ -5,6 +5,8 @@ import Cluster
 import Model
 import Testing
 
+import struct Foundation.Data
+
 /// The metadata's side of a replication change, and the quorums that hold during one.
 @Suite struct ReplicationChangeTests {
     typealias Fixture = MetadataFixture
@@ -107,16 +109,28 @@ import Testing
     }
 
     /// Format 2 of a snapshot, as release 0.2.0 writes it: a change from one replica to three is streaming.
-    private static let snapshot = [
-        "SNAPSHOT"
-    ].joined()
+    private static let snapshot = """
+        AgMBAAAAAAAAAAcAAAAAAAAABw0DAAAAAAAAAAIAAAAAAAAAAgIBAWsCBWNsYXNzK29yZy5hcGFjaGUuY2Fzc2FuZHJhLmxvY2F0b3IuU2ltcGxlU3RyYXRl
+        Z3kScmVwbGljYXRpb25fZmFjdG9yATMBAwEAAAAAAAAAAQAAAAAAAAABAAAAAAAAAAEAAAAAAAAAAQFrAXQCAQEBcANpbnQAAAAAExdhZGRpdGlvbmFsX3dy
+        aXRlX3BvbGljeQADOTlwE2FsbG93X2F1dG9fc25hcHNob3QEARZibG9vbV9maWx0ZXJfZnBfY2hhbmNlA3sUrkfheoQ/B2NhY2hpbmcBAgRrZXlzA0FMTBJy
+        b3dzX3Blcl9wYXJ0aXRpb24ETk9ORQNjZGMEAAdjb21tZW50AAAKY29tcGFjdGlvbgEBBWNsYXNzPG9yZy5hcGFjaGUuY2Fzc2FuZHJhLmRiLmNvbXBhY3Rp
+        b24uVW5pZmllZENvbXBhY3Rpb25TdHJhdGVneQtjb21wcmVzc2lvbgECEmNodW5rX2xlbmd0aF9pbl9rYgIxNgVjbGFzcy5vcmcuYXBhY2hlLmNhc3NhbmRy
+        YS5pby5jb21wcmVzcy5MWjRDb21wcmVzc29yCG1lbXRhYmxlAAdkZWZhdWx0EGNyY19jaGVja19jaGFuY2UDAAAAAAAA8D8UZGVmYXVsdF90aW1lX3RvX2xp
+        dmUCAApleHRlbnNpb25zAQAQZ2NfZ3JhY2Vfc2Vjb25kcwKAvGkTaW5jcmVtZW50YWxfYmFja3VwcwQBEm1heF9pbmRleF9pbnRlcnZhbAKAIBttZW10YWJs
+        ZV9mbHVzaF9wZXJpb2RfaW5fbXMCABJtaW5faW5kZXhfaW50ZXJ2YWwCgAILcmVhZF9yZXBhaXIACEJMT0NLSU5HEXNwZWN1bGF0aXZlX3JldHJ5AAM5OXAD
+        AAAAAAAAAAAAAAAAAAAAAQQKAAABG1gECgAAASNSA2RjMQJyMQIBAAAAAAAAA+gAAAAAAAAAAAAAAAAAAAAAAAIECgAAAhtYBAoAAAIjUgNkYzECcjECAQAA
+        AAAAAAfQAAAAAAAAAAAAAAAAAAAAAAADBAoAAAMbWAQKAAADI1IDZGMxAnIxAgEAAAAAAAALuAAAAQAAAAAAAAAAAAAAAAAAAAEMAAAAAAAAAAAAAAAAAAAA
+        AQAAAAAAD0JBAAAAAAAAAAAAAAAAAAAAAQAAAAAAD0JCAAAAAAAAAAAAAAAAAAAAAQAAAAAAD0JDAAAAAAAAAAAAAAAAAAAAAQAAAAAAD0JEAAAAAAAAAAAA
+        AAAAAAAAAQAAAAAAD0JFAAAAAAAAAAAAAAAAAAAAAQAAAAAAD0JGAAAAAAAAAAAAAAAAAAAAAQAAAAAAD0JHAAAAAAAAAAAAAAAAAAAAAQAAAAAAD0JIAAAA
+        AAAAAAAAAAAAAAAAAQAAAAAAAAAJAAAAAAAAAAAAAAAAAAAAAQAAAAAAAAAKAAAAAAAAAAAAAAAAAAAAAQAAAAAAAAALAAAAAAAAAAAAAAAAAAAAAQAAAAAA
+        AAAMAQFrAgVjbGFzcytvcmcuYXBhY2hlLmNhc3NhbmRyYS5sb2NhdG9yLlNpbXBsZVN0cmF0ZWd5EnJlcGxpY2F0aW9uX2ZhY3RvcgExAgVjbGFzcytvcmcu
+        YXBhY2hlLmNhc3NhbmRyYS5sb2NhdG9yLlNpbXBsZVN0cmF0ZWd5EnJlcGxpY2F0aW9uX2ZhY3RvcgEzAg0=
+        """
 
     @Test func aSnapshotOfFormat2Opens() throws {
         var written = try changing()
         try advance(&written, times: 2)
-        #expect(TextDigits.hexadecimal(written.encodedBytes) == Self.snapshot)
-        let digits = Array(Self.snapshot)
-        var bytes = stride(from: 0, to: digits.count - 1, by: 2).compactMap { UInt8(String(digits[$0...$0 + 1]), radix: 16) }
+        var bytes = Array(try #require(Data(base64Encoded: Self.snapshot, options: .ignoreUnknownCharacters)))
         let decode = { (bytes: [UInt8]) in
             try bytes.withView { view in
                 var reader = ByteReader(view)

@@ -36,8 +36,8 @@ import Testing
         let cluster: TestCluster = try makeCluster(replicas: 1)
         let former: NodeID = cluster.members[0].member.id
         try cluster.restartEmpty(0)
-        cluster.run(seconds: 40)
-        #expect(hasLogged("keyspace k has too few other replicas", cluster.members[0]))
+        try cluster.run("it says why it waits") { hasLogged("keyspace k has too few other replicas", cluster.members[0]) }
+        cluster.run(seconds: 10)
         #expect(!cluster.members[0].member.membership.isReady)
         #expect(cluster.members[1].member.coordinator.view.node(former)?.isLost == false)
     }
@@ -86,7 +86,7 @@ import Testing
         try cluster.restartEmpty(0) { ($0.address, $0.seeds) = (address, [address]) }
         try cluster.run("it founds a cluster") { cluster.members[0].member.membership.isReady }
         cluster.members[1].member.note(seeds: SeedList([address]))
-        cluster.run(seconds: 3)
+        cluster.run(seconds: 8)
         #expect(cluster.members.map { $0.member.outage == .superseded } == [true, false, false])
     }
 

@@ -352,7 +352,7 @@ import Testing
     /// When more replicas are wanted, those that come have nothing yet: two of them are a quorum that knows of no row.
     @Test func aRebuildAsksAllWhoMayHaveTheRows() throws {
         let cluster = try cluster(3, replicas: 1)
-        try cluster.change(replicas: 3)
+        try cluster.changeAtOnce(replicas: 3)
         for member in cluster.members {
             let failure = Box<String??>(nil)
             member.member.rebuild(keyspace: "k") { _, reason in failure.value = .some(reason) }
@@ -422,12 +422,12 @@ import Testing
     /// It was told to be done when the first one was, which knew of no more replicas than there had been.
     @Test func aRebuildThatIsAskedForAgainBringsWhatIsOwnedSince() throws {
         let cluster = try cluster(3, replicas: 1)
-        try cluster.change(replicas: 2)
+        try cluster.changeAtOnce(replicas: 2)
         let (member, failures) = (cluster.members[1], Box<[String?]>([]))
         cluster.network.isLost = { kind, _ in kind == .stream }
         member.member.rebuild(keyspace: "k") { failures.value.append($1) }
         cluster.run(seconds: 1)
-        try cluster.change(replicas: 3)
+        try cluster.changeAtOnce(replicas: 3)
         member.member.rebuild(keyspace: "k") { failures.value.append($1) }
         cluster.network.isLost = { _, _ in false }
         try cluster.run("both rebuilds end") { failures.value.count == 2 }
@@ -438,11 +438,11 @@ import Testing
     /// As when a data center is added, given up after half of a rebuild, and added once more a week later.
     @Test func aRebuildBringsAgainWhatOthersHaveOwnedMeanwhile() throws {
         let cluster = try cluster(2, replicas: 1)
-        try cluster.change(replicas: 2)
+        try cluster.changeAtOnce(replicas: 2)
         let (member, failure) = (cluster.members[1], Box<String??>(nil))
         let subject = TransferRecord.Subject(table: Self.table.storageID, keyspace: "k")
         member.member.transferNotes.begin(.rebuild(keyspace: "k")).noteDone(.all, of: subject)
-        for count in [1, 2] { try cluster.change(replicas: count) }
+        for count in [1, 2] { try cluster.changeAtOnce(replicas: count) }
         member.member.rebuild(keyspace: "k") { failure.value = .some($1) }
         try cluster.run("a rebuild ends") { failure.value != nil }
         #expect(failure.value == .some(nil))
@@ -452,12 +452,12 @@ import Testing
     /// When it is back it hears of both changes at once, or of what they have led to alone.
     @Test(arguments: [false, true]) func aRebuildBringsAgainWhatWasOwnedByOthersWhileTheNodeWasAway(isForLong: Bool) throws {
         let cluster = try cluster(2, replicas: 1)
-        try cluster.change(replicas: 2)
+        try cluster.changeAtOnce(replicas: 2)
         let (member, failure) = (cluster.members[1], Box<String??>(nil))
         let subject = TransferRecord.Subject(table: Self.table.storageID, keyspace: "k")
         member.member.transferNotes.begin(.rebuild(keyspace: "k")).noteDone(.all, of: subject)
         cluster.network.lost = [member.address]
-        for count in [1, 2] { try cluster.change(replicas: count) }
+        for count in [1, 2] { try cluster.changeAtOnce(replicas: count) }
         // After the second start it has no single entries any more.
         if isForLong { for _ in 0..<2 { try cluster.restart(0) } }
         cluster.network.lost = []
@@ -484,7 +484,7 @@ import Testing
 
     @Test func aRebuildGoesOnAfterARestart() throws {
         let cluster = try cluster(2, replicas: 1)
-        try cluster.change(replicas: 2)
+        try cluster.changeAtOnce(replicas: 2)
         stop(.stream, in: cluster)
         cluster.members[1].member.rebuild(keyspace: "k") { _, _ in }
         cluster.run(seconds: 2)

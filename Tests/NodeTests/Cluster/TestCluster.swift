@@ -222,7 +222,17 @@ final class TestCluster {
         try change(.putKeyspace(name: "k", replication: replication, durableWrites: true))
     }
 
-    func change(_ edits: SchemaEdit...) throws {
+    /// Changes the replication without moving rows, as releases 0.1.0 do: for a moment within the entry, the keyspace has no tables.
+    func changeAtOnce(replicas: Int) throws {
+        let tables = members[0].node.node.schema.tables.filter { $0.keyspace == "k" }
+        let replication = ["class": "org.apache.cassandra.locator.SimpleStrategy", "replication_factor": "\(replicas)"]
+        let put = SchemaEdit.putKeyspace(name: "k", replication: replication, durableWrites: true)
+        try change(tables.map { .dropTable(keyspace: "k", name: $0.name) } + [put] + tables.map { .putTable($0) })
+    }
+
+    func change(_ edits: SchemaEdit...) throws { try change(edits) }
+
+    private func change(_ edits: [SchemaEdit]) throws {
         let result = Box<Result<Schema, SchemaChangeError<Never>>?>(nil)
         members[0].node.node.changeSchema({ _ in edits }, done: { result.value = $0 })
         try run("a schema change") { result.value != nil }

@@ -65,7 +65,7 @@ import Testing
 
     @Test func fewerReplicasBringBackNoDeletedRow() throws {
         let cluster = try cluster()
-        try cluster.change(replicas: 2)
+        try cluster.changeAtOnce(replicas: 2)
         #expect(try rowCount(cluster) == Self.rowCount)
         cluster.run(seconds: 12)
         #expect(try rowCount(cluster) == 0)
@@ -90,7 +90,7 @@ import Testing
             }
             try member.node.flush()
         }
-        try cluster.change(replicas: 2)
+        try cluster.changeAtOnce(replicas: 2)
         for member in cluster.members { try member.node.compact(Self.view) }
         cluster.run(seconds: 12)
         #expect(try rowCount(cluster) == 0)
@@ -99,7 +99,7 @@ import Testing
     @Test func aCleanupHandsDeletionsOnFirst() throws {
         let cluster = try cluster()
         // The owners aren't told by themselves before that.
-        try cluster.change(replicas: 2)
+        try cluster.changeAtOnce(replicas: 2)
         let failures = Box<[StorageError?]>([])
         for member in cluster.members {
             member.node.node.cleanUp([Self.view.storageID]) { failures.value.append($0) }

@@ -41,6 +41,8 @@ import Testing
             return voters.count == 3 && !voters.contains(lost.member.id)
         }
         let after = voters(cluster)[0]
+        // The lost node may have proposed other voters when it saw the first of the others go down.
+        cluster.run(seconds: 15)
         cluster.network.lost = []
         cluster.run(seconds: 30)
         #expect(voters(cluster).allSatisfy { $0 == after })
