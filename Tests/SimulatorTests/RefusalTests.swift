@@ -40,11 +40,18 @@ import Testing
     @Test func whoIsSilentIsATimeoutUntilItIsMissed() throws {
         let cluster = try cluster()
         let tell = { (statement: String, level: Consistency) in failure(of: statement, level, in: cluster) }
-        cluster.world.machines[2].crash(.all)
+        // A host that refuses connections would count as down at once.
+        let silence = { (node: Int) in
+            for other in 0..<node {
+                cluster.world.network.cut(from: node, to: other)
+                cluster.world.network.cut(from: other, to: node)
+            }
+        }
+        silence(2)
         expect(tell(Self.insert, .all), "0x1100", "the write timed out at ALL: 2 of 3 replicas")
         expect(tell(Self.select, .all), "0x1200", "the read timed out at ALL: 2 of 3 replicas")
         #expect(tell(Self.select, .quorum).isEmpty)
-        cluster.world.machines[1].crash(.all)
+        silence(1)
         expect(tell(Self.insert + " IF NOT EXISTS", .quorum), "0x1100", "1 of 2 replicas responded")
         cluster.world.run(for: SimulatedTime.minute)
         let sentence = "Cannot achieve consistency level QUORUM: it needs 2 replicas, and 1 are alive"
