@@ -28,7 +28,9 @@ package struct ReplicationChange: Hashable, Sendable {
     package let source: [String: String]
     package let target: [String: String]
     package internal(set) var phase: Phase = .waiting
-    /// The epoch at which the phase began. After `waiting`, no other movement has the same.
+    /// The epoch at which the phase began.
+    ///
+    /// After `waiting`, no other movement has the same.
     package internal(set) var movement: UInt64
 
     /// The replication whose replicas serve reads.
@@ -63,7 +65,7 @@ extension ClusterMetadata {
         return old != new && old != .local && new != .local && nodes.count { $0.state.ownsTokens || $0.state.isUnderWay } > 1
     }
 
-    /// Plans the way to a keyspace's new replication. Called before the schema shows it.
+    /// Plans the way to a keyspace's new replication, before the schema shows it.
     mutating func planReplicationChange(of name: String, to replication: [String: String]) {
         // Logs of releases 0.1.0 change the replication at once.
         guard featureLevel >= .replicationChanges, let keyspace = schema.keyspaces[name], keyspace.replication != replication else {

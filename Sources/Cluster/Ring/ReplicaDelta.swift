@@ -4,7 +4,7 @@ package import Model
 
 /// The replicas of each range before and after a change of replication, and who must fetch rows for it.
 package struct ReplicaDelta: Sendable {
-    /// All tokens in order. `natural` are the replicas before the change, and `joint` those after it.
+    /// All tokens in order, with the replicas before the change as `natural` and those after it as `joint`.
     package let ranges: [ReplicatedRange]
     package let source: ReplicationStrategy
     package let target: ReplicationStrategy
