@@ -110,14 +110,11 @@ extension ClusterMember {
     func contactSilentSeeds() {
         guard let identity, group.metadata.node(id)?.state.ownsTokens == true else { return }
         for seed in discovery.election.seeds.addresses where seed != settings.address {
-            if let peer = coordinator.view.node(at: seed) {
-                // One missed heartbeat is enough, since a restart can be quick.
-                guard isSilent(peer, phi: 0.6) else { continue }
-                send(MetadataMessage(identity: identity, .fetch(after: group.metadata.epoch)), to: seed)
-            } else if missesMember, !group.metadata.nodes.contains(where: { $0.address == seed }) {
-                // The machine of a seed that has left may run another cluster by now.
-                send(FoundingMessage.missesMember(cluster: identity), to: seed)
-            }
+            let peer: NodeID? = coordinator.view.node(at: seed)
+            // One missed heartbeat is enough, since a restart can be quick. A seed that was removed may come back too.
+            guard peer.map({ isSilent($0, phi: 0.6) }) ?? true else { continue }
+            send(MetadataMessage(identity: identity, .fetch(after: group.metadata.epoch)), to: seed)
+            if peer == nil, missesMember { send(FoundingMessage.missesMember(cluster: identity), to: seed) }
         }
     }
 

@@ -40,14 +40,14 @@ extension ClusterMember {
         fetchSnapshot(from: address)
     }
 
-    /// Stops serving if another cluster has a member at this node's address.
+    /// Stops serving if an older cluster has or had a member at this node's address.
     func checkForOlderCluster(_ other: ClusterMetadata, from address: NodeAddress) {
         // A founder that got its disk back sees the same of the cluster that was founded without it.
         let isYounger: Bool = discovery.hasFounded || other.foundingTime < group.metadata.foundingTime
         guard other.identity != identity, isFounder, isYounger,
-            other.nodes.contains(where: { $0.address == settings.address && $0.state.ownsTokens })
+            other.nodes.contains(where: { $0.address == settings.address })
         else { return }
-        supersede("the cluster of the node at \(address) has a member at this node's address")
+        supersede("the cluster of the node at \(address) has or had a member at this node's address")
     }
 
     func checkForOlderCluster(_ message: FoundingMessage, from address: NodeAddress) {

@@ -32,6 +32,21 @@ import Testing
         #expect(member.coordinator.view.node(former)?.state == .left)
     }
 
+    @Test(arguments: [true, false]) func aRemovedFirstNodeServesNoSecondCluster(isReachable: Bool) throws {
+        let cluster: TestCluster = try makeCluster(count: 4)
+        let (former, other) = (cluster.members[0].member.id, cluster.members[1].member)
+        cluster.network.lost = [cluster.members[0].address]
+        try cluster.run("it is missed") { !other.coordinator.isAlive(former) }
+        other.removeNode(former) { _ in }
+        try cluster.run("it is removed") { other.coordinator.view.node(former)?.state == .left }
+        try cluster.restartEmpty(0)
+        let member: ClusterMember = cluster.members[0].member
+        if !isReachable { try cluster.run("it founds a cluster") { member.membership.isReady } }
+        cluster.network.lost = []
+        cluster.run(seconds: 5)
+        #expect(isReachable ? member.identity == other.identity : member.outage == .superseded)
+    }
+
     @Test func theOnlyReplicaIsNotGivenUp() throws {
         let cluster: TestCluster = try makeCluster(replicas: 1)
         let former: NodeID = cluster.members[0].member.id
