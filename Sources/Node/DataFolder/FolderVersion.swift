@@ -8,13 +8,13 @@ internal import Storage
 
 /// The newest release that has opened a data folder, so that an older one refuses it before it changes anything.
 ///
-///     DATA/version: feature level (varint), release (length-prefixed text), as a `CheckedFile`
+///     DATA/feature-level: feature level (varint), release (length-prefixed text), as a `CheckedFile`
 struct FolderVersion {
     private let path: String
     private let file: CheckedFile
 
     init(_ fileSystem: any FileSystem, root: String) {
-        path = "\(root)/version"
+        path = "\(root)/feature-level"
         file = CheckedFile(path, fileSystem)
     }
 
