@@ -33,7 +33,7 @@ package struct PlantedBugs: OptionSet, Sendable {
     /// Movements end though a quorum of the old owners hasn't heard that the ranges are handed over.
     package static let endUnfenced = PlantedBugs(rawValue: 1 << 10)
     /// A node that is its own only seed founds a cluster at once, and ignores the members of an older one.
-    package static let foundTwice: PlantedBugs = PlantedBugs(rawValue: 1 << 20)
+    package static let foundTwice: PlantedBugs = PlantedBugs(rawValue: 1 << 15)
     /// A document is written even if it has changed since it was read.
     package static let skipDocumentCondition = PlantedBugs(rawValue: 1 << 11)
     /// A document is written without claiming its values in unique indexes.
@@ -41,9 +41,9 @@ package struct PlantedBugs: OptionSet, Sendable {
     /// A retried write ignores the receipt of its earlier attempt.
     package static let skipRetryReceipt = PlantedBugs(rawValue: 1 << 13)
     /// A keyspace's new replicas serve reads without having fetched its rows.
-    package static let skipReplicationStreaming: PlantedBugs = PlantedBugs(rawValue: 1 << 20)
+    package static let skipReplicationStreaming: PlantedBugs = PlantedBugs(rawValue: 1 << 14)
     /// A retryable write that changes nothing, or fails, leaves no receipt to stop its other attempts.
-    package static let allowLateAttempt: PlantedBugs = PlantedBugs(rawValue: 1 << 24)
+    package static let allowLateAttempt: PlantedBugs = PlantedBugs(rawValue: 1 << 16)
 
     /// All, with the names that `tholos simulate --planted` knows them by.
     package static let named: [(name: String, bug: PlantedBugs)] = [

@@ -122,6 +122,19 @@ private let manyStarts = FaultSchedule((1...45).map { Fault(time: $0 * 200, kind
         #expect(isFoundAtAll)
     }
 
+    @Test func replicasThatFetchNothingAreFound() {
+        let schedule = FaultSchedule([Fault(time: 3000, kind: .replication), Fault(time: 6000, kind: .replication)])
+        let isFound = (1...UInt64(20)).contains { seed in
+            var options = options(seed, nodes: 3, seconds: 8)
+            (options.schedule, options.workloads) = (schedule, [.register])
+            options.planted = .skipReplicationStreaming
+            return Simulation.run(options).violations.contains { $0.workload == "register" }
+        }
+        #expect(isFound)
+    }
+
+    @Test func eachPlantedBugHasItsOwnBit() { #expect(Set(PlantedBugs.named.map(\.bug.rawValue)).count == PlantedBugs.named.count) }
+
     /// A node that hasn't heard of the second half of another's join reads from one that has given its ranges away by it.
     @Test func servedStaleEpochIsFound() {
         let schedule = FaultSchedule([
