@@ -127,9 +127,14 @@ final class ClusterOperations {
         return true
     }
 
+    /// Whether neither rows nor the only voter would be lost with a disk.
+    private var bearsLostDisk: Bool {
+        replication.bearsLostDisk && members.allSatisfy { member(of: $0).map { $0.voters.count >= 3 } ?? true }
+    }
+
     private func replace(_ machine: Machine) -> Bool {
         guard world.machines.count < nodeCount + ClusterOperations.newcomersMax, nodeCount >= 3,
-            isQuiet, isNormal(machine), replication.bearsLostDisk
+            isQuiet, isNormal(machine), bearsLostDisk
         else { return false }
         if members.count > 4, random.next() % 2 == 0, isSpare(machine) { return remove(machine) }
         machine.crash(.torn)
@@ -144,10 +149,9 @@ final class ClusterOperations {
     /// Restarts a machine with an empty disk. An operator steps in only if it had the only replica of something.
     private func emptyDisk(_ fault: Fault, _ machine: Machine) -> Bool {
         let center: String = location(of: machine).dataCenter
-        guard members.count >= 3, isQuiet, !leaving.contains(machine.index), replication.bearsLostDisk,
+        guard members.count >= 3, isQuiet, !leaving.contains(machine.index), bearsLostDisk,
             members.contains(where: { $0 !== machine && location(of: $0).dataCenter == center }),
-            let view, let id = view.node(at: machine.address),
-            members.allSatisfy({ member(of: $0).map { $0.voters.count >= 3 } ?? true })
+            let view, let id = view.node(at: machine.address)
         else { return false }
         diskLostAt = world.now
         removed.append(id)
