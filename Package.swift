@@ -129,7 +129,7 @@ let package = Package(
         .target(name: "CSphere", linkerSettings: [.linkedLibrary("s2")]),
         .target(
             name: "DocumentQuery",
-            dependencies: ["BSON", "Bytes", "CICU", "CPCRE2", "CSphere", "CStemmer", "Model"],
+            dependencies: ["BSON", "Bytes", "CICU", "CPCRE2", "CSphere", "CStemmer", "Environment", "Model"],
             swiftSettings: settings
         ),
         .testTarget(

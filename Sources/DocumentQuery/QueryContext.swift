@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 package import BSON
+package import Environment
 
 /// What filters, expressions and stages know of the command that they run in.
 package struct QueryContext: Sendable {
@@ -18,10 +19,8 @@ package struct QueryContext: Sendable {
     package var now: Int64
     /// 64 random bits.
     package var randomBits: @Sendable () -> UInt64
-    /// Throws when the command's time is up or it was cancelled.
-    ///
-    /// Call it once a batch, and in long loops.
-    package var checkDeadline: @Sendable () throws(DocumentError) -> Void = {}
+    /// The command, with its deadline and its memory; nil where nothing is limited.
+    package var request: (any MeteredRequest)?
     /// The TZif file of a time zone such as `Europe/Oslo`; nil if there is none.
     package var timeZoneFile: @Sendable (String) -> [UInt8]? = { _ in nil }
     /// The most bytes that a blocking stage may hold.

@@ -35,6 +35,7 @@ package final class DocumentService: Sendable {
     let clock: any Clock
     let random: any RandomSource
     let planted: PlantedBugs
+    let pool: ComputePool
     let catalog: Catalog
     let cursors: CursorRegistry
     let workspace: QueryWorkspace
@@ -48,6 +49,7 @@ package final class DocumentService: Sendable {
         self.node = node
         self.settings = settings
         (clock, random, planted) = (node.environment.clock, node.environment.random, node.environment.planted)
+        pool = node.computePool
         activity = Activity(start: node.environment.clock.monotonicNanoseconds())
         catalog = Catalog(node: node)
         temporaries = TemporaryCollections(node: node)

@@ -15,7 +15,7 @@ struct RetryID: Equatable, Sendable {
 }
 
 /// What the reads and writes of one command or background job share: consistency levels and a time limit.
-final class Operation: Sendable {
+final class Operation: MeteredRequest {
     let service: DocumentService
     let readLevel: Consistency
     let commitLevel: Consistency
@@ -38,6 +38,7 @@ final class Operation: Sendable {
     private let killed: Atomic<Bool> = Atomic(false)
     /// How many nanoseconds its cursor has waited for the client.
     private let idleTime = Atomic<UInt64>(0)
+    private let shardTime: Atomic<Int> = Atomic(0)
     private let unconfirmed = Mutex<DocumentError?>(nil)
 
     /// - Parameter timeLimit: in nanoseconds.
@@ -69,6 +70,10 @@ final class Operation: Sendable {
 
     var environment: Environment { service.node.environment }
 
+    var pool: ComputePool { service.pool }
+
+    func addShardTime(_ nanoseconds: Int) -> Int { max(shardTime.wrappingAdd(nanoseconds, ordering: .relaxed).newValue, 0) }
+
     /// Its waits for replicas end at the operation's deadline.
     var proxy: StorageProxy {
         var proxy: StorageProxy = service.node.proxy
@@ -85,7 +90,7 @@ final class Operation: Sendable {
     var context: QueryContext {
         let random = service.random
         var context = QueryContext(now: now) { random.next() }
-        context.checkDeadline = { [self] () throws(DocumentError) in try checkDeadline() }
+        context.request = self
         (context.workspace, context.memoryMax) = (service.workspace, service.workspace.stageMemory)
         context.timeZoneFile = { [self] in timeZoneFile($0) }
         return context

@@ -21,6 +21,8 @@ package struct Environment: Sendable {
     package let flushing: any Executor
     /// Where compactions run that aren't, for hours maybe: threads of low priority.
     package let compacting: any Executor
+    /// Where requests compute that would hold a shard for too long (`ComputePool`): threads of the lowest priority.
+    package let computing: any Executor
     /// Bugs that are there on purpose; none but in the simulator.
     package let planted: PlantedBugs
 
@@ -33,6 +35,7 @@ package struct Environment: Sendable {
         catchingUp: (any Executor)? = nil,
         flushing: (any Executor)? = nil,
         compacting: (any Executor)? = nil,
+        computing: (any Executor)? = nil,
         planted: PlantedBugs = []
     ) {
         self.fileSystem = fileSystem
@@ -43,6 +46,7 @@ package struct Environment: Sendable {
         self.catchingUp = catchingUp ?? background
         self.flushing = flushing ?? background
         self.compacting = compacting ?? background
+        self.computing = computing ?? self.reading
         self.planted = planted
     }
 }
@@ -73,8 +77,14 @@ package protocol RandomSource: AnyObject, Sendable {
 package protocol Executor: TaskExecutor {
     /// Runs `job` later, never within this call.
     func execute(_ job: @escaping @Sendable () -> Void)
+    /// Runs a step of long work later: a shard first serves its other clients if its time slice is used up.
+    func yield(to job: @escaping @Sendable () -> Void)
     /// Runs `job` no sooner than after `nanoseconds`.
     func schedule(after nanoseconds: UInt64, _ job: @escaping @Sendable () -> Void)
     /// Whether the caller runs on this executor.
     var isCurrent: Bool { get }
+}
+
+extension Executor {
+    package func yield(to job: @escaping @Sendable () -> Void) { execute(job) }
 }

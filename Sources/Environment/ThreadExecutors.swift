@@ -34,9 +34,9 @@ package final class ThreadExecutor: Executor {
 package final class ThreadPoolExecutor: Executor {
     private let workers: WorkerThreads
 
-    /// Starts the threads.
-    package init(threads: Int, name: String = "background", priority: ThreadPriority = .normal) {
-        workers = WorkerThreads(count: threads, name: name, priority: priority)
+    /// Starts the threads. More are started, up to `threadsMax`, when jobs would have to wait.
+    package init(threads: Int, threadsMax: Int? = nil, name: String = "background", priority: ThreadPriority = .normal) {
+        workers = WorkerThreads(count: threads, countMax: threadsMax, name: name, priority: priority)
     }
 
     package func execute(_ job: @escaping @Sendable () -> Void) { workers.execute(job) }

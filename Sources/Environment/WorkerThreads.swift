@@ -12,7 +12,7 @@ final class WorkerThreads: @unchecked Sendable {  // State: `lock`.
     private let lock = Lock()
     private var queue = JobQueue()
     private var stopping = false
-    private let count: Int
+    private let countMax: Int
     /// How many threads have no job, and how many jobs were begun.
     private var idleCount = 0
     private var begunCount = 0
@@ -20,12 +20,13 @@ final class WorkerThreads: @unchecked Sendable {  // State: `lock`.
     private let priority: ThreadPriority
     private var threads: [pthread_t] = []
 
-    init(count: Int, name: String, priority: ThreadPriority = .normal) {
+    /// Starts `count` threads, and up to `countMax` when jobs would have to wait.
+    init(count: Int, countMax: Int? = nil, name: String, priority: ThreadPriority = .normal) {
         invariant(count >= 1, "an executor needs a thread")
-        self.count = count
+        self.countMax = countMax ?? count
         self.name = name
         self.priority = priority
-        for _ in 0..<count { threads.append(WorkerThreads.start(self)) }
+        lock.withLock { for _ in 0..<count { threads.append(WorkerThreads.start(self)) } }
     }
 
     /// Names the calling thread for `top` and `perf`. The kernel keeps 15 bytes.
@@ -58,6 +59,7 @@ final class WorkerThreads: @unchecked Sendable {  // State: `lock`.
         let isTaken = lock.withLock {
             guard !stopping else { return false }
             queue.append(job)
+            if threads.count < countMax, queue.readyCount > idleCount { threads.append(WorkerThreads.start(self)) }
             return true
         }
         // Without the lock, which the woken thread takes first.
@@ -76,7 +78,7 @@ final class WorkerThreads: @unchecked Sendable {  // State: `lock`.
     /// How much the threads have to do.
     var load: PoolLoad {
         lock.withLock {
-            let running = min(count - idleCount, begunCount)
+            let running = min(max(threads.count - idleCount, 0), begunCount)
             return PoolLoad(running: running, waiting: queue.readyCount, done: begunCount - running)
         }
     }

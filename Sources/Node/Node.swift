@@ -30,6 +30,9 @@ package final class Node: Sendable {
     package let writeClock: WriteClock
     /// The memory of answers to clients.
     package let answerSpace: AnswerSpace
+    /// What requests may take of the memory: a quarter.
+    package let memory: MemoryBudget
+    package let computePool: ComputePool
     package let audit: AuditLog
     let loginMemory: LoginMemory
     private let privilegeCache: PrivilegeCache = PrivilegeCache()
@@ -66,7 +69,9 @@ package final class Node: Sendable {
         recovery = parts.recovery
         timestampBound = parts.timestampBound
         writeClock = WriteClock(parts.environment.clock, parts.timestampBound)
-        answerSpace = AnswerSpace(sizeMax: parts.options.answerSpaceMax)
+        memory = MemoryBudget(size: (parts.options.memory ?? 8 << 30) / 4)
+        computePool = ComputePool(parts.environment, memory: memory)
+        answerSpace = AnswerSpace(sizeMax: parts.options.answerSpaceMax, budget: memory)
         audit = AuditLog(parts.environment, parts.options.security.audit)
         loginMemory = LoginMemory(hashing: parts.options.security.hashing ?? parts.environment.background)
         files = parts.files

@@ -401,7 +401,7 @@ struct NodeOpener {
                     eras: eras[table.storageID] ?? CounterEras()
                 )
             }
-            return Shard(index: index, executor: executor, store: store, schema: schema, clock: environment.clock)
+            return Shard(index: index, executor: executor, store: store, schema: schema)
         }
     }
 

@@ -25,10 +25,8 @@ package final class Shard: @unchecked Sendable {  // Owner: its executor.
     /// The compare-and-set writes that the shard coordinates.
     var paxosQueues = PaxosQueues()
     var recentProposals: RecentProposals = RecentProposals()
-    let scanTurns: ScanTurns
 
-    init(index: Int, executor: any Executor, store: ShardStore, schema: Schema, clock: any Clock) {
-        scanTurns = ScanTurns(executor, clock)
+    init(index: Int, executor: any Executor, store: ShardStore, schema: Schema) {
         self.index = index
         self.executor = executor
         self.store = store

@@ -19,6 +19,8 @@ package final class EventLoopExecutor: Environment::Executor {
 
     package func execute(_ job: @escaping @Sendable () -> Void) { Outbox.post(to: eventLoop, job) }
 
+    package func yield(to job: @escaping @Sendable () -> Void) { execute { self.slicer.runLong(job) } }
+
     package func schedule(after nanoseconds: UInt64, _ job: @escaping @Sendable () -> Void) {
         let delay = TimeAmount.nanoseconds(Int64(clamping: nanoseconds))
         _ = eventLoop.scheduleTask(in: delay, job)
@@ -30,7 +32,7 @@ package final class EventLoopExecutor: Environment::Executor {
     package func enqueue(_ job: consuming ExecutorJob) {
         let job = UnownedJob(job)
         eventLoop.execute { [self] in
-            guard slicer.isOver(.milliseconds(2)) else { return job.runSynchronously(on: asUnownedTaskExecutor()) }
+            guard slicer.isOver() else { return job.runSynchronously(on: asUnownedTaskExecutor()) }
             slicer.hold { job.runSynchronously(on: self.asUnownedTaskExecutor()) }
         }
     }

@@ -14,7 +14,7 @@ enum ImportRule {
         ("BSON", ["Bytes", "CDecimal", "Glibc", "Model"]),
         (
             "DocumentQuery",
-            ["BSON", "Bytes", "CICU", "CPCRE2", "CSphere", "CStemmer", "Glibc", "Model", "Synchronization"]
+            ["BSON", "Bytes", "CICU", "CPCRE2", "CSphere", "CStemmer", "Environment", "Glibc", "Model", "Synchronization"]
         ),
         ("CQLProtocol", ["Bytes", "Model"]),
         ("MongoProtocol", ["BSON", "Bytes", "CZlib"]),

@@ -103,8 +103,6 @@ func withDocumentError<Result>(_ body: () throws -> Result) throws(DocumentError
 }
 
 extension DocumentError {
-    init(wrapping error: any Error) { self = error as? DocumentError ?? DocumentError(.internalError, "\(error)") }
-
     /// `subject` got the wrong kind of value, or none.
     init(_ code: ErrorCode, _ subject: String, needs: String, got value: Value?) {
         let found = value.map { "\(ExtendedJSON.excerpt($0)) of type \($0.type.name)" } ?? "a missing value"

@@ -20,19 +20,23 @@ final class FlatMapStream<Results: IteratorProtocol<Document>>: DocumentStream {
     }
 
     func next(wanted: Int) async throws(DocumentError) -> [Document]? {
-        try context.checkDeadline()
         if pending.isEmpty, results == nil {
             guard let batch = try await input.next(wanted: wanted) else { return nil }
             pending = batch[...]
         }
         var (batch, size) = ([Document](), 0)
-        while batch.count < max(wanted, 1), size < batchSizeMax {
-            if let result = results?.next() {
-                batch.append(result)
-                size += result.size
-            } else {
-                results = try withDocumentError { try pending.popFirst().map(transform) }
-                if results == nil { break }
+        try await context.compute {
+            while batch.count < max(wanted, 1), size < batchSizeMax {
+                if let result = results?.next() {
+                    batch.append(result)
+                    size += result.size + 64
+                    try charge(document: result)
+                } else {
+                    results = nil
+                    guard let document = pending.first else { break }
+                    results = try step(on: document) { try transform(document) }
+                    pending.removeFirst()
+                }
             }
         }
         return batch

@@ -14,12 +14,10 @@ final class QueryWorkspace: Workspace {
     let stageMemory: Int
     private let environment: Environment
     private let folder: String
-    /// The bytes of all stages together: an eighth of the node's.
-    private let memory: Int
+    private let memory: MemoryBudget
     private let diskLimit: Int
     /// Spilling leaves this much free, so that the node never refuses writes because of a query.
     private let diskReserve: Int
-    private let usedMemory: Atomic<Int> = Atomic(0)
     private let usedDisk: Atomic<Int> = Atomic(0)
     /// The other reading threads stay free for the blocks that reads wait for.
     private let threadsMax: Int
@@ -30,8 +28,8 @@ final class QueryWorkspace: Workspace {
     init(_ node: Node, _ settings: DocumentSettings) {
         environment = node.environment
         folder = node.options.dataDirectory + "/spill"
-        memory = (node.options.memory ?? 8 << 30) / 8
-        stageMemory = min(settings.stageMemory, memory / 2)
+        memory = node.memory
+        stageMemory = min(settings.stageMemory, memory.limit(of: .stages) / 2)
         threadsMax = max(node.shards.count, 2)
         diskLimit = settings.spillLimit
         diskReserve = node.options.store.diskReserve * 3 / 2
@@ -43,12 +41,11 @@ final class QueryWorkspace: Workspace {
     var canSpill: Bool { diskLimit > 0 }
 
     func reserve(_ count: Int, isEssential: Bool) -> Bool {
-        if usedMemory.add(count, ordering: .relaxed).newValue <= (isEssential ? memory : memory / 4 * 3) { return true }
-        release(count)
-        return false
+        (isEssential || memory.available(for: .stages) - count >= memory.limit(of: .stages) / 4)
+            && memory.reserve(count, for: .stages)
     }
 
-    func release(_ count: Int) { usedMemory.subtract(count, ordering: .relaxed) }
+    func release(_ count: Int) { memory.release(count, for: .stages) }
 
     func offload(_ job: @escaping @Sendable () -> Void) {
         let starts: Bool = jobs.withLock { jobs in

@@ -106,7 +106,7 @@ final class RangeScan: @unchecked Sendable {  // Owner: the shard's executor.
 
     func start() {
         let shard = proxy.node.shard(of: token)
-        shard.scanTurns.run { [self] in
+        shard.executor.yield { [self] in
             guard let coordinator = proxy.coordinator(of: request.table.keyspace, on: shard) else { return readLocally(shard) }
             guard !request.program.isEmpty else { return readReplicas(coordinator, on: shard) }
             CoordinatedFold(scan: request, now: now, proxy: proxy, coordinator: coordinator, owner: shard).start { [self] outcome in
@@ -120,7 +120,7 @@ final class RangeScan: @unchecked Sendable {  // Owner: the shard's executor.
     /// Reads this node's own rows, whoever else has them.
     func startLocally() {
         let shard = proxy.node.shard(of: token)
-        shard.scanTurns.run { [self] in readLocally(shard) }
+        shard.executor.yield { [self] in readLocally(shard) }
     }
 
     private func readLocally(_ shard: Shard) {

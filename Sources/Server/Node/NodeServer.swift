@@ -207,6 +207,7 @@ package final class NodeServer: Sendable {
             ),
             ThreadPoolExecutor(threads: max(8, shardCount * 4), name: "reading"),
             ThreadPoolExecutor(threads: max(1, shardCount / 2), name: "flush", priority: .low),
+            ThreadPoolExecutor(threads: 1, threadsMax: ComputePool.threadCount, name: "compute", priority: .lowest),
         ]
         let environment = Environment(
             fileSystem: POSIXFileSystem(closing: pools[2], readableFilesMax: descriptors.readableFiles),
@@ -216,14 +217,15 @@ package final class NodeServer: Sendable {
             reading: pools[3],
             catchingUp: pools[1],
             flushing: pools[4],
-            compacting: pools[2]
+            compacting: pools[2],
+            computing: pools[5]
         )
         return (environment, pools)
     }
 
     /// Those of the pools that operators see: what flushes and compactions do is told by task.
     private static func named(_ pools: [ThreadPoolExecutor]) -> [NamedPool] {
-        [NamedPool(name: "Log-Syncs", threads: pools[0]), NamedPool(name: "Block-Reads", threads: pools[3])]
+        [("Log-Syncs", 0), ("Block-Reads", 3), ("Long-Computations", 5)].map { NamedPool(name: $0, threads: pools[$1]) }
     }
 
     /// The listener for operators, unless it is switched off.

@@ -1,9 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import BSON
+internal import Environment
 
 /// The state of a stage that must see all its input before it gives a result.
 protocol Collector: AnyObject {
+    /// If `Work` stops it, it is called again with the same document.
+    ///
     /// - Returns: false if the collector is full now, and must `spill`.
     func add(_ document: Document) throws -> Bool
     func spill() throws
@@ -39,15 +42,28 @@ final class BlockingStream: DocumentStream {
         do {
             try context.checkDeadline()
             guard let batch = try await input?.next(wanted: .max) else { return try await results(of: collector) }
-            for document in batch where try !collector.add(document) {
+            var rest: ArraySlice<Document> = batch[...]
+            while try await !context.compute({ try Self.add(&rest, to: collector) }) {
                 try await offload { try collector.spill() }
-                try context.checkDeadline()
             }
             return []
         } catch {
             self.collector = nil
             throw DocumentError(wrapping: error)
         }
+    }
+
+    /// Returns false if the collector is full.
+    private static func add(_ documents: inout ArraySlice<Document>, to collector: any Collector) throws -> Bool {
+        while let document = documents.first {
+            let held: Int = Work.held
+            try charge(document: document)
+            let hasRoom: Bool = try collector.add(document)
+            Work.hold(held)
+            documents.removeFirst()
+            guard hasRoom else { return false }
+        }
+        return true
     }
 
     private func results(of collector: any Collector) async throws -> [Document]? {

@@ -50,6 +50,8 @@ final class GroupTable {
     private var key: ByteWriter = ByteWriter(capacity: 64)
     private var position: ByteWriter = ByteWriter(capacity: 32)
     private var scratch: [UInt8] = []
+    /// The accumulators before this one already have the document whose `add` was stopped.
+    private var nextColumn: Int = 0
 
     init(_ stage: GroupStage, isPositioned: Bool) {
         self.stage = stage
@@ -69,6 +71,8 @@ final class GroupTable {
     }
 
     /// Keeps nothing of the document's bytes, which may be borrowed.
+    ///
+    /// If `Work` stops it, call it again with the same document.
     func add(_ document: Document) throws {
         defer { extendLifetime(document) }
         let value: Value? = try encodeKey(of: document)
@@ -77,24 +81,24 @@ final class GroupTable {
             position.append(OrderedKey.encode(document["_id"] ?? .null))
         }
         let group: Int = try find { try value ?? stage.key.evaluate(document) ?? .null }
-        for index in columns.indices {
+        for index in nextColumn..<columns.count {
             let (column, accumulator): (Column, any Accumulator) = (columns[index], accumulators[group * columns.count + index])
             if let number = column.constant ?? column.path?.value(in: document.bytes),
                 unsafeDowncast(accumulator, to: SumAccumulator.self).summation.add(borrowed: number)
             {
                 continue
             }
+            nextColumn = index
+            let argument: Value? = try column.argument.evaluate(document)
             valueBytes -= accumulator.size
             if column.retention == nil {
-                try accumulator.add(column.argument.evaluate(document))
+                try accumulator.add(argument)
             } else {
-                try unsafeDowncast(accumulator, to: PositionedAccumulator.self).add(
-                    column.argument.evaluate(document),
-                    at: position.view
-                )
+                try unsafeDowncast(accumulator, to: PositionedAccumulator.self).add(argument, at: position.view)
             }
             valueBytes += accumulator.size
         }
+        nextColumn = 0
     }
 
     /// Adds the result of another table's `partial`.

@@ -35,8 +35,9 @@ final class Sorter: Collector {
     var size: Int { buffer.size }
 
     func add(_ document: Document) throws -> Bool {
+        let key: [UInt8] = try key(document)
         count += 1
-        try key(document).withView { key in
+        key.withView { key in
             if bound?.withView({ key.compare($0) < 0 }) ?? true { buffer.append(key: key, value: document.bytes) }
         }
         extendLifetime(document)

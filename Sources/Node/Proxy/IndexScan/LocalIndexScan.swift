@@ -25,7 +25,7 @@ struct LocalIndexScan: Sendable {
         for shard in node.shards {
             let page: @Sendable () -> Void = { read(part, on: shard) { outcome in batch.finish([shard.index]) { _ in outcome } } }
             // Most reads end with their first page, which therefore does not wait behind long scans.
-            if scan.after == nil { shard.executor.execute(page) } else { shard.scanTurns.run(page) }
+            if scan.after == nil { shard.executor.execute(page) } else { shard.executor.yield(to: page) }
         }
     }
 

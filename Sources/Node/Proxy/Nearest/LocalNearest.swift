@@ -90,7 +90,7 @@ final class LocalNearest: @unchecked Sendable {  // Each shard uses its own part
             case .failure(let error): gate.finish(error)
             case .success(true): gate.finish()
             case .success(false) where isCancelled?() == true: gate.finish(.storage(.stopped))
-            case .success(false): part.shard.scanTurns.run { self.step(part, upTo: bound, gate) }
+            case .success(false): part.shard.executor.yield { self.step(part, upTo: bound, gate) }
             }
         }
     }

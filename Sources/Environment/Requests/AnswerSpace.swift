@@ -1,7 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import Synchronization
-
 /// What long answers to clients take of a node's memory, from their first rows until they are sent.
 ///
 /// One connection may have a thousand of them in work, and there are thousands of connections: a limit for each answer is none
@@ -12,13 +10,13 @@ package final class AnswerSpace: Sendable {
     package static let step = 64 << 10
 
     private let sizeMax: Int
-    private let used = Atomic(0)
+    private let budget: MemoryBudget
 
-    package init(sizeMax: Int) { self.sizeMax = sizeMax }
+    package init(sizeMax: Int, budget: MemoryBudget = MemoryBudget(size: .max)) { (self.sizeMax, self.budget) = (sizeMax, budget) }
 
-    package func take(_ byteCount: Int) { used.add(byteCount, ordering: .relaxed) }
-    package func giveBack(_ byteCount: Int) { used.subtract(byteCount, ordering: .relaxed) }
+    package func take(_ byteCount: Int) { budget.take(byteCount, for: .responses) }
+    package func giveBack(_ byteCount: Int) { budget.release(byteCount, for: .responses) }
 
     /// Whether answers take all that they may, and `reserve` bytes more.
-    package func isFull(reserve: Int = 0) -> Bool { used.load(ordering: .relaxed) - reserve >= sizeMax }
+    package func isFull(reserve: Int = 0) -> Bool { budget.used(by: .responses) - reserve >= sizeMax }
 }

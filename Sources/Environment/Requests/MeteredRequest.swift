@@ -1,0 +1,126 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Synchronization
+
+/// The threads and memory for requests that compute too long to stay on a shard; one for each node.
+package final class ComputePool: Sendable {
+    /// So many requests compute at once. `Environment.computing` needs as many threads.
+    package static let threadCount: Int = 32
+
+    package let memory: MemoryBudget
+    package let clock: any Clock
+    fileprivate let executor: any Executor
+    fileprivate let timer: any Executor
+    fileprivate let runningCount: Atomic<Int> = Atomic(0)
+
+    package init(_ environment: Environment, memory: MemoryBudget) {
+        (self.memory, clock, executor, timer) = (memory, environment.clock, environment.computing, environment.background)
+    }
+
+    fileprivate func pause() async {
+        await withUnsafeContinuation { continuation in timer.schedule(after: 5_000_000) { continuation.resume() } }
+    }
+}
+
+/// A request whose computation is metered by `Work`.
+///
+/// It computes on a shard for one time slice. The step at which that ends is abandoned, and runs again on the `ComputePool`.
+package protocol MeteredRequest: AnyObject, Sendable {
+    var pool: ComputePool { get }
+    /// Throws if the request's time is up, it was cancelled, or its client has left. Any thread may call it.
+    func checkDeadline() throws
+    /// Adds nanoseconds to an atomic counter that starts at 0, and returns the sum, but at least 0.
+    func addShardTime(_ nanoseconds: Int) -> Int
+}
+
+extension MeteredRequest {
+    /// What a trip off the shard takes from the request's shard time, which keeps such trips below a twentieth of its work.
+    private static var tripCredit: Int { 500_000 }
+    /// How many nanoseconds a request waits for memory before it is refused.
+    private static var memoryWaitMax: UInt64 { 5_000_000_000 }
+
+    /// Runs a short computation in the midst of a shard's work; nil if it was abandoned, so that `compute` must repeat it.
+    package func attempt<Output, Failure>(_ body: () throws(Failure) -> Output) throws(Failure) -> Output? {
+        guard !Work.isMetered else { return try body() }
+        var scope: Work.Scope = Work.Scope(request: self, reservation: nil)
+        var result: Result<Output, Failure>?
+        Work.run(&scope) { result = Result { () throws(Failure) in try body() } }
+        if scope.end != 0 {
+            let left: Int = Int(truncatingIfNeeded: scope.end &- pool.clock.monotonicNanoseconds())
+            _ = addShardTime(max(Int(Work.slice) - left - addShardTime(0), 0))
+        }
+        return scope.stop == nil ? try result?.get() : nil
+    }
+
+    /// Runs a computation on the caller's shard while the request's time slice lasts, and else off it.
+    ///
+    /// `body` may be ended at any `Work.charge` and called again. So it must be repeatable, or resume at the step that failed.
+    package func compute<Output>(_ body: () throws -> Output) async throws -> Output {
+        try checkDeadline()
+        if case let spent = addShardTime(0), spent < Work.slice {
+            let start: UInt64 = pool.clock.monotonicNanoseconds()
+            var scope: Work.Scope = Work.Scope(request: self, reservation: nil, end: start + Work.slice - UInt64(spent))
+            var result: Result<Output, any Error>?
+            Work.run(&scope) { result = Result { try body() } }
+            _ = addShardTime(Int(pool.clock.monotonicNanoseconds() - start))
+            if scope.stop == nil, let result { return try result.get() }
+        }
+        return try await computeOffShard(body)
+    }
+
+    /// Runs a computation on the `ComputePool`.
+    ///
+    /// - Parameter isRepeatable: whether `body` may be called again after a wait for memory. If not, a shortage is thrown at once.
+    package func computeOffShard<Output>(isRepeatable: Bool = true, _ body: () throws -> Output) async throws -> Output {
+        let reservation: MemoryReservation = MemoryReservation(pool.memory, .values)
+        var waitStart: UInt64?
+        while true {
+            var scope: Work.Scope = Work.Scope(request: self, reservation: reservation)
+            var result: Result<Output, any Error>?
+            try await onPool { Work.run(&scope) { result = Result { try body() } } }
+            switch scope.stop {
+            case .memory(let needed):
+                guard isRepeatable else { throw pool.memory.shortage(of: needed, for: .values) }
+                // Asking for more than last time bounds the number of attempts.
+                let limit: Int = pool.memory.limit(of: .values)
+                waitStart = waitStart ?? pool.clock.monotonicNanoseconds()
+                try await wait(for: reservation, size: needed > limit ? needed : min(2 * needed, limit), since: waitStart)
+            case .deadline, .tooCostly: try checkDeadline()
+            case nil: if let result { return try result.get() }
+            }
+        }
+    }
+
+    /// Resizes a reservation, and waits a while if the budget is short; throws `MemoryShortage` then.
+    ///
+    /// It gives back what it has before it waits, so that two requests never wait for each other.
+    package func wait(for reservation: MemoryReservation, size: Int, since start: UInt64? = nil) async throws {
+        var start: UInt64? = start
+        while !reservation.resize(to: size) {
+            reservation.resize(to: 0)
+            let (now, shortage) = (pool.clock.monotonicNanoseconds(), pool.memory.shortage(of: size, for: reservation.kind))
+            start = start ?? now
+            guard shortage.isTemporary, now - (start ?? now) < Self.memoryWaitMax else { throw shortage }
+            await pool.pause()
+            try checkDeadline()
+        }
+    }
+
+    private func onPool(_ body: () -> Void) async throws {
+        // A job in the pool's own queue could not obey its deadline.
+        while pool.runningCount.add(1, ordering: .relaxed).newValue > ComputePool.threadCount {
+            pool.runningCount.subtract(1, ordering: .relaxed)
+            await pool.pause()
+            try checkDeadline()
+        }
+        await withTaskExecutorPreference(pool.executor) {
+            let start: UInt64 = pool.clock.monotonicNanoseconds()
+            body()
+            pool.runningCount.subtract(1, ordering: .relaxed)
+            // The time counts, so that a request with long steps stays off the shard.
+            let duration: Int = Int(pool.clock.monotonicNanoseconds() - start)
+            let spent: Int = addShardTime(0)
+            _ = addShardTime(max(min(spent + duration, 4 * Int(Work.slice)) - Self.tripCredit, 0) - spent)
+        }
+    }
+}

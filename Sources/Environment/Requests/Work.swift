@@ -1,0 +1,110 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Bytes
+import Glibc
+
+/// Meters the computation that the calling thread does for a request.
+///
+/// Code whose time or memory a client controls calls `charge` and `hold`. When either returns false, it must end at once with any
+/// error: the `MeteredRequest` that runs it knows the reason, and discards the outcome. Outside a request both return true.
+package enum Work {
+    /// Why a computation was ended.
+    enum Stop {
+        /// It is too long or too large for a shard.
+        case tooCostly
+        case deadline
+        case memory(needed: Int)
+    }
+
+    /// One run of a computation, on the stack of its thread.
+    struct Scope {
+        let request: any MeteredRequest
+        /// Nil on a shard.
+        let reservation: MemoryReservation?
+        /// When its time on a shard ends; 0 before the first check.
+        var end: UInt64 = 0
+        /// The units until the next check.
+        var credit: Int = Work.checkInterval
+        var held: Int = 0
+        var stop: Stop?
+    }
+
+    /// How many nanoseconds a request computes on a shard before it continues off it.
+    package static let slice: UInt64 = 2_000_000
+    /// The clock is read after this many units.
+    private static let checkInterval: Int = 1024
+    /// A single step of more units is not even begun on a shard.
+    private static let stepMax: Int = 1 << 17
+    /// A computation may hold this many bytes without a reservation.
+    private static let freeSize: Int = 2 << 20
+
+    private static let key: pthread_key_t = {
+        var key: pthread_key_t = pthread_key_t()
+        invariant(pthread_key_create(&key, nil) == 0, "the system refused a thread-local value")
+        return key
+    }()
+
+    private static var current: UnsafeMutablePointer<Scope>? { pthread_getspecific(key)?.assumingMemoryBound(to: Scope.self) }
+
+    /// Whether the thread is within a request's computation.
+    static var isMetered: Bool { current != nil }
+
+    /// Whether a computation is metered and may not take long, since it holds a shard.
+    package static var isOnShard: Bool { current.map { $0.pointee.reservation == nil } ?? false }
+
+    /// Counts work that is about to be done, in units of roughly 10 ns: one comparison, one element, or 32 bytes copied.
+    ///
+    /// Counting too much costs only a look at the clock.
+    package static func charge(_ units: Int) -> Bool {
+        guard let scope = current else { return true }
+        scope.pointee.credit -= min(units, stepMax + 1)
+        return scope.pointee.credit >= 0 || check(&scope.pointee, units: units)
+    }
+
+    /// Call it before a step that cannot be interrupted and may take more than a millisecond.
+    package static func leaveShard() -> Bool { charge(stepMax + 1) }
+
+    /// The bytes of intermediate values that the computation holds.
+    package static var held: Int { current?.pointee.held ?? 0 }
+
+    /// Sets `held`: before memory is allocated, and again when it is free.
+    @discardableResult
+    package static func hold(_ size: Int) -> Bool {
+        guard let scope = current else { return true }
+        scope.pointee.held = size
+        guard size > freeSize else { return true }
+        guard let reservation = scope.pointee.reservation else { return end(&scope.pointee, .tooCostly) }
+        let needed: Int = size - freeSize
+        return needed <= reservation.size || reservation.resize(to: min(needed, .max - freeSize) + freeSize)
+            || reservation.resize(to: needed) || end(&scope.pointee, .memory(needed: needed))
+    }
+
+    private static func check(_ scope: inout Scope, units: Int) -> Bool {
+        guard scope.stop == nil else { return false }
+        if scope.reservation == nil {
+            let now: UInt64 = scope.request.pool.clock.monotonicNanoseconds()
+            if scope.end == 0 { scope.end = now + slice - min(UInt64(scope.request.addShardTime(0)), slice) }
+            guard units <= stepMax, now < scope.end else { return end(&scope, .tooCostly) }
+        } else if (try? scope.request.checkDeadline()) == nil {
+            return end(&scope, .deadline)
+        }
+        scope.credit = checkInterval
+        return true
+    }
+
+    private static func end(_ scope: inout Scope, _ stop: Stop) -> Bool {
+        // Each later charge fails too, in case this failure is caught.
+        (scope.stop, scope.credit) = (scope.stop ?? stop, -1)
+        return false
+    }
+
+    /// Not inlined, since an `async` caller may change threads.
+    @inline(never)
+    static func run(_ scope: inout Scope, _ body: () -> Void) {
+        withUnsafeMutablePointer(to: &scope) { scope in
+            pthread_setspecific(key, scope)
+            body()
+            pthread_setspecific(key, nil)
+        }
+    }
+}
