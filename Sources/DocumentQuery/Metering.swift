@@ -73,3 +73,26 @@ extension QueryContext {
         }
     }
 }
+
+extension QueryContext {
+    /// Maps documents under `compute`, and leaves out those for which `transform` gives nil.
+    package func compactMap<Output>(
+        _ documents: [Document],
+        _ transform: (Document) throws -> Output?
+    ) async throws(DocumentError) -> [Output] {
+        var (outputs, position): ([Output], Int) = ([], 0)
+        try await compute {
+            while position < documents.count {
+                let document: Document = documents[position]
+                if let output = try step(on: document, { try transform(document) }) { outputs.append(output) }
+                position += 1
+            }
+        }
+        return outputs
+    }
+
+    /// The documents that match a filter, found under `compute`.
+    package func matches(of filter: Filter, among documents: [Document]) async throws(DocumentError) -> [Document] {
+        filter.isEmpty || documents.isEmpty ? documents : try await compactMap(documents) { try filter.matches($0) ? $0 : nil }
+    }
+}

@@ -12,6 +12,8 @@ final class CallSite: Sendable {
     let arguments: [ExpressionNode?]
     let context: QueryContext
     let function: Call.Function
+    /// The units of `Work` for a call, and for its constant arguments.
+    let cost: Int
     private let cache = Mutex<[(key: (String, String), value: any Sendable)]>([])
 
     init(_ name: String, _ arguments: [ExpressionNode?], _ context: QueryContext, _ function: @escaping Call.Function) {
@@ -19,6 +21,7 @@ final class CallSite: Sendable {
         self.arguments = arguments
         self.context = context
         self.function = function
+        cost = arguments.reduce(8) { $0 + ((try? ValueLimits.size(of: $1?.constant)) ?? ValueLimits.sizeMax) / 32 }
     }
 
     /// Keeps what is costly to make from text, such as a compiled pattern or a time zone, for later documents.

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 package import BSON
+internal import Environment
 
 /// An aggregation expression, parsed once and evaluated for each document.
 package struct Expression: Sendable {
@@ -24,6 +25,19 @@ struct Scope {
     let root: Document
     /// The variables of enclosing operators such as `$let` and `$map`, outermost first.
     var variables: [Value?] = []
+    /// Set within a loop.
+    var paths: PathCache?
+
+    /// The bytes of intermediate values, without those that the cache keeps.
+    var held: Int {
+        get { Work.held - (paths?.size ?? 0) }
+        nonmutating set { Work.hold(newValue + (paths?.size ?? 0)) }
+    }
+
+    fileprivate func value(at path: ExpressionPath, in source: Value?) throws -> Value? {
+        guard let source else { return nil }
+        return if let paths { try paths.value(at: path, in: source) } else { try path.meteredValue(in: source) }
+    }
 }
 
 /// A parsed expression or a part of one.
@@ -43,12 +57,21 @@ enum ExpressionNode: Sendable {
     func evaluate(in scope: Scope) throws -> Value? {
         switch self {
         case .literal(let value), .parameter(let value): value
-        case .field(nil): .document(scope.root)
-        case .field(let path?): path.value(in: scope.root)
-        case .variable(let index, nil): scope.variables[index]
-        case .variable(let index, let path?): path.value(in: scope.variables[index])
-        case .call(let site): try site.function(Call(site: site, scope: scope))
+        case .field(nil): try ValueLimits.counted(.document(scope.root))
+        case .field(let path?): try scope.value(at: path, in: .document(scope.root))
+        case .variable(let index, nil): try ValueLimits.counted(scope.variables[index])
+        case .variable(let index, let path?): try scope.value(at: path, in: scope.variables[index])
+        case .call(let site): try Self.apply(site, in: scope)
         }
+    }
+
+    /// Counts the operator's work, and frees its intermediate values.
+    private static func apply(_ site: CallSite, in scope: Scope) throws -> Value? {
+        let before: Int = scope.held
+        try charge(site.cost + before / 4096)
+        let value: Value? = try site.function(Call(site: site, scope: scope))
+        scope.held = before + ValueLimits.keptSize(of: value, allocated: scope.held - before)
+        return try ValueLimits.counted(value)
     }
 
     var isLiteral: Bool { if case .literal = self { true } else { false } }

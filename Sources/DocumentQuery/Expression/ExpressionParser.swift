@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import BSON
+internal import Environment
 
 /// Turns BSON into expression nodes: resolves variables, checks arguments and folds constants.
 struct ExpressionParser {
@@ -28,6 +29,7 @@ struct ExpressionParser {
         guard depth < ValueLimits.depthMax else {
             throw DocumentError(.overflow, "the expression is nested more than \(ValueLimits.depthMax) levels deep")
         }
+        try charge(16 + variables.count)
         var inner = self
         inner.depth += 1
         switch value {
@@ -44,15 +46,25 @@ struct ExpressionParser {
     ///
     /// With constant arguments it is applied at once.
     func call(_ name: String, _ arguments: [ExpressionNode?], _ function: @escaping Call.Function) throws -> ExpressionNode {
-        let node = ExpressionNode.call(CallSite(name, arguments, context, function))
+        let site = CallSite(name, arguments, context, function)
+        let node = ExpressionNode.call(site)
+        try charge(64 + site.cost)
+        try allocate(256 + 40 * arguments.count)
         guard arguments.allSatisfy({ $0?.isConstant ?? true }) else { return node }
-        try context.checkDeadline()
-        let isLiteral = arguments.allSatisfy { $0?.isLiteral ?? true }
+        let (isLiteral, held) = (arguments.allSatisfy { $0?.isLiteral ?? true }, Work.held)
+        var result: Result<Value?, any Error>?
+        let fold = { result = Result { try node.evaluate(Document()) } }
+        // The definition of a view or a validator is parsed in a shard's turn, and then what takes long is not folded.
+        if let request = context.request, !request.completes(fold) { return node }
+        if context.request == nil { fold() }
+        Work.hold(held)
         let value: Value?
-        do { value = try node.evaluate(Document()) } catch  where !isLiteral { return node }
+        do { value = try result?.get() ?? nil } catch  where !isLiteral { return node }
         // A short command must not make the parser hold many large values.
         let given = try arguments.reduce(0) { try $0 + ($1?.isLiteral == true ? ValueLimits.size(of: $1?.constant) : 0) }
-        guard try ValueLimits.size(of: value) <= given + Self.foldingGrowthMax else { return node }
+        let size = try ValueLimits.size(of: value)
+        guard size <= given + Self.foldingGrowthMax else { return node }
+        try allocate(max(size - given, 0))
         return isLiteral ? .literal(value) : .parameter(value)
     }
 
@@ -111,7 +123,7 @@ struct ExpressionParser {
             }
         }
         guard let path else { return .parameter(value) }
-        return .parameter(path.value(in: value))
+        return .parameter(try value.flatMap { try path.meteredValue(in: $0) })
     }
 
     static func checkVariableName(_ name: String, isDefinition: Bool) throws {

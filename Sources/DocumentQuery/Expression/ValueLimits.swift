@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import BSON
+internal import Environment
 
 /// Bounds on what expressions and stages build, so that neither memory nor the stack runs out.
 enum ValueLimits {
@@ -34,6 +35,32 @@ enum ValueLimits {
             return total
         default: return overhead
         }
+    }
+
+    /// The bytes that a value has allocated itself, without those of its elements.
+    static func shallowSize(of value: Value?) -> Int {
+        switch value {
+        case .string(let text): text.utf8.count
+        case .binary(_, let bytes): bytes.count
+        case .document(let document): document.size
+        case .array(let elements): elements.count * MemoryLayout<Value>.stride
+        default: 0
+        }
+    }
+
+    /// Charges for one pass over a value, which is what most operators make of an argument.
+    static func counted(_ value: Value?) throws -> Value? {
+        try charge(shallowSize(of: value) / 16)
+        return value
+    }
+
+    /// An estimate of the bytes that stay allocated for an operator's result, after it took `allocated` in all.
+    static func keptSize(of value: Value?, allocated: Int) -> Int {
+        let shallow: Int = shallowSize(of: value)
+        guard case .array = value else { return shallow }
+        // Walking the elements is worth it only where much may have been freed.
+        guard allocated > 2 * shallow + 4096, let size = try? size(of: value) else { return max(allocated, shallow) }
+        return min(allocated + shallow, size)
     }
 
     static func checkTotalSize(_ size: Int) throws {
@@ -74,6 +101,7 @@ enum ValueLimits {
 
 extension DocumentBuilder {
     mutating func appendWithinLimit(_ name: String, _ value: Value) throws {
+        if case let added = ValueLimits.shallowSize(of: value), added > 1024 { try allocate(added) }
         append(name, value)
         try ValueLimits.checkDocumentSize(size)
     }
@@ -83,11 +111,16 @@ extension DocumentBuilder {
 struct BoundedArray {
     private(set) var elements: [Value] = []
     private(set) var size = 0
+    private let heldBefore: Int = Work.held
 
     /// A missing value becomes null.
     mutating func append(_ value: Value?) throws {
-        size += try ValueLimits.size(of: value, depth: 1)
+        let added: Int = try ValueLimits.size(of: value, depth: 1)
+        size += added
         try ValueLimits.checkTotalSize(size)
+        try charge(added / 16)
+        // An element that an operator has made is counted already.
+        try allocate(max(MemoryLayout<Value>.stride, heldBefore + size - Work.held))
         elements.append(value ?? .null)
     }
 

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import BSON
+internal import Bytes
 
 /// A successful match.
 struct FilterMatch {
@@ -51,6 +52,7 @@ final class FieldTest: Sendable {
     var equality: Field? { (condition as? ComparisonCondition).flatMap { $0.relation == .equal ? $0.operand : nil } }
 
     func match(_ document: Document, step: Int = 0) throws(DocumentError) -> FilterMatch? {
+        try charge(4 + document.size / 16)
         let field = path.field(step, of: document)
         if let field, step == path.components.count - 1 {
             if condition.testsElements, let elements = field.elements {
@@ -129,7 +131,9 @@ enum FilterNode: Sendable {
     /// Applies the conditions to one value, whatever their paths, and without entering it if it is an array.
     func matches(element: Field) throws(DocumentError) -> Bool {
         switch self {
-        case .field(let test): return try test.condition.matches(element)
+        case .field(let test):
+            try charge(4 + element.bytes.count / 16)
+            return try test.condition.matches(element)
         case .and(let children):
             for child in children where try !child.matches(element: element) { return false }
             return true

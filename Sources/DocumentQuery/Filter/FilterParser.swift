@@ -139,6 +139,8 @@ struct FilterParser {
     }
 
     private func conditions(of field: Field) throws(DocumentError) -> FilterNode {
+        try charge(64)
+        try allocate(256)
         guard field.nameBytes.buffer.count(where: { $0 == UInt8(ascii: ".") }) < QueryPath.depthMax else {
             throw DocumentError(5_729_100, "the path \(ExtendedJSON.quoted(field.name)) has over \(QueryPath.depthMax) components")
         }

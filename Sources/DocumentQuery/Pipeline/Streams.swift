@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import BSON
+package import BSON
 
 /// A batch ends once it has this many bytes.
 private let batchSizeMax = 4 << 20
@@ -69,6 +69,13 @@ final class AsyncMapStream: DocumentStream {
             size += batch[batch.count - 1].size
         }
         return batch
+    }
+}
+
+extension DocumentStream {
+    /// Its documents as `transform` gives them, without those for which it gives nil.
+    package func compactMap(in context: QueryContext, _ transform: @escaping (Document) throws -> Document?) -> any DocumentStream {
+        FlatMapStream(self, context) { OptionalDocument(try transform($0)) }
     }
 }
 

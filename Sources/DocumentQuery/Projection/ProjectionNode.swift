@@ -2,6 +2,7 @@
 
 internal import BSON
 internal import Bytes
+internal import Environment
 
 /// What a projection does with the fields of one level of a document.
 final class ProjectionNode: @unchecked Sendable {  // Only the parser that makes it changes it.
@@ -65,6 +66,7 @@ final class ProjectionNode: @unchecked Sendable {  // Only the parser that makes
     ///
     /// Those that stay keep their order, and new ones follow.
     func write(_ document: Document, _ mode: Mode, scope: Scope, to builder: inout DocumentBuilder) throws {
+        try charge(document.size / 8 + (computes ? 4 * entries.count : 0))
         for field in document {
             switch action(for: field.nameBytes) {
             case nil: if mode != .inclusion { builder.append(field) }
@@ -135,6 +137,8 @@ final class ProjectionNode: @unchecked Sendable {  // Only the parser that makes
         let mark = builder.begin(name)
         try write(document, mode, scope: scope, to: &builder)
         builder.end(mark)
+        // Computed fields are repeated for each element of an array.
+        if builder.size > Work.held { try allocate(builder.size - Work.held) }
         try ValueLimits.checkDocumentSize(builder.size)
     }
 }

@@ -34,6 +34,8 @@ struct ProjectionParser {
     private mutating func parseFields(_ fields: Document, under prefix: String) throws {
         for field in fields {
             let text = prefix + field.name
+            try charge(256 + text.utf8.count)
+            try allocate(256 + 4 * text.utf8.count)
             if text.utf8.reversed().starts(with: "$.".utf8) {
                 try parsePositional(String(decoding: text.utf8.dropLast(2), as: UTF8.self), field.value)
                 continue

@@ -30,6 +30,14 @@ package struct GroupFold: Sendable {
 
     /// The operand of `$group`; nil if the stage was derived from another one.
     package var source: Value? { stage.source }
+
+    /// Whether it only reads a few fields, so that it takes little time for a small document.
+    package var isSimple: Bool {
+        let nodes: [ExpressionNode] =
+            (stage.keyParts.isEmpty ? [stage.key] : stage.keyParts) + stage.fields.definitions.map(\.argument)
+        return nodes.count <= 16
+            && nodes.allSatisfy { $0.plainPath != nil || $0.isConstant && ValueLimits.shallowSize(of: $0.constant) < 256 }
+    }
 }
 
 /// The groups of some of a collection's documents.

@@ -53,13 +53,13 @@ package final class StoredFilter: Sendable {
 
     private let root: FilterNode
     private let comparisons: [Comparison]
-    /// Whether the filter has nothing but such comparisons, so that it takes little time for any document.
+    /// Whether the filter has nothing but a few such comparisons, so that it takes little time for a small document.
     package let isSimple: Bool
 
     package init(_ filter: Filter) {
         let conjuncts: [FilterNode] = filter.root.conjuncts
         root = filter.root
-        comparisons = conjuncts.compactMap { Comparison($0, hasCollation: filter.collator != nil) }
+        comparisons = conjuncts.prefix(16).compactMap { Comparison($0, hasCollation: filter.collator != nil) }
         isSimple = comparisons.count == conjuncts.count
     }
 

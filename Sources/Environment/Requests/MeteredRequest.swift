@@ -40,16 +40,28 @@ extension MeteredRequest {
     private static var memoryWaitMax: UInt64 { 5_000_000_000 }
 
     /// Runs a short computation in the midst of a shard's work; nil if it was abandoned, so that `compute` must repeat it.
+    @export(implementation)
     package func attempt<Output, Failure>(_ body: () throws(Failure) -> Output) throws(Failure) -> Output? {
-        guard !Work.isMetered else { return try body() }
-        var scope: Work.Scope = Work.Scope(request: self, reservation: nil)
         var result: Result<Output, Failure>?
-        Work.run(&scope) { result = Result { () throws(Failure) in try body() } }
+        let isComplete: Bool = completes {
+            do throws(Failure) { result = .success(try body()) } catch { result = .failure(error) }
+        }
+        return isComplete ? try result?.get() : nil
+    }
+
+    /// The part of `attempt` that is not generic; false if `body` was abandoned.
+    package func completes(_ body: () -> Void) -> Bool {
+        guard !Work.isMetered else {
+            body()
+            return true
+        }
+        var scope: Work.Scope = Work.Scope(request: self, reservation: nil)
+        Work.run(&scope, body)
         if scope.end != 0 {
             let left: Int = Int(truncatingIfNeeded: scope.end &- pool.clock.monotonicNanoseconds())
             _ = addShardTime(max(Int(Work.slice) - left - addShardTime(0), 0))
         }
-        return scope.stop == nil ? try result?.get() : nil
+        return scope.stop == nil
     }
 
     /// Runs a computation on the caller's shard while the request's time slice lasts, and else off it.

@@ -79,6 +79,14 @@ package enum Work {
             || reservation.resize(to: needed) || end(&scope.pointee, .memory(needed: needed))
     }
 
+    /// Runs what must not be stopped, such as filling a cache that other requests use.
+    package static func unmetered<Output, Failure>(_ body: () throws(Failure) -> Output) throws(Failure) -> Output {
+        let scope: UnsafeMutableRawPointer? = pthread_getspecific(key)
+        pthread_setspecific(key, nil)
+        defer { pthread_setspecific(key, scope) }
+        return try body()
+    }
+
     private static func check(_ scope: inout Scope, units: Int) -> Bool {
         guard scope.stop == nil else { return false }
         if scope.reservation == nil {

@@ -22,7 +22,7 @@ enum VariableOperators {
             var size = 0
             for index in 0..<call.count - 1 {
                 let value = try call[index]
-                size += try ValueLimits.size(of: value)
+                if case .call = call.site.arguments[index] { size += try ValueLimits.size(of: value) }
                 try ValueLimits.checkTotalSize(size)
                 body.scope.variables.append(value)
             }
@@ -39,7 +39,7 @@ enum VariableOperators {
         return try parser.call(name, [given[0].map(parser.parse), given[1].map(inner.parse)]) { call in
             guard let input = try call[0].nonNull else { return .null }
             var result = BoundedArray()
-            var loop = Loop(call)
+            var loop = Loop(call, keepsResults: true)
             for element in try call.array(input, else: 16883) { try result.append(loop.evaluate(with: element)) }
             return result.value
         }
@@ -86,19 +86,23 @@ enum VariableOperators {
     /// Evaluates the last argument repeatedly, with an element in the innermost variable.
     private struct Loop {
         var body: Call
-        private var rounds = 0
+        private let keepsResults: Bool
+        private let heldBefore: Int
 
-        init(_ call: Call, variableCount: Int = 1) {
-            body = call
+        init(_ call: Call, variableCount: Int = 1, keepsResults: Bool = false) {
+            (body, self.keepsResults, heldBefore) = (call, keepsResults, call.scope.held)
+            body.scope.paths = call.scope.paths ?? PathCache()
             body.scope.variables += repeatElement(nil, count: variableCount)
         }
 
         mutating func evaluate(with element: Value) throws -> Value? {
-            // In the first round too, since short loops may be nested.
-            if rounds % 256 == 0 { try body.site.context.checkDeadline() }
-            rounds += 1
+            try charge(2)
             body.scope.variables[body.scope.variables.count - 1] = element
-            return try body[body.count - 1]
+            let held: Int = body.scope.held
+            let value: Value? = try body[body.count - 1]
+            // The result of the round before is free now.
+            if !keepsResults { body.scope.held = heldBefore + body.scope.held - held }
+            return value
         }
     }
 }
