@@ -39,6 +39,9 @@ final class Operation: MeteredRequest {
     /// How many nanoseconds its cursor has waited for the client.
     private let idleTime = Atomic<UInt64>(0)
     private let shardTime: Atomic<Int> = Atomic(0)
+    private let planReservation: Mutex<MemoryReservation?> = Mutex(nil)
+    /// The operation of the command that runs this one, as `explain` and `$merge` do; its limits apply too.
+    private let outer: Operation?
     private let unconfirmed = Mutex<DocumentError?>(nil)
 
     /// - Parameter timeLimit: in nanoseconds.
@@ -53,8 +56,10 @@ final class Operation: MeteredRequest {
         isWrite: Bool = false,
         bypassesValidation: Bool = false,
         connection: ConnectionState? = nil,
-        permissions: PermissionCheck? = nil
+        permissions: PermissionCheck? = nil,
+        outer: Operation? = nil
     ) {
+        self.outer = outer
         self.connection = connection
         self.permissions = permissions
         self.service = service
@@ -74,12 +79,23 @@ final class Operation: MeteredRequest {
 
     func addShardTime(_ nanoseconds: Int) -> Int { max(shardTime.wrappingAdd(nanoseconds, ordering: .relaxed).newValue, 0) }
 
+    /// The memory of what the command has parsed.
+    var planMemory: MemoryReservation {
+        planReservation.withLock { known in
+            let reservation: MemoryReservation = known ?? MemoryReservation(pool.memory, .plans)
+            known = reservation
+            return reservation
+        }
+    }
+
     /// Its waits for replicas end at the operation's deadline.
     var proxy: StorageProxy {
         var proxy: StorageProxy = service.node.proxy
-        proxy.deadline = min(deadline.load(ordering: .relaxed), defaultDeadline.load(ordering: .relaxed))
+        proxy.deadline = end
         return proxy
     }
+
+    private var end: UInt64 { min(deadline.load(ordering: .relaxed), defaultDeadline.load(ordering: .relaxed), outer?.end ?? .max) }
 
     /// The id of the role that has logged in; nil if logins are off.
     var user: UUID? { permissions?.privileges.principal.login?.id }
@@ -119,6 +135,7 @@ final class Operation: MeteredRequest {
     }
 
     func checkDeadline() throws(DocumentError) {
+        try outer?.checkDeadline()
         if isKilled { throw DocumentError(.interrupted, "the operation was interrupted by killOp or an operator") }
         if case let limit = defaultDeadline.load(ordering: .relaxed), limit != .max, service.clock.monotonicNanoseconds() >= limit {
             let advice: String = "allow more with maxTimeMS"

@@ -23,24 +23,21 @@ enum OperationCommands {
         "find": "query", "getMore": "getmore", "insert": "insert", "update": "update", "delete": "remove",
     ]
 
-    private static func currentOp(_ invocation: Invocation) throws(DocumentError) -> Document {
+    private static func currentOp(_ invocation: Invocation) async throws(DocumentError) -> Document {
         let isOwnOnly: Bool = invocation.arguments.value("$ownOps")?.isTruthy == true
         if !isOwnOnly { try invocation.permissions?.requireOnNode(.select) }
         let conditions: [(String, Value)] = invocation.arguments.body.dropFirst().map { ($0.name, $0.value) }.filter {
             !["$all", "$ownOps", "$truncateOps"].contains($0.0) && !Invocation.genericFields.contains($0.0)
         }
-        let filter: Filter = try Filter(Document(conditions), context: invocation.operation.context)
-        var listed: [Value] = []
+        let filter: Filter = try await invocation.listingFilter(Document(conditions))
+        var listed: [Document] = []
         for entry in invocation.service.admissionControl.running.all {
             let summary: RequestSummary = entry.request.summary
             guard !isOwnOnly || summary.requester.role == invocation.connection.principal.name else { continue }
-            let document: Document = describe(entry, summary, invocation.service)
-            if try filter.matches(document) { listed.append(.document(document)) }
+            listed.append(describe(entry, summary, invocation.service))
         }
-        for monitor in isOwnOnly ? [] : invocation.service.activity.monitors.all where try filter.matches(monitor) {
-            listed.append(.document(monitor))
-        }
-        return ["inprog": .array(listed)]
+        if !isOwnOnly { listed += invocation.service.activity.monitors.all }
+        return ["inprog": .array(try await invocation.operation.context.matches(of: filter, among: listed).map(Value.document))]
     }
 
     private static func killOp(_ invocation: Invocation) throws(DocumentError) -> Document {

@@ -35,7 +35,7 @@ final class Catalog: Sendable {
         guard let table = Self.table(namespace, in: schema) else { return nil }
         guard table.collection != nil else { return .table(table) }
         guard table.isDocumentView else { return .collection(try parsed(table, in: schema)) }
-        let view = try View(table)
+        let view = try Work.unmetered { () throws(DocumentError) in try View(table) }
         // A restore can bring views together that were never checked against each other.
         try ViewGraph.check(view, in: schema)
         remember(.view(view), as: namespace, in: schema)
@@ -112,7 +112,8 @@ final class Catalog: Sendable {
     }
 
     private func parsed(_ table: TableSchema, in schema: Schema) throws(DocumentError) -> Collection {
-        let collection = try Collection(table, in: schema, loadTime: node.environment.clock.microsecondsSinceEpoch() / 1000)
+        let now: Int64 = node.environment.clock.microsecondsSinceEpoch() / 1000
+        let collection = try Work.unmetered { () throws(DocumentError) in try Collection(table, in: schema, loadTime: now) }
         remember(.collection(collection), as: collection.namespace, in: schema)
         return collection
     }

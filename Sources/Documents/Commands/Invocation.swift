@@ -29,7 +29,13 @@ final class Invocation: Sendable {
     ]
     private static let retryable: Set<String> = ["insert", "update", "delete", "findAndModify", "bulkWrite"]
 
-    init(_ request: CommandRequest, connection: ConnectionState, service: DocumentService) throws(DocumentError) {
+    /// - Parameter outer: the operation of a command that runs this one, whose deadline and cancellation it shares.
+    init(
+        _ request: CommandRequest,
+        connection: ConnectionState,
+        service: DocumentService,
+        outer: Operation? = nil
+    ) throws(DocumentError) {
         let name = request.body.first?.name ?? ""
         guard let command = Command.byName[name] else { throw DocumentError(.commandNotFound, "no such command: '\(name)'") }
         let arguments = Arguments(request.body, of: command.names[0])
@@ -65,7 +71,8 @@ final class Invocation: Sendable {
             isWrite: command.isWrite,
             bypassesValidation: try arguments.flag("bypassDocumentValidation") == true,
             connection: connection,
-            permissions: permissions
+            permissions: permissions,
+            outer: outer
         )
         if let permissions { try command.needs.check(permissions, self) }
     }

@@ -16,8 +16,8 @@ final class DocumentSink: ScanProgram, @unchecked Sendable {  // Owner: the shar
         var matchCount: Int = 0
     }
 
-    /// A page ends after this many nanoseconds, so that costly filters leave the shard to other requests too.
-    private static let timeSlice: UInt64 = 5_000_000
+    /// Simple filters and groups of a document up to this size are not metered.
+    static let smallSize: Int = 8 << 10
     private static let programVersion: Value = 1
     private static let programSizeMax: Int = 256 << 10
 
@@ -27,9 +27,13 @@ final class DocumentSink: ScanProgram, @unchecked Sendable {  // Owner: the shar
     private let groups: PartialGroups?
     private let operation: Operation
     private let sizeMax: Int
-    /// The clock is read when the count of rows has none of these bits.
-    private let clockMask: Int
+    private let isSimple: Bool
     private var output: Output = Output()
+    /// The page's documents that are left to `takeDeferred`, since they took too long on the shard.
+    private var deferred: ArraySlice<Document> = []
+    /// Whether the first of them has matched, and the groups may have a part of it.
+    private var isMatchKnown: Bool = false
+    private var hasTime: Bool = true
     private var (rowCount, size): (Int, Int) = (0, 0)
     private var pageStart: UInt64 = 0
     private var areGroupsFull: Bool = false
@@ -47,24 +51,29 @@ final class DocumentSink: ScanProgram, @unchecked Sendable {  // Owner: the shar
         self.operation = operation
         groups = fold.map { PartialGroups($0, share: share) }
         sizeMax = max((2 << 20) / share, 128 << 10)
-        clockMask = self.filter.isSimple ? 63 : 0
+        isSimple = self.filter.isSimple && fold?.isSimple ?? true
     }
 
     func take(key: ByteView, fragment: ByteView) -> Bool {
         guard !hasFailed else { return false }
         do throws(DocumentError) {
-            var hasTime: Bool = true
-            if rowCount & clockMask == 0 { hasTime = try checkTime() }
+            guard let bytes = DocumentRow.bytes(in: fragment) else { return true }
+            let isCheap: Bool = isSimple && bytes.count <= Self.smallSize
+            // Rows that replicas have sent keep coming after the page's time is up.
+            let mayCompute: Bool = deferred.isEmpty && (hasTime || isCheap)
+            if !isCheap || rowCount & 63 == 0 { hasTime = try checkTime() }
             rowCount += 1
-            guard let bytes = DocumentRow.bytes(in: fragment), try filter.matches(bytes) else { return hasTime }
-            output.matchCount += 1
-            if let groups {
-                areGroupsFull = try !groups.add(Document(borrowing: bytes))
-                return hasTime && !areGroupsFull
+            var isDone: Bool = mayCompute
+            if mayCompute, isCheap {
+                try add(bytes)
+            } else if mayCompute {
+                isDone = try operation.attempt { () throws(DocumentError) in try add(bytes) } != nil
             }
-            output.documents.append(Document(trusted: bytes))
-            size += bytes.count
-            return hasTime && size < sizeMax && output.matchCount < wanted
+            if !isDone {
+                deferred.append(Document(trusted: bytes))
+                size += bytes.count
+            }
+            return hasTime && !areGroupsFull && size < sizeMax && output.matchCount + deferred.count < wanted
         } catch {
             // The details may borrow from the row.
             (failure, hasFailed) = (DocumentError(error.code, error.message), true)
@@ -72,11 +81,45 @@ final class DocumentSink: ScanProgram, @unchecked Sendable {  // Owner: the shar
         }
     }
 
+    /// If `Work` stops it, it is called again with the same document.
+    @inline(__always)
+    private func add(_ document: ByteView) throws(DocumentError) {
+        if !isMatchKnown, try !filter.matches(document) { return }
+        if let groups {
+            isMatchKnown = true
+            areGroupsFull = try !groups.add(Document(borrowing: document))
+            isMatchKnown = false
+        } else {
+            output.documents.append(Document(trusted: document))
+            size += document.count
+        }
+        output.matchCount += 1
+    }
+
+    /// Finishes a page off the shard.
+    ///
+    /// Call it before `takeOutput`.
+    func takeDeferred() async throws(DocumentError) {
+        guard !deferred.isEmpty else { return }
+        try await operation.context.computeOffShard {
+            while let document = deferred.first {
+                let held: Int = Work.held
+                try add(document.bytes)
+                deferred.removeFirst()
+                Work.hold(held)
+                if let groups, exchange(&areGroupsFull, with: false) {
+                    output.documents += try Work.unmetered(groups.drain)
+                }
+            }
+        }
+        deferred = []
+    }
+
     private func checkTime() throws(DocumentError) -> Bool {
         try operation.checkDeadline()
         let now: UInt64 = operation.service.clock.monotonicNanoseconds()
         if rowCount == 0 { pageStart = now }
-        return now - pageStart < Self.timeSlice
+        return now - pageStart < Work.slice
     }
 
     /// Call it after each page.
@@ -84,13 +127,14 @@ final class DocumentSink: ScanProgram, @unchecked Sendable {  // Owner: the shar
     /// Groups come only when they fill their memory, or in the end.
     func takeOutput(isLast: Bool = false) throws(DocumentError) -> Output {
         if let failure { throw failure }
-        if let groups, isLast || areGroupsFull { output.documents = try groups.drain() }
-        defer { (output, rowCount, size, areGroupsFull) = (Output(), 0, 0, false) }
+        if let groups, isLast || areGroupsFull { output.documents += try groups.drain() }
+        defer { (output, rowCount, size, areGroupsFull, hasTime) = (Output(), 0, 0, false, true) }
         return output
     }
 
     func finish() -> [UInt8]? {
-        guard let output = try? takeOutput(isLast: true) else { return nil }
+        // The coordinator can leave its shard, and so gets the rows instead.
+        guard deferred.isEmpty, let output = try? takeOutput(isLast: true) else { return nil }
         var bytes: [UInt8] = (["matches": .integer(output.matchCount)] as Document).array
         for document in output.documents { withExtendedLifetime(document) { bytes += document.bytes.buffer } }
         return bytes
@@ -116,13 +160,13 @@ final class DocumentSink: ScanProgram, @unchecked Sendable {  // Owner: the shar
         let operation: Operation = Operation(service, timeLimit: 2_000_000_000)
         var context: QueryContext = operation.context
         context.now = now
-        do throws(DocumentError) {
+        // A page ends between two rows, and only a row that takes a slice of its own makes this node refuse it.
+        _ = operation.addShardTime(-Int(Work.slice))
+        return try? operation.attempt { () throws(DocumentError) in
             if let collation = program["collation"]?.asDocument { context.collator = try Collation.parse(collation) }
             let fold: GroupFold? =
                 if let group = program["group"]?.asDocument { try GroupFold(group, context: context) } else { nil }
             return DocumentSink(try Filter(source, context: context), fold, share: 4, operation)
-        } catch {
-            return nil
         }
     }
 }

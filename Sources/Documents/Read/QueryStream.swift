@@ -118,9 +118,9 @@ final class QueryStream: FoldableStream {
         defer { if time != nil { time?.last = operation.activeTime } }
         switch source {
         case .collection(let collection): input = try await open(collection, wanted: wanted)
-        case .table(let table): input = try open(table)
+        case .table(let table): input = try await operation.run { () throws(DocumentError) in try open(table) }
         case .view(let view):
-            let expanded = try ViewQuery(query, on: view, operation)
+            let expanded = try await operation.run { () throws(DocumentError) in try ViewQuery(query, on: view, operation) }
             try await expanded.input.open(wanted: min(wanted, expanded.input.query.end ?? .max))
             (input, plan, scan) = (expanded.output, expanded.input.plan, expanded.input.scan)
         case nil:
@@ -143,7 +143,10 @@ final class QueryStream: FoldableStream {
         // A lookup by `_id` needs no index, and offering them to the planner costs more than the lookup.
         var indexes = query.hint == nil && query.filter.idKey != nil ? [] : collection.indexes
         while true {
-            let plan = try query.plan(with: indexes)
+            let plan = try await operation.run { () throws(DocumentError) in
+                try charge(query.filter.source.size / 8 * (indexes.count + 1))
+                return try query.plan(with: indexes)
+            }
             self.plan = plan
             let order = plan.isSorted ? nil : query.sort
             switch plan.access {
@@ -184,31 +187,5 @@ final class QueryStream: FoldableStream {
 
     private func sorted(_ input: any DocumentStream, by order: SortOrder?) -> any DocumentStream {
         order.map { SortStream(input, order: $0, limit: query.end, context: query.context) } ?? input
-    }
-}
-
-/// The documents of another stream, projected.
-final class ProjectedStream: DocumentStream {
-    private let input: any DocumentStream
-    private let project: (Document) throws(DocumentError) -> Document
-    private var pending: ArraySlice<Document> = []
-
-    init(_ input: any DocumentStream, _ project: @escaping (Document) throws(DocumentError) -> Document) {
-        self.input = input
-        self.project = project
-    }
-
-    /// Expressions can make documents much larger, so a batch ends at 4 MiB.
-    func next(wanted: Int) async throws(DocumentError) -> [Document]? {
-        if pending.isEmpty {
-            guard let batch = try await input.next(wanted: wanted) else { return nil }
-            pending = batch[...]
-        }
-        var (batch, size) = ([Document](), 0)
-        while size < 4 << 20, let document = try pending.popFirst().map(project) {
-            batch.append(document)
-            size += document.size
-        }
-        return batch
     }
 }

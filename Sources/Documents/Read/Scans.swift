@@ -3,6 +3,7 @@
 internal import BSON
 internal import Bytes
 internal import DocumentQuery
+internal import Environment
 internal import Model
 internal import Node
 internal import Storage
@@ -22,6 +23,10 @@ final class ScanContext: Sendable {
     let replicaPages = Atomic(0)
     /// The first error of the filter on a shard, where it cannot be thrown.
     private let failure = Mutex<DocumentError?>(nil)
+    /// The keys of the page's rows that took too long to test on a shard.
+    private let untested: Mutex<Set<[UInt8]>> = Mutex([])
+    /// When shards stop testing the rows of the page; 0 before its first row.
+    private let pageEnd: Atomic<UInt64> = Atomic(0)
 
     init(_ table: TableSchema, filter: Filter, context: QueryContext? = nil, _ operation: Operation) {
         self.context = context
@@ -34,19 +39,54 @@ final class ScanContext: Sendable {
     var level: Consistency { operation.readLevel.isSerial ? .quorum : operation.readLevel }
 
     /// Tests rows on their shard, before they are copied.
+    ///
+    /// It lets those pass that take too long, and `matches(in:)` tests them later.
     var predicate: (@Sendable (ByteView, ByteView) -> Bool)? {
         guard !filter.isEmpty else { return nil }
         let stored = StoredFilter(filter)
-        return { [self] _, fragment in
+        return { [self] key, fragment in
             guard let bytes = DocumentRow.bytes(in: fragment) else { return false }
             do throws(DocumentError) {
-                if !stored.isSimple { try operation.checkDeadline() }
-                return try stored.matches(bytes)
+                if stored.isSimple, bytes.count <= DocumentSink.smallSize { return try stored.matches(bytes) }
+                if hasTime(), let isMatch = try operation.attempt({ () throws(DocumentError) in try stored.matches(bytes) }) {
+                    return isMatch
+                }
+                pageEnd.store(1, ordering: .relaxed)
+                untested.withLock { _ = $0.insert(key.array) }
+                return true
             } catch {
                 failure.withLock { $0 = $0 ?? DocumentError(error.code, error.message) }
                 return false
             }
         }
+    }
+
+    private func hasTime() -> Bool {
+        let now: UInt64 = operation.service.clock.monotonicNanoseconds()
+        if case let end = pageEnd.load(ordering: .relaxed), end != 0 { return now < end }
+        pageEnd.store(now + 2 * Work.slice, ordering: .relaxed)
+        return true
+    }
+
+    /// The documents of a page that was read with `predicate`, or without a filter.
+    func matches(in page: IndexPage) async throws(DocumentError) -> [Document] {
+        var documents: [Document] = []
+        documents.reserveCapacity(page.rows.count)
+        let keys: Set<[UInt8]> = pageEnd.exchange(0, ordering: .relaxed) == 0 ? [] : untested.withLock { exchange(&$0, with: []) }
+        var open: Set<UnsafeRawPointer> = []
+        for row in page.rows {
+            guard let document = withExtendedLifetime(row, { Self.document(in: row.fragment) }) else { continue }
+            if !keys.isEmpty, keys.contains(row.key.array) { open.insert(document.bytes.base) }
+            documents.append(document)
+        }
+        guard !open.isEmpty else { return documents }
+        return try await operation.context.compactMap(documents) {
+            try !open.contains($0.bytes.base) || filter.matches($0) ? $0 : nil
+        }
+    }
+
+    func matches(among documents: [Document]) async throws(DocumentError) -> [Document] {
+        try await (context ?? operation.context).matches(of: filter, among: documents)
     }
 
     /// Call it after each page.
@@ -83,8 +123,7 @@ final class IDLookup: DocumentStream {
         }
         let documents = fragments.compactMap { $0?.withView(ScanContext.document) }
         pageSize = documents.reduce(0) { $0 + $1.size } < 1 << 20 ? min(pageSize * 4, 256) : 16
-        var matches: [Document] = []
-        for document in documents where try scan.filter.matches(document) { matches.append(document) }
+        let matches: [Document] = try await scan.matches(among: documents)
         try scan.note(keys: documents.count, documents: documents.count, matches: matches.count)
         return matches
     }
@@ -100,7 +139,7 @@ final class IndexStream: DocumentStream {
 
     private var request: OrderedScan?
     private let scan: ScanContext
-    private var firstPage: [Document]?
+    private var page: [Document]?
 
     init(_ request: OrderedScan, _ scan: ScanContext, appliesFilter: Bool = true) {
         self.request = request
@@ -111,51 +150,33 @@ final class IndexStream: DocumentStream {
     /// Whether no page is left to be read.
     var isAtEnd: Bool { request == nil }
 
-    /// Reads the first page, which shows whether the index can serve the plan.
+    /// Reads a page, the first of which shows whether the index can serve the plan.
     func start(wanted: Int) async throws(DocumentError) -> Refusal? {
-        switch try await read(wanted: wanted) {
-        case .multikey(let fields): return .multikey(fields: fields)
-        case .notBuilt: return .notBuilt
-        case .page(let page): firstPage = Self.documents(page)
-        case nil: break
-        }
-        return nil
-    }
-
-    func next(wanted: Int) async throws(DocumentError) -> [Document]? {
-        if let page = firstPage.take() { return page }
-        switch try await read(wanted: wanted) {
-        case .page(let page): return Self.documents(page)
-        case nil: return nil
-        default: throw DocumentError(.queryPlanKilled, "the index was dropped, or is being rebuilt; run the query again")
-        }
-    }
-
-    private func read(wanted: Int) async throws(DocumentError) -> OrderedScanResult? {
         guard var request = request.take() else { return nil }
         request.rowsMax = min(max(wanted, 1), 1024)
         let scan = scan
         let result = try await DocumentError.translating { () throws(ProxyError) in
             try await scan.operation.proxy.scanIndex(request, of: scan.table, at: scan.level, durable: scan.operation.isDurable)
         }
-        guard case .page(let page) = result else { return result }
-        try scan.note(keys: page.keysExamined, documents: page.rowsExamined, matches: page.rows.count)
-        if let next = page.next {
+        switch result {
+        case .multikey(let fields): return .multikey(fields: fields)
+        case .notBuilt: return .notBuilt
+        case .page(let page):
+            let documents: [Document] = try await scan.matches(in: page)
+            try scan.note(keys: page.keysExamined, documents: page.rowsExamined, matches: documents.count)
+            self.page = documents
+            guard let next = page.next else { return nil }
             request.after = next
             request.singleKeyFields = 0
             request.keysMax = max(request.keysMax, min(request.keysMax * 4, 2048))
             self.request = request
+            return nil
         }
-        return result
     }
 
-    private static func documents(_ page: IndexPage) -> [Document] {
-        var documents: [Document] = []
-        documents.reserveCapacity(page.rows.count)
-        for row in page.rows {
-            if let document = withExtendedLifetime(row, { ScanContext.document(in: row.fragment) }) { documents.append(document) }
-        }
-        return documents
+    func next(wanted: Int) async throws(DocumentError) -> [Document]? {
+        guard page == nil, try await start(wanted: wanted) != nil else { return page.take() }
+        throw DocumentError(.queryPlanKilled, "the index was dropped, or is being rebuilt; run the query again")
     }
 }
 
@@ -225,6 +246,9 @@ final class IDOrderScan: DocumentStream {
             }
             guard lease.allows(size) else { return nil }
         }
-        return matches.sorted { $0.id.lexicographicallyPrecedes($1.id) }.map(\.document)
+        return try await scan.operation.run { () throws(DocumentError) in
+            try charge(64 * matches.count)
+            return matches.sorted { $0.id.lexicographicallyPrecedes($1.id) }.map(\.document)
+        }
     }
 }

@@ -51,6 +51,7 @@ final class TokenScan: DocumentStream {
         var (results, unfinished): ([Document], [Lane]) = ([], [])
         for lane in lanes {
             guard let page = lane.page.take() else { continue }
+            try await lane.sink.takeDeferred()
             let output: DocumentSink.Output =
                 if let remote = page.output { try DocumentSink.Output(remote) } else { try lane.sink.takeOutput() }
             results += output.documents

@@ -59,7 +59,7 @@ enum UserInfoCommands {
         invocation.subject.asDocument?["forAllDBs"]?.isTruthy == true ? nil : invocation.database
     }
 
-    private static func usersInfo(_ invocation: Invocation) throws(DocumentError) -> Document {
+    private static func usersInfo(_ invocation: Invocation) async throws(DocumentError) -> Document {
         let (arguments, roles) = (invocation.arguments, invocation.service.node.schema.roles)
         let names: [(name: String, database: String)]? = try named("user", by: invocation)
         let isDetailed: Bool = try [arguments.flag("showPrivileges"), arguments.flag("showAuthenticationRestrictions")].contains(
@@ -68,14 +68,16 @@ enum UserInfoCommands {
         guard !isDetailed || (names != nil && arguments.value("filter") == nil) else {
             throw DocumentError(.illegalOperation, "privileges and restrictions are shown only for named users, without a filter")
         }
-        let filter: Filter = try Filter(arguments.document("filter") ?? Document(), context: invocation.operation.context)
+        let filter: Filter = try await invocation.listingFilter()
         let users: [RoleSchema] =
             names?.compactMap { roles.account($0.name, database: $0.database) }.filter(\.canLogin)
             ?? roles.users(of: scope(invocation))
         var listed: [Value] = []
         for user in users {
             let entry: Document = try describe(user, inheriting: isDetailed ? roles.inherited(by: user) : nil, arguments)
-            if try filter.matches(entry) { listed.append(.document(entry)) }
+            if try await invocation.operation.run({ () throws(DocumentError) in try filter.matches(entry) }) {
+                listed.append(.document(entry))
+            }
         }
         return ["users": .array(listed)]
     }

@@ -57,8 +57,7 @@ final class TableScan: DocumentStream {
         let page = try await DocumentError.translating { () throws(ProxyError) in try await proxy.scan(request) }
         if let remaining = page.remaining { ranges.append(remaining) }
         let documents = try convert(page)
-        var matches: [Document] = []
-        for document in documents where try scan.filter.matches(document) { matches.append(document) }
+        let matches: [Document] = try await scan.matches(among: documents)
         try scan.note(documents: documents.count, matches: matches.count)
         return matches
     }

@@ -47,7 +47,7 @@ struct ViewQuery {
         let ownInput: (any DocumentStream)? = try pipeline.ownInput(of: view.source.collection, access: access)
         input = QueryStream(leading, on: ownInput == nil ? try operation.service.catalog.source(view.source) : nil, operation)
         let results: any DocumentStream = pipeline.stream(over: ownInput ?? input, access: access)
-        output = isComplete ? results : FilteredStream(results, query.filter)
+        output = isComplete ? results : results.compactMap(in: query.context) { try query.filter.matches($0) ? $0 : nil }
     }
 
     private static func conditions(of filter: Document) -> [Value] {
@@ -64,22 +64,5 @@ struct ViewQuery {
         case .document(let fields): fields.contains { mentionsVariable($0.value) }
         default: false
         }
-    }
-}
-
-private final class FilteredStream: DocumentStream {
-    private let input: any DocumentStream
-    private let filter: Filter
-
-    init(_ input: any DocumentStream, _ filter: Filter) {
-        self.input = input
-        self.filter = filter
-    }
-
-    func next(wanted: Int) async throws(DocumentError) -> [Document]? {
-        guard let batch = try await input.next(wanted: wanted) else { return nil }
-        var matches: [Document] = []
-        for document in batch where try filter.matches(document) { matches.append(document) }
-        return matches
     }
 }

@@ -2,6 +2,7 @@
 
 internal import BSON
 internal import Bytes
+internal import DocumentQuery
 internal import Environment
 internal import Model
 internal import Node
@@ -14,6 +15,8 @@ struct ChangeUpdate: Sendable {
         case repeated(Result<WriteResult, DocumentError>)
         /// Nothing was written: the claims must be taken first.
         case needsClaims(PlannedChange)
+        /// Nothing was written: deciding takes too long for a shard, so the change must come with a plan.
+        case needsPlan
         /// Nothing was written, since another attempt has taken over.
         case stopped
         indirect case failed(DocumentError)
@@ -30,11 +33,11 @@ struct ChangeUpdate: Sendable {
     private final class Target: Sendable {
         let change: DocumentChange
         let collection: Collection
-        let planted: PlantedBugs
+        let operation: Operation
         /// The document's row, then that of its receipt if it has an attempt.
         let rows: [RowKey]
 
-        init(_ change: consuming DocumentChange, in collection: Collection, planted: PlantedBugs) {
+        init(_ change: consuming DocumentChange, in collection: Collection, _ operation: Operation) {
             let row: RowKey = RowKey(collection.table, DocumentRow.key(change.id))
             if let attempt = change.attempt {
                 rows = [row, RowKey(collection.receipts, attempt.receiptKey(besides: row.key, isInsert: change.isInsert))]
@@ -43,8 +46,10 @@ struct ChangeUpdate: Sendable {
             }
             self.change = change
             self.collection = collection
-            self.planted = planted
+            self.operation = operation
         }
+
+        var planted: PlantedBugs { operation.service.planted }
     }
 
     private let target: Target
@@ -59,8 +64,13 @@ struct ChangeUpdate: Sendable {
     var wasSent: Bool = false
     var failures: Int = 0
 
-    init(_ change: DocumentChange, in collection: Collection, planted: PlantedBugs) {
-        target = Target(change, in: collection, planted: planted)
+    /// Whether `plan` must be made off the shard before the update is sent.
+    var needsPlan: Bool = false
+    /// Set instead of `plan` if the change fails on that version of the document.
+    var failure: (version: Int64, error: DocumentError)?
+
+    init(_ change: DocumentChange, in collection: Collection, _ operation: Operation) {
+        target = Target(change, in: collection, operation)
     }
 
     var change: DocumentChange { target.change }
@@ -113,7 +123,12 @@ struct ChangeUpdate: Sendable {
             if let duplicate { throw duplicate }
             return needsClaims ? .needsClaims(plan) : .decided(plan)
         }
-        let plan: PlannedChange = try PlannedChange(target.change, on: row, in: target.collection)
+        if let failure, failure.version == row.version { throw failure.error }
+        let plan: PlannedChange? = try target.operation.attempt { () throws(DocumentError) in
+            try charge((row.document?.size ?? 0) / 16)
+            return try PlannedChange(target.change, on: row, in: target.collection)
+        }
+        guard let plan else { return .needsPlan }
         return plan.gained.isEmpty ? .decided(plan) : .needsClaims(plan)
     }
 

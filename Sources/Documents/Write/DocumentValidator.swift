@@ -61,6 +61,8 @@ final class DocumentValidator: Sendable {
     }
 
     private func report(_ document: Document, _ operation: Operation) throws(DocumentError) {
+        // A test that `Work` has stopped says nothing of the document.
+        try charge(document: document)
         let isLogged: Bool = logs && takeLogTurn(now: operation.service.clock.monotonicNanoseconds())
         guard refuses || isLogged else { return }
         let details: Value = .document(ValidationFailure(context: context(operation)).details(of: source, on: document))

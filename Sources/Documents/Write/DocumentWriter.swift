@@ -2,6 +2,7 @@
 
 internal import BSON
 internal import Bytes
+internal import DocumentQuery
 internal import Environment
 internal import Model
 internal import Node
@@ -88,7 +89,7 @@ final class DocumentWriter {
             operation.service.node.coordinator?.view.isAlone != false
         {
             try operation.checkDeadline()
-            let update: CompareAndSet<StorageProxy.Boxed> = ChangeUpdate(change, in: collection, planted: planted).compareAndSet
+            let update: CompareAndSet<StorageProxy.Boxed> = ChangeUpdate(change, in: collection, operation).compareAndSet
             switch await operation.proxy.compareAndSet(boxed: [update], options: operation.updateOptions)[0] {
             case .success(let update): if let outcome = outcome(of: update) { return outcome }
             case .failure(let error): try error.checkRepeatable(failures: 1, hasAttempt: change.attempt != nil)
@@ -127,13 +128,14 @@ final class DocumentWriter {
             if rounds > 1 { try await operation.backOff(attempt: rounds - 1) }
             rounds += 1
             do throws(DocumentError) {
+                for index in updates.indices where updates[index].needsPlan { try await planOffShard(&updates[index]) }
                 if !collection.uniqueIndexes.isEmpty { try await claim(&updates, &outcomes, isOrdered: isOrdered) }
                 try await write(&updates, &outcomes)
             } catch {
                 // The collection has gained an index, or a table of it was dropped.
                 guard error.code == .queryPlanKilled, rounds < 50 else { throw error }
                 try await refresh()
-                updates = updates.map { ChangeUpdate($0.change, in: collection, planted: planted) }
+                updates = updates.map { ChangeUpdate($0.change, in: collection, operation) }
                 guard updates.count > 1, outcomes.allSatisfy({ $0 == nil }) else { continue }
                 try await plan(&updates, isOrdered: isOrdered)
                 outcomes.removeLast(outcomes.count - updates.count)
@@ -144,13 +146,12 @@ final class DocumentWriter {
 
     /// The updates of the leading changes that concern different documents.
     private func independentUpdates(of changes: ArraySlice<DocumentChange>) -> [ChangeUpdate] {
-        let planted = operation.service.planted
-        guard changes.count > 1 else { return [ChangeUpdate(changes[changes.startIndex], in: collection, planted: planted)] }
+        guard changes.count > 1 else { return [ChangeUpdate(changes[changes.startIndex], in: collection, operation)] }
         var tokens = TokenSet(capacity: changes.count)
         var updates: [ChangeUpdate] = []
         updates.reserveCapacity(changes.count)
         for change in changes {
-            let update = ChangeUpdate(change, in: collection, planted: planted)
+            let update = ChangeUpdate(change, in: collection, operation)
             let token = update.key.withView { Key.token(of: $0) }
             if tokens.contains(token) { break }
             tokens.insert(token)
@@ -178,7 +179,11 @@ final class DocumentWriter {
             }
             let fragment = fragments.removeFirst()
             size += fragment?.count ?? 0
-            switch try? updates[index].evaluate(DocumentRow(fragment), receipt: nil) {
+            var verdict: ChangeUpdate.Verdict? = try? updates[index].evaluate(DocumentRow(fragment), receipt: nil)
+            if case .needsPlan = verdict {
+                verdict = try await planOffShard(&updates[index], on: DocumentRow(fragment)).map { .decided($0) }
+            }
+            switch verdict {
             case .decided(let plan), .needsClaims(let plan):
                 if updates.count > 1, !plan.gained.isEmpty || !plan.lost.isEmpty {
                     guard terms.isDisjoint(with: plan.gained) else { return updates.removeSubrange(index...) }
@@ -190,6 +195,34 @@ final class DocumentWriter {
             default: break
             }
         }
+    }
+
+    /// Decides a change that takes too long for a shard; nil if it fails.
+    ///
+    /// - Parameter known: the document, if it has just been read.
+    @discardableResult
+    private func planOffShard(
+        _ update: inout ChangeUpdate,
+        on known: DocumentRow? = nil
+    ) async throws(DocumentError) -> PlannedChange? {
+        let (table, key, change) = (collection.table, update.key, update.change)
+        let row: DocumentRow
+        if let known {
+            row = known
+        } else {
+            let fragments: [[UInt8]?] = try await DocumentError.translating { () throws(ProxyError) in
+                try await operation.proxy.read([key], of: table, at: .quorum)
+            }
+            row = try DocumentRow(fragments[0])
+        }
+        (update.needsPlan, update.plan) = (false, nil)
+        do throws(DocumentError) {
+            update.plan = try await operation.context.computeOffShard { try PlannedChange(change, on: row, in: collection) }
+        } catch {
+            guard !error.endsCommand else { throw error }
+            update.failure = (row.version, error)
+        }
+        return update.plan
     }
 
     /// Takes the claims that planned changes need.
@@ -244,6 +277,7 @@ final class DocumentWriter {
                         lost.append(Claims.Request(claim: claim, owner: updates[index].change.id, version: plan.version))
                     }
                 case .needsClaims(let plan): updates[index].plan = plan
+                case .needsPlan: updates[index].needsPlan = true
                 case .repeated, .stopped, .failed: break
                 }
             }
@@ -251,13 +285,13 @@ final class DocumentWriter {
         if let stale { throw DocumentError(.queryPlanKilled, stale.description) }
     }
 
-    /// Nil if the change needs claims first.
+    /// Nil if the change needs claims or a plan first.
     private func outcome(of update: UpdateResult<StorageProxy.Boxed>) -> Outcome? {
         if let error = update.unconfirmed { operation.note(unconfirmed: error) }
         return switch ChangeUpdate.verdict(of: update) {
         case .decided(let plan): .done(plan.result)
         case .repeated(let result): .repeated(result)
-        case .needsClaims: nil
+        case .needsClaims, .needsPlan: nil
         case .stopped: .stopped
         case .failed(let error): .failed(error)
         }

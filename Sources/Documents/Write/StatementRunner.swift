@@ -229,7 +229,9 @@ struct StatementRunner {
             return (statement.change(DocumentRow.id(of: match), in: namespace), false)
         }
         guard mayInsert, let update = statement.upsert else { return nil }
-        let new: Document = try update.upserted(from: statement.query.filter) { operation.service.newObjectID() }
+        let new: Document = try await operation.run { () throws(DocumentError) in
+            try update.upserted(from: statement.query.filter) { operation.service.newObjectID() }
+        }
         return (statement.change(DocumentRow.id(of: new), in: namespace) { new }, true)
     }
 

@@ -34,13 +34,9 @@ enum CatalogCommands {
         },
     ]
 
-    private static func filter(of invocation: Invocation) throws(DocumentError) -> Filter {
-        try Filter(invocation.arguments.document("filter") ?? Document(), context: invocation.operation.context)
-    }
-
     private static func listDatabases(_ invocation: Invocation) async throws(DocumentError) -> Document {
         let catalog = invocation.service.catalog
-        let filter = try filter(of: invocation)
+        let filter = try await invocation.listingFilter()
         _ = try invocation.arguments.bool("authorizedDatabases")
         let privileges = invocation.permissions?.privileges
         let isNameOnly = try invocation.arguments.flag("nameOnly") == true
@@ -55,7 +51,7 @@ enum CatalogCommands {
                 ("name", .string(name)), ("sizeOnDisk", .long(size)), ("empty", .bool(tables.isEmpty)),
             ]
             let entry = Document(isNameOnly ? fields.prefix(1) : fields[...])
-            guard try filter.matches(entry) else { continue }
+            guard try await invocation.operation.run({ () throws(DocumentError) in try filter.matches(entry) }) else { continue }
             listed.append(.document(entry))
             total += size
         }
@@ -65,7 +61,7 @@ enum CatalogCommands {
 
     private static func listCollections(_ invocation: Invocation) async throws(DocumentError) -> Document {
         let arguments = invocation.arguments
-        let filter = try filter(of: invocation)
+        let filter = try await invocation.listingFilter()
         _ = try arguments.bool("authorizedCollections")
         let isNameOnly = try arguments.bool("nameOnly") == true
         let cursor = Arguments(try arguments.document("cursor") ?? Document(), of: "listCollections.cursor")
@@ -82,9 +78,9 @@ enum CatalogCommands {
                 entry.append("info", ["readOnly": .bool(table.collection == nil), "uuid": .binary(subtype: 4, table.id.bytes)])
                 entry.append("idIndex", .document(IndexDefinition.id.specification))
             }
-            let finished = entry.finish()
-            if try filter.matches(finished) { listed.append(finished) }
+            listed.append(entry.finish())
         }
+        listed = try await invocation.operation.context.matches(of: filter, among: listed)
         return try await invocation.service.cursors.open(
             Cursor(ArrayStream(listed), namespace: "\(invocation.database).$cmd.listCollections", invocation),
             batchSize: try cursor.count("batchSize") ?? .max

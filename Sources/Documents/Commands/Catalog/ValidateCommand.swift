@@ -78,7 +78,11 @@ struct ValidateCommand {
                     }
                 }
             }
-            if let validator { counts.nonCompliant += documents.count { (try? validator.matches($0)) != true } }
+            if let validator {
+                counts.nonCompliant += try await scan.operation.context.compactMap(documents) {
+                    (try? validator.matches($0)) == true ? nil : ()
+                }.count
+            }
             for position in findings.indices { try await check(documents, inIndexAt: position) }
             guard let remaining = page.remaining else { return }
             request.bounds = remaining

@@ -75,7 +75,7 @@ struct Aggregate {
     }
 
     private static func run(_ invocation: Invocation) async throws(DocumentError) -> Document {
-        let aggregate = try Aggregate(invocation)
+        let aggregate = try await invocation.parse { () throws(DocumentError) in try Aggregate(invocation) }
         if try invocation.arguments.bool("explain") == true {
             return try await Explain.describe(invocation, verbosity: "queryPlanner")
         }

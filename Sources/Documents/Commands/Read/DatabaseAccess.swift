@@ -25,7 +25,8 @@ struct DatabaseAccess: CollectionAccess {
         var body = DocumentBuilder()
         body.append(contentsOf: command)
         body.append("$db", .string(database))
-        if ["insert", "update"].contains(command.first?.name) {
+        let isWrite: Bool = ["insert", "update"].contains(command.first?.name)
+        if isWrite {
             for name in ["writeConcern", "bypassDocumentValidation"] {
                 if let field = invocation.arguments.body.field(name) { body.append(field) }
             }
@@ -33,7 +34,9 @@ struct DatabaseAccess: CollectionAccess {
         let inner = try Invocation(
             CommandRequest(body: body.finish()),
             connection: invocation.connection,
-            service: invocation.service
+            service: invocation.service,
+            // What cleans up must also run after the deadline.
+            outer: isWrite ? invocation.operation : nil
         )
         let reply = try await inner.command.run(inner)
         if let unconfirmed = inner.operation.writeConcernError { throw unconfirmed }

@@ -18,7 +18,7 @@ enum Distinct {
         let path = key.utf8.split(separator: UInt8(ascii: "."), omittingEmptySubsequences: false).map {
             String(decoding: $0, as: UTF8.self)
         }
-        var query = try query(invocation)
+        var query = try await invocation.parse { () throws(DocumentError) in try Self.query(invocation) }
         query.needsOrder = false
         let stream = QueryStream(query, on: source, invocation.operation)
         // Of equal values, such as 1 and 1.0, that of the lowest `_id` is kept, whatever the order of the scan.

@@ -24,17 +24,22 @@ enum Explain {
         let inner = try Invocation(
             CommandRequest(body: body.finish()),
             connection: invocation.connection,
-            service: invocation.service
+            service: invocation.service,
+            outer: invocation.operation
         )
         return try await describe(inner, verbosity: verbosity)
     }
 
     static func describe(_ invocation: Invocation, verbosity: String) async throws(DocumentError) -> Document {
-        let (statement, clock) = (try statement(of: invocation), invocation.service.clock)
+        let statement = try await invocation.parse { () throws(DocumentError) in try Self.statement(of: invocation) }
+        let clock = invocation.service.clock
         // Explaining a write only reads, and so also works on a CQL table.
         if statement != nil { try invocation.permissions?.require(.read, on: invocation.namespace()) }
-        let aggregate = invocation.arguments.owner == "aggregate" ? try Aggregate(invocation) : nil
-        let stream = if let aggregate { aggregate.input } else { try stream(of: invocation, statement: statement) }
+        let (aggregate, stream) = try await invocation.parse { () throws(DocumentError) in
+            let aggregate = invocation.arguments.owner == "aggregate" ? try Aggregate(invocation) : nil
+            let stream = if let aggregate { aggregate.input } else { try Self.stream(of: invocation, statement: statement) }
+            return (aggregate, stream)
+        }
         let later = aggregate?.observedStages() ?? []
         let (start, executes) = (clock.monotonicNanoseconds(), verbosity != "queryPlanner")
         var counts = Document()
@@ -119,7 +124,9 @@ enum Explain {
         while let batch = try await (output ?? stream).next(wanted: .max) {
             found += batch.count
             guard case .update(let update, _) = statement?.action else { continue }
-            for document in batch where try update.apply(to: document, matchedBy: stream.query.filter).isModified { changed += 1 }
+            changed += try await stream.query.context.compactMap(batch) {
+                try update.apply(to: $0, matchedBy: stream.query.filter).isModified ? () : nil
+            }.count
         }
         let returned: Value = invocation.arguments.owner == "findAndModify" ? .integer(found) : 0
         switch statement?.action {
@@ -137,7 +144,7 @@ enum Explain {
     private static func statement(of invocation: Invocation) throws(DocumentError) -> WriteStatement? {
         if invocation.arguments.owner == "findAndModify" { return try FindAndModify.statement(invocation) }
         guard ["update", "delete"].contains(invocation.arguments.owner) else { return nil }
-        let statements = try WriteCommands.statements(invocation)
+        let statements = try WriteCommands.statements(WriteCommands.statementDocuments(invocation)[...], invocation)
         guard statements.count == 1 else {
             throw DocumentError(.invalidLength, "explain takes one statement, got \(statements.count)")
         }

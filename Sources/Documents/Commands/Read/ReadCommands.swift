@@ -62,19 +62,20 @@ enum ReadCommands {
         let namespace = try invocation.namespace()
         let source = try invocation.service.catalog.source(namespace)
         if let read = PointRead(invocation, on: source) { return try await read.run(invocation.operation) }
-        let (arguments, query) = (invocation.arguments, try findQuery(invocation))
-        let found = QueryStream(query, on: source, invocation.operation)
-        var stream: any DocumentStream = found
-        if let projection = try query.projection(arguments.document("projection"), plan: { found.plan }) {
-            stream = ProjectedStream(found, projection.apply)
-        }
-        if try arguments.bool("returnKey") == true {
-            stream = ProjectedStream(found) { (document) throws(DocumentError) in
-                try found.plan?.indexKey(of: document) ?? Document()
+        let arguments = invocation.arguments
+        let cursor: Cursor = try await invocation.parse { () throws(DocumentError) in
+            let query = try findQuery(invocation)
+            let found = QueryStream(query, on: source, invocation.operation)
+            var stream: any DocumentStream = found
+            if let projection = try query.projection(arguments.document("projection"), plan: { found.plan }) {
+                stream = found.compactMap(in: query.context, projection.apply)
             }
+            if try arguments.bool("returnKey") == true {
+                stream = found.compactMap(in: query.context) { try found.plan?.indexKey(of: $0) ?? Document() }
+            }
+            if case .view(let view) = found.source { try view.check(find: arguments, context: query.context) }
+            return Cursor(stream, namespace: namespace.description, limit: query.limit ?? .max, invocation)
         }
-        if case .view(let view) = found.source { try view.check(find: arguments, context: query.context) }
-        let cursor = Cursor(stream, namespace: namespace.description, limit: query.limit ?? .max, invocation)
         cursor.timesOut = try arguments.bool("noCursorTimeout") != true
         let (batchSize, isSingleBatch) = try (arguments.count("batchSize"), arguments.bool("singleBatch") ?? false)
         return try await invocation.service.cursors.open(cursor, batchSize: batchSize, isSingleBatch: isSingleBatch)
@@ -128,7 +129,8 @@ enum ReadCommands {
 
     private static func count(_ invocation: Invocation) async throws(DocumentError) -> Document {
         let source = try invocation.service.catalog.source(try invocation.namespace())
-        let stream = QueryStream(try countQuery(invocation), on: source, invocation.operation)
+        let query: Query = try await invocation.parse { () throws(DocumentError) in try countQuery(invocation) }
+        let stream = QueryStream(query, on: source, invocation.operation)
         return ["n": .integer(try await stream.count(context: stream.query.context))]
     }
 }

@@ -12,7 +12,9 @@ struct BulkWrite {
         fields: WriteCommands.options.union(["ops", "nsInfo", "cursor", "errorsOnly", "let"]),
         isAdminOnly: true,
         isWrite: true
-    ) { (invocation) throws(DocumentError) in try await BulkWrite(invocation).run() }
+    ) { (invocation) throws(DocumentError) in
+        try await invocation.operation.run { () throws(DocumentError) in try BulkWrite(invocation) }.run()
+    }
 
     private static let updateFields = StatementParser.updateOptions.union(["update", "filter", "updateMods", "constants"])
     private static let deleteFields: Set<String> = ["delete", "filter", "multi", "hint", "collation"]
@@ -36,23 +38,28 @@ struct BulkWrite {
     private let parser: StatementParser
     private let isOrdered: Bool
     private var targets: [(namespace: Namespace, id: Value?)] = []
-    private var groups: [Group] = []
 
     private init(_ invocation: Invocation) throws(DocumentError) {
         self.invocation = invocation
         parser = try StatementParser(invocation)
         isOrdered = try invocation.arguments.bool("ordered") ?? true
         for document in try invocation.arguments.require("nsInfo", invocation.documents("nsInfo")) {
+            try charge(64)
             let entry = Arguments(document, of: "bulkWrite.nsInfo")
             try entry.allow(only: ["ns", "collectionUUID"])
             let namespace = try Namespace(entry.require("ns", entry.string("ns")))
             try namespace.checkCreatable()
             targets.append((namespace, entry.value("collectionUUID")))
         }
-        for (position, document) in try WriteCommands.batch("ops", invocation).enumerated() { try add(document, at: position) }
     }
 
-    private mutating func add(_ document: Document, at position: Int) throws(DocumentError) {
+    private func groups(of operations: ArraySlice<Document>) throws(DocumentError) -> [Group] {
+        var groups: [Group] = []
+        for position in operations.indices { try add(operations[position], at: position, to: &groups) }
+        return groups
+    }
+
+    private func add(_ document: Document, at position: Int, to groups: inout [Group]) throws(DocumentError) {
         let entry = Arguments(document, of: "bulkWrite.ops")
         let name = document.first?.name ?? ""
         guard let kind = Kind(rawValue: name) else {
@@ -94,12 +101,17 @@ struct BulkWrite {
         let batchSize = try cursorOptions.count("batchSize") ?? .max
         var totals = Totals()
         var results: [Document] = []
-        for group in groups {
-            for (offset, outcome) in try await run(group).enumerated() {
-                totals.add(outcome, group.kind)
-                if outcome.isFailure || !errorsOnly { results.append(Self.result(outcome, group.kind, at: group.start + offset)) }
+        try await invocation.run(WriteCommands.batch("ops", invocation), parse: groups) { (groups) throws(DocumentError) in
+            for group in groups {
+                for (offset, outcome) in try await run(group).enumerated() {
+                    totals.add(outcome, group.kind)
+                    if outcome.isFailure || !errorsOnly {
+                        results.append(Self.result(outcome, group.kind, at: group.start + offset))
+                    }
+                }
+                if isOrdered, totals.errors > 0 { return false }
             }
-            if isOrdered, totals.errors > 0 { break }
+            return true
         }
         let cursor = Cursor(ArrayStream(results), namespace: "admin.$cmd.bulkWrite", limit: results.count, invocation)
         var reply = DocumentBuilder()

@@ -19,7 +19,7 @@ enum FindAndModify {
 
     private static func run(_ invocation: Invocation) async throws(DocumentError) -> Document {
         let runner = StatementRunner(namespace: try invocation.namespace(), operation: invocation.operation)
-        let statement = try statement(invocation)
+        let statement = try await invocation.parse { () throws(DocumentError) in try Self.statement(invocation) }
         let result = try await runner.run([.success(statement)])[0].get()
         var reply = DocumentBuilder(capacity: 128 + (result.image?.size ?? 0))
         let summary = reply.begin("lastErrorObject")

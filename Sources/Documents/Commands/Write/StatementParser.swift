@@ -82,6 +82,8 @@ struct StatementParser {
     }
 
     func checkOptions(_ arguments: Arguments, isMulti: Bool) throws(DocumentError) {
+        try charge(256)
+        try allocate(1 << 10)
         _ = try arguments.document("collation")
         if let hint = arguments.body.field("hint"), hint.type != .string, hint.type != .document {
             throw DocumentError(.failedToParse, "\(arguments.owner).hint: expected a string or an object, got \(hint.type.name)")

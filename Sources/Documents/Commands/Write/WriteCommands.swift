@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import BSON
+internal import DocumentQuery
 
 /// `insert`, `update` and `delete`: batches of statements with an error for each.
 enum WriteCommands {
@@ -26,17 +27,35 @@ enum WriteCommands {
     }
 
     private static func modify(_ invocation: Invocation) async throws(DocumentError) -> Document {
-        reply(try await runner(invocation).run(try statements(invocation)), isUpdate: invocation.arguments.owner == "update")
+        var runner: StatementRunner = try runner(invocation)
+        let documents: [Document] = try statementDocuments(invocation)
+        var outcomes: [StatementRunner.Outcome] = []
+        try await invocation.run(documents, parse: { (part) throws(DocumentError) in try statements(part, invocation) }) {
+            (statements) throws(DocumentError) in
+            runner.firstPosition = outcomes.count
+            outcomes += try await runner.run(statements)
+            return !runner.isOrdered || !outcomes[runner.firstPosition...].contains(where: \.isFailure)
+        }
+        return try await invocation.operation.run { () throws(DocumentError) in
+            try charge(16 * outcomes.count)
+            return reply(outcomes, isUpdate: invocation.arguments.owner == "update")
+        }
     }
 
     /// The statements of an `update` or `delete`.
-    static func statements(_ invocation: Invocation) throws(DocumentError) -> [StatementParser.Parsed] {
+    static func statementDocuments(_ invocation: Invocation) throws(DocumentError) -> [Document] {
+        try batch(invocation.arguments.owner == "update" ? "updates" : "deletes", invocation)
+    }
+
+    static func statements(
+        _ documents: ArraySlice<Document>,
+        _ invocation: Invocation
+    ) throws(DocumentError) -> [StatementParser.Parsed] {
         let parser = try StatementParser(invocation)
         guard invocation.arguments.owner == "update" else {
-            return try batch("deletes", invocation).map { (document) throws(DocumentError) in try deleteStatement(document, parser)
-            }
+            return try documents.map { (document) throws(DocumentError) in try deleteStatement(document, parser) }
         }
-        return try batch("updates", invocation).map { (document) throws(DocumentError) in
+        return try documents.map { (document) throws(DocumentError) in
             let arguments = Arguments(document, of: "update.updates")
             try arguments.allow(only: updateFields)
             return try parser.updateStatement(arguments, names: .init(filter: "q", update: "u", constants: "c"))

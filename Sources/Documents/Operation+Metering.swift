@@ -1,0 +1,86 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import BSON
+internal import DocumentQuery
+internal import Environment
+
+extension Operation {
+    /// Runs a step that is nearly always short, and may be repeated: at once, or else off the shard.
+    @inline(__always)
+    func run<Output>(_ step: () throws(DocumentError) -> Output) async throws(DocumentError) -> Output {
+        if let output = try attempt(step) { return output }
+        return try await context.computeOffShard(step)
+    }
+
+    /// Resizes a reservation, after a wait if the budget is short.
+    func reserve(_ size: Int, in reservation: MemoryReservation) async throws(DocumentError) {
+        do { try await wait(for: reservation, size: size) } catch { throw DocumentError(wrapping: error) }
+    }
+}
+
+extension Invocation {
+    /// What is parsed from fewer bytes needs no reservation.
+    private static let freeSize: Int = 16 << 10
+    /// About how many bytes a filter and its plan take for each byte of the command.
+    private static let growth: Int = 12
+
+    /// Parses filters, updates or pipelines of the command, and keeps memory reserved for them as long as its operation lives.
+    ///
+    /// - Parameter size: the bytes to be parsed, if they are not those of the command's body.
+    @inline(__always)
+    func parse<Output>(size: Int? = nil, _ body: () throws(DocumentError) -> Output) async throws(DocumentError) -> Output {
+        let size: Int = size ?? arguments.body.size
+        if size <= Self.freeSize {
+            var held: Int = 0
+            let output: Output? = try operation.attempt { () throws(DocumentError) -> Output in
+                defer { held = Work.held }
+                return try body()
+            }
+            if let output, held <= Self.growth * Self.freeSize { return output }
+        }
+        return try await parseLarge(size: size, body)
+    }
+
+    /// The filter of a command that lists something; by default its field `filter`.
+    func listingFilter(_ source: Document? = nil) async throws(DocumentError) -> Filter {
+        let filter: Document? = source == nil ? try arguments.document("filter") : source
+        return try await parse { () throws(DocumentError) in try Filter(filter ?? Document(), context: operation.context) }
+    }
+
+    /// Parses and runs the statements of a write in parts, so that 100,000 of them are not in memory at once.
+    ///
+    /// All parts are parsed once before the first runs, since a statement of the wrong shape fails the whole command.
+    ///
+    /// - Parameter run: returns whether to go on.
+    @inline(__always)
+    func run<Parsed>(
+        _ statements: [Document],
+        parse body: (ArraySlice<Document>) throws(DocumentError) -> Parsed,
+        run: (Parsed) async throws(DocumentError) -> Bool
+    ) async throws(DocumentError) {
+        let partSize: Int = 4 * DocumentWriter.batchMax
+        for isCheck in statements.count > partSize ? [true, false] : [false] {
+            for start in stride(from: 0, to: statements.count, by: partSize) {
+                let part: ArraySlice<Document> = statements[start...].prefix(partSize)
+                let parsed: Parsed = try await parse(size: part.reduce(0) { $0 + $1.size }) { () throws(DocumentError) in
+                    try body(part)
+                }
+                if !isCheck, try await !run(parsed) { return }
+            }
+        }
+    }
+
+    private func parseLarge<Output>(size: Int, _ body: () throws(DocumentError) -> Output) async throws(DocumentError) -> Output {
+        let reservation: MemoryReservation = operation.planMemory
+        // The largest command leaves room for smaller ones.
+        try await operation.reserve(min(Self.growth * size, reservation.budget.limit(of: .plans) / 4 * 3), in: reservation)
+        let (output, held): (Output, Int) = try await operation.run { () throws(DocumentError) in
+            try charge(size / 2)
+            return (try body(), Work.held)
+        }
+        guard held <= reservation.size || reservation.resize(to: held) else {
+            throw DocumentError(reservation.budget.shortage(of: held, for: .plans))
+        }
+        return output
+    }
+}
