@@ -5,6 +5,7 @@ internal import Cluster
 internal import Environment
 internal import Model
 internal import Storage
+import Synchronization
 
 /// A read of rows by their whole keys (`StorageProxy.read`).
 struct KeyRead: Sendable {
@@ -13,12 +14,16 @@ struct KeyRead: Sendable {
     private static let rowsPerTurn = 1024
     /// How many rows' blocks are requested together when one row has to wait for the disk.
     static let prefetchCount = 32
+    /// Rows of fewer bytes do not count towards `bytesMax`.
+    private static let countedSizeMin: Int = 2 << 10
 
     let proxy: StorageProxy
     let keys: [[UInt8]]
     let table: TableSchema
     let level: Consistency
     let isDurable: Bool
+    /// Rows but the first fail with `largeRow` once they have this many bytes together.
+    let bytesMax: Int
 
     /// Reads the keys that one shard owns.
     ///
@@ -28,21 +33,60 @@ struct KeyRead: Sendable {
             return readLocally(indices[...], on: shard, batch)
         }
         batch.runConcurrently(indices[...], on: shard) { index, done in
-            let key = keys[index]
-            readReplicas(key, coordinator, on: shard) { result in
-                done(
-                    result.flatMap { answers in
-                        Result { () throws(StorageError) in try answers.withRow(key) { $0?.array } }.mapError { .storage($0) }
-                    }
-                )
+            guard !isCutOff(index, batch) else { return done(.failure(.largeRow(size: 0))) }
+            guard proxy.expectsLargeRows(in: table, on: shard) else { return read(index, coordinator, on: shard, batch, done) }
+            proxy.localSize(of: RowKey(table, keys[index]), on: shard) { size in
+                if let refusal = refusal(of: size, at: index, batch) { return done(.failure(refusal)) }
+                read(index, coordinator, on: shard, admitted: size, batch, done)
             }
         }
+    }
+
+    /// - Parameter admitted: the bytes of the row that have been admitted already.
+    private func read(
+        _ index: Int,
+        _ coordinator: Coordinator,
+        on shard: Shard,
+        admitted: Int = 0,
+        _ batch: ShardedBatch<Row>,
+        _ done: @escaping @Sendable (Row) -> Void
+    ) {
+        readReplicas(keys[index], coordinator, on: shard) { result in
+            done(
+                result.flatMap { answers in
+                    do throws(StorageError) {
+                        return try answers.withRow(keys[index]) { copy($0, at: index, admitted: admitted, batch) }
+                    } catch {
+                        return .failure(.storage(error))
+                    }
+                }
+            )
+        }
+    }
+
+    /// Whether the row would be refused whatever its size.
+    private func isCutOff(_ index: Int, _ batch: ShardedBatch<Row>) -> Bool {
+        index > 0 && batch.byteCount.load(ordering: .relaxed) > bytesMax
+    }
+
+    /// Counts a row; nil if it may be copied.
+    private func refusal(of size: Int, at index: Int, admitted: Int = 0, _ batch: ShardedBatch<Row>) -> ProxyError? {
+        guard size - admitted >= Self.countedSizeMin else { return nil }
+        guard batch.byteCount.add(size - admitted, ordering: .relaxed).newValue <= bytesMax || index == 0 else {
+            return .largeRow(size: size)
+        }
+        return proxy.refusal(ofRows: size)
+    }
+
+    private func copy(_ fragment: ByteView?, at index: Int, admitted: Int = 0, _ batch: ShardedBatch<Row>) -> Row {
+        if let refusal = refusal(of: fragment?.count ?? 0, at: index, admitted: admitted, batch) { return .failure(refusal) }
+        return .success(fragment?.array)
     }
 
     private func readLocally(_ indices: ArraySlice<Int>, on shard: Shard, _ batch: ShardedBatch<Row>) {
         let measured = shard.store.beginRead(of: shard.store.table(storageID: table.storageID))
         shard.store.read { () throws(StorageError) in
-            try readAvailable(indices.prefix(Self.rowsPerTurn), from: .shard(shard))
+            try readAvailable(indices.prefix(Self.rowsPerTurn), from: .shard(shard), batch)
         } done: { result in
             shard.store.endRead(measured)
             switch result {
@@ -50,9 +94,9 @@ struct KeyRead: Sendable {
             case .success(let rows):
                 let (read, rest) = (indices.prefix(rows.count), indices.dropFirst(rows.count))
                 if !rest.isEmpty { shard.executor.execute { readLocally(rest, on: shard, batch) } }
-                guard isDurable else { return batch.finish(read) { .success(rows[$0]) } }
+                guard isDurable else { return batch.finish(read) { rows[$0] } }
                 shard.store.whenDurable { error in
-                    batch.finish(read) { offset in error.map { .failure(.storage($0)) } ?? .success(rows[offset]) }
+                    batch.finish(read) { offset in error.map { .failure(.storage($0)) } ?? rows[offset] }
                 }
             }
         }
@@ -61,14 +105,23 @@ struct KeyRead: Sendable {
     /// Reads rows up to the first that fails or has to wait for the disk.
     ///
     /// Throws only if that is the first of all.
-    private func readAvailable(_ indices: ArraySlice<Int>, from lookup: RowLookup) throws(StorageError) -> [[UInt8]?] {
-        var rows: [[UInt8]?] = []
+    private func readAvailable(
+        _ indices: ArraySlice<Int>,
+        from lookup: RowLookup,
+        _ batch: ShardedBatch<Row>
+    ) throws(StorageError) -> [Row] {
+        var rows: [Row] = []
         for index in indices {
+            guard !isCutOff(index, batch) else {
+                rows.append(.failure(.largeRow(size: 0)))
+                continue
+            }
             do throws(StorageError) {
-                rows.append(try lookup.fragment(keys[index], of: table))
+                let length: Int = keys[index].withView { Key.partitionLength(of: $0) }
+                rows.append(try lookup.withRow(keys[index], partitionLength: length, of: table) { copy($0, at: index, batch) })
             } catch {
                 guard rows.isEmpty else { break }
-                for next in indices.dropFirst().prefix(Self.prefetchCount) { _ = try? lookup.fragment(keys[next], of: table) }
+                for next in indices.dropFirst().prefix(Self.prefetchCount) { _ = try? lookup.size(of: RowKey(table, keys[next])) }
                 throw error
             }
         }

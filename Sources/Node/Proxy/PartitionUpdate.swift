@@ -97,6 +97,8 @@ package struct CompareAndSet<Value: Sendable>: PartitionUpdate {
 
     package let partition: [UInt8]
     package let isDeletion: Bool
+    /// Asked before a large row is copied for `decide`.
+    package var gate: (any LargeRowGate)?
     private let rows: [RowKey]
     private let body: Decide
 
@@ -121,9 +123,13 @@ package struct CompareAndSet<Value: Sendable>: PartitionUpdate {
         fragments.reserveCapacity(rows.count)
         // A row may be ahead of the clock if another node wrote it before this one joined a cluster, or was left alone.
         var latest = timestamp - 1
+        var refused: Int?
         do throws(StorageError) {
-            for row in rows {
+            for row in rows where refused == nil {
                 try lookup.withRow(row.key, partitionLength: partition.count, of: row.table) { (fragment) throws(StorageError) in
+                    if let size = fragment?.count, size > StorageProxy.smallRowSizeMax, gate?.admits(rowsOf: size) == false {
+                        return refused = size
+                    }
                     fragments.append(fragment?.array)
                     if let fragment { latest = max(latest, try Self.latestTimestamp(in: fragment, of: row.table)) }
                 }
@@ -131,6 +137,7 @@ package struct CompareAndSet<Value: Sendable>: PartitionUpdate {
         } catch {
             throw .storage(error)
         }
+        if let refused { throw .largeRow(size: refused) }
         return body(fragments, min(latest, .max - 1) + 1)
     }
 

@@ -102,6 +102,15 @@ final class PaxosUpdate<Update: PartitionUpdate>: @unchecked Sendable {  // Owne
         } catch {
             return finish(.failure(error))
         }
+        guard proxy.expectsLargeRows(in: update.table, on: shard),
+            let row = rows.first(where: { $0.table.storageID == update.table.storageID })
+        else { return perform(rows) }
+        proxy.localSize(of: row, on: shard) { [self] size in
+            if let refusal = proxy.refusal(ofRows: size) { finish(.failure(update.failure(refusal))) } else { perform(rows) }
+        }
+    }
+
+    private func perform(_ rows: [RowKey]) {
         // Three rounds with a 16 MiB document need longer than those of any CQL statement.
         let timeout = coordinator.options.casTimeout * (update.table.collection == nil ? 1 : 5)
         let now = update.expiryTime ?? clock.secondsSinceEpoch()

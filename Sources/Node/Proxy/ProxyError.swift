@@ -22,6 +22,8 @@ package enum ProxyError: Error, Sendable, CustomStringConvertible {
     case staleSchema
     /// The table was dropped or truncated during a scan.
     case tableDropped
+    /// The `LargeRowGate` has not admitted rows of this many bytes.
+    case largeRow(size: Int)
 
     /// The classes of failure that a client is told apart.
     package enum Kind: Sendable {
@@ -40,7 +42,7 @@ package enum ProxyError: Error, Sendable, CustomStringConvertible {
 
     package var kind: Kind {
         switch self {
-        case .overloaded: .overloaded
+        case .overloaded, .largeRow: .overloaded
         case .staleSchema: .staleSchema
         case .tableDropped, .write(.unknownTable): .tableDropped
         case .write(.closed), .write(.drained), .write(.commitLog(.closed)): .shuttingDown
@@ -70,6 +72,7 @@ package enum ProxyError: Error, Sendable, CustomStringConvertible {
         case .storage(let error): error.description
         case .write(let error): error.description
         case .overloaded(let text): text
+        case .largeRow(let size): "this node has no memory free for a row of \(size) bytes; try again"
         case .staleSchema: "an index was added to the table while the write was under way; nothing was written, try again"
         case .tableDropped: "the table was dropped or truncated during the read"
         case .replicaRead(.malformed(let id, let error)): "the answer of node \(id) cannot be decoded: \(error)"

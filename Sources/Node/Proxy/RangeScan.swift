@@ -88,6 +88,8 @@ final class RangeScan: @unchecked Sendable {  // Owner: the shard's executor.
     private var byteCount = 0
     private var examinedBytes = 0
     private var work = 0
+    /// Set if the gate has refused the first row of the page.
+    private var refusal: ProxyError?
 
     init(
         _ request: ScanRequest,
@@ -108,6 +110,7 @@ final class RangeScan: @unchecked Sendable {  // Owner: the shard's executor.
         let shard = proxy.node.shard(of: token)
         shard.executor.yield { [self] in
             guard let coordinator = proxy.coordinator(of: request.table.keyspace, on: shard) else { return readLocally(shard) }
+            if let refusal = proxy.refusal(ofScanning: request.table, on: shard) { return completion(.failure(refusal)) }
             guard !request.program.isEmpty else { return readReplicas(coordinator, on: shard) }
             CoordinatedFold(scan: request, now: now, proxy: proxy, coordinator: coordinator, owner: shard).start { [self] outcome in
                 if case .page(let folded) = outcome { return completion(.success(folded)) }
@@ -136,6 +139,7 @@ final class RangeScan: @unchecked Sendable {  // Owner: the shard's executor.
             }
         } done: { [self] result in
             shard.store.endRead(measured)
+            if let refusal { return completion(.failure(refusal)) }
             guard request.durable, case .success = result else { return completion(result.map { page }) }
             shard.store.whenDurable { [self] error in completion(error.map { .failure(.storage($0)) } ?? .success(page)) }
         }
@@ -169,7 +173,7 @@ final class RangeScan: @unchecked Sendable {  // Owner: the shard's executor.
                 upTo: end,
                 nil
             )
-            return .success(page)
+            return refusal.map { .failure($0) } ?? .success(page)
         } catch {
             return .failure(.storage(error))
         }
@@ -186,6 +190,10 @@ final class RangeScan: @unchecked Sendable {  // Owner: the shard's executor.
         let sink = request.sink
         do throws(StorageError) {
             while try cursor.next() {
+                if let refused = proxy.refusal(ofRows: cursor.value.count) {
+                    if page.examinedCount == 0 { refusal = refused }
+                    return resume(at: cursor.key.array)
+                }
                 page.examinedCount += 1
                 examinedBytes += cursor.value.count
                 if let sink {

@@ -34,9 +34,9 @@ package enum RowLookup {
         }
     }
 
-    /// A copy of a row's merged fragment.
-    func fragment(_ key: [UInt8], of table: TableSchema) throws(StorageError) -> [UInt8]? {
-        try withRow(key, partitionLength: key.withView { Key.partitionLength(of: $0) }, of: table) { $0?.array }
+    /// The bytes of a row's merged fragment.
+    func size(of row: RowKey) throws(StorageError) -> Int {
+        try withRow(row.key, partitionLength: row.key.withView { Key.partitionLength(of: $0) }, of: row.table) { $0?.count ?? 0 }
     }
 }
 

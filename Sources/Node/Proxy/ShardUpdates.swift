@@ -147,7 +147,7 @@ final class ShardUpdates<Update: PartitionUpdate>: Sendable {
     /// Touches the rows of some updates, so that their blocks are read from the disk together.
     private func prefetch(_ indices: ArraySlice<Int>) {
         for index in indices {
-            for row in (try? updates[index].rowKeys()) ?? [] { _ = try? RowLookup.shard(shard).fragment(row.key, of: row.table) }
+            for row in (try? updates[index].rowKeys()) ?? [] { _ = try? RowLookup.shard(shard).size(of: row) }
         }
     }
 

@@ -12,6 +12,8 @@ final class ShardedBatch<Output: Sendable>: Sendable {
     /// Their messages and log syncs are shared.
     private static var concurrencyMax: Int { 128 }
 
+    /// The bytes of the results so far, for requests that limit them.
+    let byteCount: Atomic<Int> = Atomic(0)
     private let count: Int
     private let state: Mutex<(outputs: [Output?], missing: Int)>
     private let completion: @Sendable ([Output]) -> Void

@@ -16,6 +16,8 @@ package struct StorageProxy: Sendable {
     ///
     /// The coordinator's own timeouts apply too.
     package var deadline: UInt64 = .max
+    /// Asked before reads and scans copy large rows, and before an update asks replicas for one.
+    package var gate: (any LargeRowGate)?
 
     /// A timeout in nanoseconds, shortened so that it ends just after the deadline.
     func limit(_ timeout: UInt64) -> UInt64 {
@@ -39,15 +41,20 @@ package struct StorageProxy: Sendable {
     /// - Parameters:
     ///   - level: `serial` and `localSerial` also finish pending compare-and-set writes to the same table.
     ///   - durable: on a lone node, waits until what was read is durable. A serial read always does.
+    ///   - bytesMax: the result ends early, after one row at least, where the rows would take much more than this.
     package func read(
         _ keys: [[UInt8]],
         of table: TableSchema,
         at level: Consistency,
         durable: Bool = false,
+        bytesMax: Int = .max,
         completion: @escaping @Sendable (Result<[[UInt8]?], ProxyError>) -> Void
     ) {
-        let read = KeyRead(proxy: self, keys: keys, table: table, level: level, isDurable: durable || level.isSerial)
+        let isDurable: Bool = durable || level.isSerial
+        let read = KeyRead(proxy: self, keys: keys, table: table, level: level, isDurable: isDurable, bytesMax: bytesMax)
         let batch = ShardedBatch<Result<[UInt8]?, ProxyError>>(count: keys.count) { rows in
+            let end: Int? = rows.dropFirst().firstIndex { if case .failure(.largeRow) = $0 { true } else { false } }
+            let rows: ArraySlice<KeyRead.Row> = rows[..<(end ?? rows.count)]
             completion(Result { () throws(ProxyError) in try rows.map { (row) throws(ProxyError) in try row.get() } })
         }
         batch.start(on: node, keyAt: { keys[$0] }, read.start)
@@ -111,10 +118,11 @@ extension StorageProxy {
         _ keys: [[UInt8]],
         of table: TableSchema,
         at level: Consistency,
-        durable: Bool = false
+        durable: Bool = false,
+        bytesMax: Int = .max
     ) async throws(ProxyError) -> [[UInt8]?] {
         let result: Result<[[UInt8]?], ProxyError> = await withUnsafeContinuation { continuation in
-            read(keys, of: table, at: level, durable: durable) { continuation.resume(returning: $0) }
+            read(keys, of: table, at: level, durable: durable, bytesMax: bytesMax) { continuation.resume(returning: $0) }
         }
         return try result.get()
     }

@@ -17,6 +17,7 @@ extension NodeOptions {
         if let memory {
             store.postingMemory = min(store.postingMemory, max(1 << 20, memory / 32 / shardCount))
             store.compactionMemory = memory / 16 / shardCount
+            store.largeBlockSlots = LargeBlockSlots(count: max(1, memory / (512 << 20)))
         }
         store.memtableSpace = max((configuration.memtableSpace ?? 256 << 20) / shardCount, 1 << 20)
         store.unflushedSpaceMax = store.memtableSpace * 3

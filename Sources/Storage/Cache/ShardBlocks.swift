@@ -43,6 +43,15 @@ package final class ShardBlocks: BlockSource {
     private(set) var scratch = ByteWriter(capacity: 32_768)
     private static let scratchSizeMax = 1 << 20
 
+    /// Whether large blocks are read elsewhere even if the system has them in memory, and only for reads that have a slot.
+    private let defersLargeBlocks: Bool
+    private var isReading: Bool = false
+    /// Whether the read has met a large block that it lacks. It gets one at a time, so it cannot prefetch many.
+    private(set) var wantsLargeBlock: Bool = false
+    /// The last keys of large blocks that were read lately.
+    private var lastKeys: [Place: [UInt8]] = [:]
+    private static let lastKeysMax: Int = 256
+
     /// Where a block is stored.
     struct Place: Hashable {
         let file: UInt64
@@ -56,7 +65,11 @@ package final class ShardBlocks: BlockSource {
     }
 
     /// A read that waits for blocks, and those that have come since it last got on.
-    final class WaitingRead {
+    final class WaitingRead: @unchecked Sendable {  // Owner: the shard's executor.
+        /// Whether it has one of `LargeBlockSlots.reads`.
+        fileprivate(set) var hasSlot: Bool = false
+        /// The large block that has come last, until the read has asked for it again.
+        fileprivate var unused: Place?
         fileprivate var arrived: [Place: Result<Block, StorageError>] = [:]
         fileprivate var outstanding = 0
         /// Since when it waits, in nanoseconds of the monotonic clock.
@@ -67,9 +80,21 @@ package final class ShardBlocks: BlockSource {
             self.start = start
             self.resume = resume
         }
+
+        /// Makes it wait for `takeSlot` too.
+        func expectSlot() { outstanding += 1 }
+
+        func takeSlot() {
+            hasSlot = true
+            outstanding -= 1
+            if outstanding == 0 { resume(self) }
+        }
     }
 
-    package init(cache: BlockCache) { self.cache = cache }
+    package init(cache: BlockCache, defersLargeBlocks: Bool = false) {
+        self.cache = cache
+        self.defersLargeBlocks = defersLargeBlocks
+    }
 
     package func block(
         _ handle: BlockHandle,
@@ -140,15 +165,45 @@ package final class ShardBlocks: BlockSource {
         _ reader: SSTableReader
     ) throws(StorageError) -> Block {
         let place = Place(file: reader.fileNumber, offset: handle.offset)
-        if let arrived = current?.arrived[place] { return try arrived.get() }
+        if let arrived = current?.arrived[place] {
+            if current?.unused == place { current?.unused = nil }
+            return try arrived.get()
+        }
+        let sizeMax: Int = defersLargeBlocks && isReading ? LargeBlockSlots.blockSizeMin : .max
         cache.expect(handle, fileNumber: reader.fileNumber)
-        if let block = try reader.readBlockIfCached(handle, scratch: &scratch, reusing: cache.takeSpare()) {
+        if let block = try reader.readBlockIfCached(handle, scratch: &scratch, reusing: cache.takeSpare(), sizeMax: sizeMax) {
             readAtOnceCount += 1
             cache.offer(block, handle, fileNumber: reader.fileNumber)
             return block
         }
+        if likelySize(ofUnread: handle, reader) > sizeMax {
+            defer { wantsLargeBlock = true }
+            guard current?.hasSlot == true, !wantsLargeBlock else { throw .wouldBlock }
+        }
         wanted.append(BlockRun(reader: reader, handles: [handle]))
         throw .wouldBlock
+    }
+
+    /// The decompressed size of the block that `readBlockIfCached` has just declined; an estimate unless `scratch` has it.
+    private func likelySize(ofUnread handle: BlockHandle, _ reader: SSTableReader) -> Int {
+        guard scratch.count != handle.storedCount else { return StoredBlock.statedCount(scratch.view) }
+        let ratio: Int = reader.statistics.uncompressedCount / max(reader.statistics.storedCount, 1)
+        return handle.storedCount * min(max(ratio, 1), 1 << 16)
+    }
+
+    package func isBelow(_ key: ByteView, block handle: BlockHandle, of reader: SSTableReader) -> Bool {
+        let place = Place(file: reader.fileNumber, offset: handle.offset)
+        guard !lastKeys.isEmpty, lastKeys[place]?.withView({ $0.compare(key) < 0 }) == true else { return false }
+        if current?.unused == place { current?.arrived[place] = nil }
+        return true
+    }
+
+    private func noteLastKey(of block: Block, at place: Place) {
+        let cursor: BlockCursor = BlockCursor()
+        cursor.block = block
+        guard cursor.attach(), cursor.seekToLast() else { return }
+        if lastKeys.count >= Self.lastKeysMax { lastKeys.removeAll() }
+        lastKeys[place] = withExtendedLifetime(cursor) { cursor.key.array }
     }
 
     package func readAhead(_ handles: [BlockHandle], of reader: SSTableReader) {
@@ -204,6 +259,7 @@ package final class ShardBlocks: BlockSource {
     func begin(_ read: WaitingRead?) {
         if read != nil { hitCountBefore = cache.hitCount }
         current = read
+        (isReading, wantsLargeBlock) = (true, false)
         beginsAnew = false
         wanted.removeAll(keepingCapacity: true)
     }
@@ -212,7 +268,8 @@ package final class ShardBlocks: BlockSource {
     func end() -> Bool {
         if current != nil { repeatedHitCount += cache.hitCount - hitCountBefore }
         current = nil
-        return !wanted.isEmpty || beginsAnew
+        isReading = false
+        return !wanted.isEmpty || beginsAnew || wantsLargeBlock
     }
 
     /// Lets go of what was kept for the read that is running: it has got on, and won't come back to
@@ -251,11 +308,15 @@ package final class ShardBlocks: BlockSource {
         for (handle, result) in zip(run.handles, results) {
             readElsewhereCount += 1
             let place = Place(file: run.reader.fileNumber, offset: handle.offset)
+            var isLarge: Bool = false
             if case .success(let block) = result {
                 cache.insert(block, handle, fileNumber: place.file)
+                isLarge = block.count > LargeBlockSlots.blockSizeMin
+                if isLarge { noteLastKey(of: block, at: place) }
             }
             for read in inFlight.removeValue(forKey: place) ?? [] {
                 read.arrived[place] = result
+                if isLarge { read.unused = place }
                 read.outstanding -= 1
                 if read.outstanding == 0 { ready.append(read) }
             }

@@ -43,6 +43,8 @@ package final class Memtable: @unchecked Sendable {  // Owner: the shard; read-o
 
     /// Whether it was set aside to be flushed, and so may be read by two threads.
     var isRotated = false
+    /// The bytes of the largest row that was written at once.
+    private(set) var largestWriteSize: Int = 0
     /// How many partition deletions it holds.
     package private(set) var partitionDeletionCount = 0
     /// The smallest write timestamps in it.
@@ -141,6 +143,7 @@ package final class Memtable: @unchecked Sendable {  // Owner: the shard; read-o
             apply(range)
             return true
         }
+        largestWriteSize = max(largestWriteSize, value.count)
         let plain = PlainRow(value)
         if let plain { minTimestamps.note(plain.timestamp) } else { try minTimestamps.note(allOf: value) }
         try postings?.add(key: key, value: value)

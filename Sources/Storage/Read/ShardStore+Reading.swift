@@ -34,11 +34,31 @@ extension ShardStore {
     private func attempt(_ read: ShardBlocks.WaitingRead?, _ step: @escaping () -> Bool) {
         repeat {
             blocks.begin(read)
-            if step() { return }
+            if step() { return read?.hasSlot == true ? releaseSlot() : () }
         } while blocks.beginsAnew
         let read = read
             ?? ShardBlocks.WaitingRead(since: environment.clock.monotonicNanoseconds()) { [self] in attempt($0, step) }
+        if blocks.wantsLargeBlock, !read.hasSlot { acquireSlot(for: read) }
         for run in blocks.enlist(read) { load(run) }
+    }
+
+    private func acquireSlot(for read: ShardBlocks.WaitingRead) {
+        backgroundJobs += 1
+        read.expectSlot()
+        options.largeBlockSlots?.reads.acquire { [self] in
+            executor.execute { [self] in
+                read.takeSlot()
+                finishBackgroundJob()
+            }
+        }
+    }
+
+    /// Frees the large blocks and merged rows that tables keep from their last read, and lets the next read have such blocks.
+    private func releaseSlot() {
+        executor.execute { [self] in
+            for table in tables.values { table.releaseLastRead() }
+            options.largeBlockSlots?.reads.release()
+        }
     }
 
     private func load(_ run: ShardBlocks.BlockRun) {

@@ -231,6 +231,11 @@ extension TableStore {
     /// without reads.
     func giveBackIdle() {
         active?.giveBackIdle()
+        releaseLastRead()
+    }
+
+    /// Frees what the last read has looked at. Call it in a turn without reads.
+    func releaseLastRead() {
         releaseHeld()
         merged.removeAll(keepingAtMost: TableStore.mergedSizeMax)
         spare.removeAll(keepingAtMost: TableStore.mergedSizeMax)

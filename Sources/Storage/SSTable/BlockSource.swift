@@ -43,6 +43,9 @@ package protocol BlockSource: AnyObject {
     ///
     /// - Returns: whether it does; then the read ends with `.wouldBlock`.
     func beginAnew() -> Bool
+
+    /// Whether the source knows that all keys of a data block are below `key`, so that a seek need not load the block.
+    func isBelow(_ key: ByteView, block handle: BlockHandle, of reader: SSTableReader) -> Bool
 }
 
 extension BlockSource {
@@ -67,6 +70,8 @@ extension BlockSource {
     package func readAhead(_ handles: [BlockHandle], of reader: SSTableReader) {}
 
     package func beginAnew() -> Bool { false }
+
+    package func isBelow(_ key: ByteView, block handle: BlockHandle, of reader: SSTableReader) -> Bool { false }
 }
 
 /// Reads each block from the file and keeps none: for tests and tools.

@@ -266,6 +266,11 @@ package final class SSTableCursor {
             }
         }
         block = try indexEntry()
+        // A scan of large rows resumes just behind one, in each of its files.
+        if block.entryCount == 1, orFirst, index.valueOfNext != nil, source.isBelow(target, block: block.handle, of: reader) {
+            guard index.next() else { throw malformed(indexHandle, "an index block") }
+            block = try indexEntry()
+        }
     }
 
     /// Moves to the first entry whose key is not below `target`, from the data block in which it belongs.

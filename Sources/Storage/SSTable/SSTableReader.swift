@@ -275,21 +275,24 @@ package final class SSTableReader: Sendable {
         return try decode(scratch.view, at: handle.offset)
     }
 
-    /// As `readBlock`, but only if the system has the block in memory; else nil.
+    /// As `readBlock`, but only if the system has the block in memory and it has at most `sizeMax` bytes; else nil.
     func readBlockIfCached(
         _ handle: BlockHandle,
         scratch: inout ByteWriter,
-        reusing memory: consuming Block.Memory?
+        reusing memory: consuming Block.Memory?,
+        sizeMax: Int = .max
     ) throws(StorageError) -> Block? {
         guard contains(handle) else { return try readBlock(handle, scratch: &scratch) }
         scratch.removeAll()
+        guard handle.storedCount <= sizeMax else { return nil }
         let isCached = try StoredBlock.readIfCached(
             file,
             at: handle.offset,
             count: handle.storedCount,
             into: &scratch
         )
-        return isCached ? try decode(scratch.view, at: handle.offset, reusing: memory) : nil
+        guard isCached, StoredBlock.statedCount(scratch.view) <= sizeMax else { return nil }
+        return try decode(scratch.view, at: handle.offset, reusing: memory)
     }
 
     /// Appends exactly `count` bytes of the file to `writer`.

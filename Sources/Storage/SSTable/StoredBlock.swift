@@ -165,6 +165,11 @@ enum StoredBlock {
         )
     }
 
+    /// The size of a stored block's content according to its trailer, which has not been checked.
+    static func statedCount(_ view: ByteView) -> Int {
+        Int(view.loadLittleEndian(view.count - SSTableFormat.trailerCount + 1, as: UInt32.self))
+    }
+
     /// Checks and decompresses the stored block `view` that stands at `offset` of the file.
     ///
     /// - Parameters:
@@ -190,7 +195,7 @@ enum StoredBlock {
                 )
             )
         }
-        let count = Int(view.loadLittleEndian(payload.count + 1, as: UInt32.self))
+        let count = statedCount(view)
         guard count <= countMax(payload.count, codec) else {
             throw corruption(view, offset, path, "a block of at most 1 GiB", "a stated size of \(count) bytes")
         }

@@ -32,6 +32,15 @@ final class JobSlots: Sendable {
         if isFree { start() }
     }
 
+    /// Takes a slot if one is free now.
+    func tryAcquire() -> Bool {
+        state.withLock { state in
+            guard state.freeCount > 0 else { return false }
+            state.freeCount -= 1
+            return true
+        }
+    }
+
     func release() {
         let next: Start? = state.withLock { state in
             guard let next = state.waiting.first else {

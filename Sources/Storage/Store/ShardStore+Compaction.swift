@@ -331,10 +331,16 @@ extension ShardStore {
         compactions.append(compaction)
         table.compactionJobs.append(job)
         let outcome = CompactionOutcome(choice: choice, inputSize: size, done: done)
-        runInSteps(task.kind) { [self] in
-            if step(compaction, table, outcome) { return nil }
-            files.tasks.advance(task.id, to: compaction.job.mergedSize, written: compaction.job.writtenSize)
-            return compaction.job.takeReadCount()
+        let blockSize: Int = choice.reason == .expired ? 0 : plan.inputs.map(\.reader.statistics.meanBlockSize).max() ?? 0
+        whenMayCompact(compaction, blockSize: blockSize) { [self] slots in
+            runInSteps(task.kind) { [self] in
+                if step(compaction, table, outcome) {
+                    slots?.release()
+                    return nil
+                }
+                files.tasks.advance(task.id, to: compaction.job.mergedSize, written: compaction.job.writtenSize)
+                return compaction.job.takeReadCount()
+            }
         }
     }
 

@@ -96,7 +96,10 @@ package final class ShardStore: @unchecked Sendable {  // Owner: the shard's exe
         pacing = BackgroundPacing(compactionThroughput: options.compactionThroughput)
         admission = WriteAdmission(shard: index)
         published = admission
-        self.blocks = ShardBlocks(cache: BlockCache(capacity: options.blockCacheSize))
+        self.blocks = ShardBlocks(
+            cache: BlockCache(capacity: options.blockCacheSize),
+            defersLargeBlocks: options.largeBlockSlots != nil
+        )
         let reading = environment.reading
         blocks.cache.onFilledPage = { page in reading.execute { LargePage.gather(page) } }
     }

@@ -29,6 +29,8 @@ package struct StoreOptions: Sendable {
     package var concurrentCompactions = 2
     /// The memory for the input blocks of one automatic compaction, which merges fewer files at once if their rows are large.
     package var compactionMemory: Int = .max
+    /// Nil for no limit; reads then decompress large blocks on the shard.
+    package var largeBlockSlots: LargeBlockSlots?
     /// Seconds between two looks for SSTables that have expired or are full of old deletions.
     package var maintenanceInterval: UInt64 = 60
 

@@ -15,6 +15,7 @@ struct LocalIndexScan: Sendable {
     /// In seconds since 1970.
     let now: Int64
     var isDurable = false
+    var gate: (any LargeRowGate)?
 
     /// Starts the read.
     ///
@@ -42,6 +43,12 @@ struct LocalIndexScan: Sendable {
             }
         } done: { outcome in
             store.endRead(measured)
+            // Every shard's page may have such a row, and they wait for each other.
+            if let gate, case .success(.page(let page)) = outcome, let size = page.rows.lazy.map(\.byteCount).max(),
+                size > StorageProxy.smallRowSizeMax, !gate.admits(rowsOf: size)
+            {
+                return done(.failure(.largeRow(size: size)))
+            }
             guard isDurable, case .success = outcome else { return done(outcome) }
             store.whenDurable { error in done(error.map { .failure(.storage($0)) } ?? outcome) }
         }

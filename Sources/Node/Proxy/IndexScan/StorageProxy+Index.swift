@@ -22,9 +22,10 @@ extension StorageProxy {
         owner.run { shard in
             guard let coordinator = coordinator(of: table.keyspace, on: shard) else {
                 let now = node.environment.clock.secondsSinceEpoch()
-                let local = LocalIndexScan(scan: scan, storageID: table.storageID, now: now, isDurable: durable)
+                let local = LocalIndexScan(scan: scan, storageID: table.storageID, now: now, isDurable: durable, gate: gate)
                 return local.start(on: node, completion: completion)
             }
+            if let refusal = refusal(ofScanning: table, on: shard) { return completion(.failure(refusal)) }
             ReplicaIndexScan(scan, of: table, at: level, self, coordinator, owner: shard, completion: completion).start()
         }
     }
