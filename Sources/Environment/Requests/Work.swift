@@ -18,7 +18,8 @@ package enum Work {
 
     /// One run of a computation, on the stack of its thread.
     struct Scope {
-        let request: any MeteredRequest
+        /// Nil within `limit`.
+        let request: (any MeteredRequest)?
         /// Nil on a shard.
         let reservation: MemoryReservation?
         /// When its time on a shard ends; 0 before the first check.
@@ -57,7 +58,7 @@ package enum Work {
     /// Counting too much costs only a look at the clock.
     package static func charge(_ units: Int) -> Bool {
         guard let scope = current else { return true }
-        scope.pointee.credit -= min(units, stepMax + 1)
+        scope.pointee.credit -= min(units, 1 << 40)
         return scope.pointee.credit >= 0 || check(&scope.pointee, units: units)
     }
 
@@ -72,7 +73,7 @@ package enum Work {
     package static func hold(_ size: Int) -> Bool {
         guard let scope = current else { return true }
         scope.pointee.held = size
-        guard size > freeSize else { return true }
+        guard size > freeSize, scope.pointee.request != nil else { return true }
         guard let reservation = scope.pointee.reservation else { return end(&scope.pointee, .tooCostly) }
         let needed: Int = size - freeSize
         return needed <= reservation.size || reservation.resize(to: min(needed, .max - freeSize) + freeSize)
@@ -87,13 +88,23 @@ package enum Work {
         return try body()
     }
 
+    /// Runs a computation that can neither yield nor leave its shard; nil if it charges more than `units`.
+    package static func limit<Output, Failure>(to units: Int, _ body: () throws(Failure) -> Output) throws(Failure) -> Output? {
+        guard !isMetered else { return try body() }
+        var scope: Scope = Scope(request: nil, reservation: nil, credit: units)
+        var result: Result<Output, Failure>?
+        run(&scope) { result = Result { () throws(Failure) in try body() } }
+        return scope.stop == nil ? try result?.get() : nil
+    }
+
     private static func check(_ scope: inout Scope, units: Int) -> Bool {
         guard scope.stop == nil else { return false }
+        guard let request = scope.request else { return end(&scope, .tooCostly) }
         if scope.reservation == nil {
-            let now: UInt64 = scope.request.pool.clock.monotonicNanoseconds()
-            if scope.end == 0 { scope.end = now + slice - min(UInt64(scope.request.addShardTime(0)), slice) }
+            let now: UInt64 = request.pool.clock.monotonicNanoseconds()
+            if scope.end == 0 { scope.end = now + slice - min(UInt64(request.addShardTime(0)), slice) }
             guard units <= stepMax, now < scope.end else { return end(&scope, .tooCostly) }
-        } else if (try? scope.request.checkDeadline()) == nil {
+        } else if (try? request.checkDeadline()) == nil {
             return end(&scope, .deadline)
         }
         scope.credit = checkInterval
