@@ -17,6 +17,8 @@ package struct WireMessage: Sendable {
     ///
     /// It bounds the work of looking for duplicate names.
     private static let sequencesMax = 8
+    /// More than any command takes. A list of the smallest documents needs five times their bytes.
+    private static let sequenceLengthMax: Int = 200_000
 
     /// Decodes one whole message.
     ///
@@ -111,6 +113,7 @@ package struct WireMessage: Sendable {
             guard !sequences.contains(where: { $0.name == name }) else {
                 throw DocumentError(40431, "an OP_MSG has two document sequences named '\(name.prefix(100))'")
             }
+            try checkLength(ofSequence: documents)
             sequences.append((name, try Document.sequence(validating: documents)))
         }
         guard let body else { throw DocumentError(40587, "an OP_MSG has no body section") }
@@ -118,6 +121,14 @@ package struct WireMessage: Sendable {
             throw DocumentError(40433, "'\(twice.name.prefix(100))' is both a field of the body and a document sequence")
         }
         return CommandRequest(body: body, sequences: sequences)
+    }
+
+    private static func checkLength(ofSequence documents: ByteView) throws(DocumentError) {
+        guard documents.count > 5 * sequenceLengthMax else { return }
+        var (rest, count): (ByteView, Int) = (documents, 0)
+        while !rest.isEmpty { (rest, count) = (rest.dropFirst(try Validator.lengthPrefixed(rest).count), count + 1) }
+        guard count > sequenceLengthMax else { return }
+        throw DocumentError(.invalidLength, "a document sequence has \(count) documents; a write batch has at most 100000")
     }
 
     /// The command of an OP_QUERY, as an OP_MSG would carry it.

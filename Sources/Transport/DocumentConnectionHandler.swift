@@ -20,6 +20,8 @@ final class DocumentConnectionHandler: ChannelDuplexHandler, ServedConnection, @
     ///
     /// Heartbeats never wait.
     private static let shortMax = 64 << 10
+    /// While replies take all their memory, a client that reads none of its own for this long is disconnected.
+    private static let stallTimeoutWhenFull: TimeAmount = .seconds(3)
 
     let id: UInt64
     let eventLoop: any EventLoop
@@ -29,6 +31,8 @@ final class DocumentConnectionHandler: ChannelDuplexHandler, ServedConnection, @
     private let registry: ConnectionRegistry<DocumentConnectionHandler>
     private let notices: RareNotices
     private let answerSpace: AnswerSpace
+    private let largeMessages: LargeMessageSpace
+    private let coding: (any Environment::Executor)?
     private let stallTimeout: TimeAmount
 
     /// Nil once the connection is closed.
@@ -38,6 +42,10 @@ final class DocumentConnectionHandler: ChannelDuplexHandler, ServedConnection, @
     private var input: ByteBuffer?
     /// The size of the message that is arriving or running, for which room has been taken.
     private var admitted: MessageSize?
+    /// What it has of `largeMessages`.
+    private var largeSize: Int = 0
+    /// The bytes of its unsent replies that count in `answerSpace`.
+    private var countedReplySize: Int = 0
     private var running: (task: Task<Void, Never>, expectsReply: Bool)?
     /// The reply of the running command, while it waits for the shard's `ConnectionBatch`.
     private var due: (request: Envelope, reply: Document)?
@@ -59,7 +67,8 @@ final class DocumentConnectionHandler: ChannelDuplexHandler, ServedConnection, @
         _ client: AcceptedClient,
         handler: any DocumentRequestHandler,
         listener: ClientListener<DocumentConnectionHandler>,
-        settings: DocumentServerSettings
+        settings: DocumentServerSettings,
+        _ largeMessages: LargeMessageSpace
     ) {
         id = client.id
         executor = listener.loops.executors[client.shard]
@@ -68,6 +77,8 @@ final class DocumentConnectionHandler: ChannelDuplexHandler, ServedConnection, @
         registry = listener.registry(client.shard)
         notices = listener.notices
         answerSpace = settings.answerSpace
+        self.largeMessages = largeMessages
+        coding = settings.coding
         stallTimeout = .nanoseconds(Int64(clamping: settings.stallTimeout))
     }
 
@@ -83,7 +94,10 @@ final class DocumentConnectionHandler: ChannelDuplexHandler, ServedConnection, @
         self.context = nil
         socket = nil
         stallTimer?.cancel()
-        if isInLine { registry.requestSpace.leave(self) }
+        if isInLine {
+            registry.requestSpace.leave(self)
+            largeMessages.leave(id, givingBack: 0)
+        }
         cancelAbandonedCommand()
         if running == nil { release() }
     }
@@ -120,29 +134,35 @@ final class DocumentConnectionHandler: ChannelDuplexHandler, ServedConnection, @
 
     /// Starts the next command if it has arrived and may start; closes if no other can come.
     private func advance() {
-        while context != nil, running == nil, isWritable, !isInLine, !isDraining {
+        while context != nil, running == nil, mayStart, !isDraining {
             if let (envelope, request) = successor.take(), !isInputClosed {
                 run(.success(request), in: envelope)
                 break
             }
             do throws(WireError) {
-                guard let message = try nextMessage() else { break }
-                try start(message)
+                guard let bytes = try nextMessage() else { break }
+                if largeSize > 0, let coding { start(decoding: bytes, on: coding) } else { try start(bytes.decoded()) }
             } catch {
-                notices.tell("A document client was disconnected: \(error)")
-                isDraining = true
+                disconnect(error)
             }
         }
         guard let context else { return }
-        if running == nil, isDraining || (isInputClosed && isWritable && !isInLine) { return finish(context) }
+        if running == nil, isDraining || (isInputClosed && mayStart) { return finish(context) }
         if isReadDue { read(context: context) }
+    }
+
+    private var mayStart: Bool { isWritable && !isInLine && (countedReplySize == 0 || !answerSpace.isFull()) }
+
+    private func disconnect(_ error: WireError) {
+        notices.tell("A document client was disconnected: \(error)")
+        isDraining = true
     }
 
     private var inputCount: Int { input?.readableBytes ?? 0 }
 
     private var isMessageArriving: Bool { running == nil && admitted != nil }
 
-    private func nextMessage() throws(WireError) -> WireMessage? {
+    private func nextMessage() throws(WireError) -> ByteBuffer? {
         if admitted == nil { try admit() }
         guard let size = admitted else { return nil }
         guard let bytes = input?.readSlice(length: size.length) else {
@@ -154,7 +174,7 @@ final class DocumentConnectionHandler: ChannelDuplexHandler, ServedConnection, @
         }
         // The channel reuses its buffer only if nobody else holds it.
         if inputCount == 0 { input = nil }
-        return try bytes.withView { (view) throws(WireError) in try WireMessage(view) }
+        return bytes
     }
 
     /// Takes room for the next message once its header has arrived, or gets in line for it.
@@ -163,6 +183,13 @@ final class DocumentConnectionHandler: ChannelDuplexHandler, ServedConnection, @
         guard let size else { return }
         guard size.memory <= Self.shortMax || !handler.isAnonymous else {
             throw WireError("it sent \(size.memory) bytes in one message before logging in; the limit is \(Self.shortMax)")
+        }
+        if size.memory > LargeMessageSpace.sizeMin, largeSize == 0 {
+            guard largeMessages.take(size.memory, for: id, orLater: { self.goOn(withLarge: size.memory) }) else {
+                isInLine = true
+                return notices.tell(RequestSpace.waitNotice)
+            }
+            largeSize = size.memory
         }
         guard size.memory <= Self.shortMax || !registry.requestSpace.isFull else {
             isInLine = true
@@ -175,11 +202,37 @@ final class DocumentConnectionHandler: ChannelDuplexHandler, ServedConnection, @
 
     private func giveBackRoom() {
         if let size = admitted.take() { registry.requestSpace.giveBack(size.memory) }
+        if largeSize > 0 { largeMessages.leave(id, givingBack: exchange(&largeSize, with: 0)) }
+    }
+
+    private func goOn(withLarge size: Int) {
+        eventLoop.execute { [self] in
+            largeSize = size
+            if context == nil { giveBackRoom() } else { goOn() }
+        }
     }
 
     func goOn() {
         isInLine = false
         advance()
+    }
+
+    /// To decompress and validate 48 MB would hold the shard for a large part of a second.
+    private func start(decoding bytes: ByteBuffer, on coding: any Environment::Executor) {
+        let task = Task(executorPreference: executor) { [self] in
+            let message: Result<WireMessage, WireError> = await withTaskExecutorPreference(coding) {
+                Result { () throws(WireError) in try bytes.decoded() }
+            }
+            running = nil
+            do throws(WireError) {
+                try start(message.get())
+                if context == nil { cancelAbandonedCommand() }
+            } catch {
+                disconnect(error)
+                if context == nil { release() } else { advance() }
+            }
+        }
+        running = (task, false)
     }
 
     private func start(_ message: WireMessage) throws(WireError) {
@@ -207,7 +260,10 @@ final class DocumentConnectionHandler: ChannelDuplexHandler, ServedConnection, @
                 if envelope.isExhaustAllowed, !envelope.isMoreToCome {
                     successor = handler.successor(of: request, reply: reply).map { (envelope, $0) }
                 }
-                complete(envelope, reply: reply)
+                guard reply.size > Self.shortMax * 4, !envelope.isMoreToCome, let coding,
+                    reply.size > LargeMessageSpace.sizeMin || envelope.compressor != nil
+                else { return complete(envelope, reply: reply) }
+                await complete(envelope, encoding: reply, on: coding)
             case .failure(let error): complete(envelope, reply: handler.reply(to: error))
             }
         }
@@ -232,44 +288,87 @@ final class DocumentConnectionHandler: ChannelDuplexHandler, ServedConnection, @
         if reply.size <= Self.shortMax { executor.batch.add(replied: self) } else { sendReply() }
     }
 
+    private func complete(_ request: Envelope, encoding reply: Document, on coding: any Environment::Executor) async {
+        let envelope: Envelope = envelope(answering: request)
+        answerSpace.take(reply.size)
+        let output: ByteBuffer = await withTaskExecutorPreference(coding) {
+            var output: ByteBuffer = ByteBuffer()
+            envelope.encode(CommandRequest(body: reply)) { output.writeBytes($0.buffer) }
+            return output
+        }
+        answerSpace.giveBack(reply.size)
+        endCommand { send(output) }
+    }
+
     func sendReply() {
         guard let (request, reply) = due.take() else { return }
+        let envelope: Envelope = envelope(answering: request)
+        endCommand { if !request.isMoreToCome { send(reply, in: envelope) } }
+    }
+
+    private func endCommand(_ send: () -> Void) {
         giveBackRoom()
         // Writing may close the channel or change its writability; the handlers of both must still see a running command.
-        var envelope: Envelope = request.reply(id: Int32(truncatingIfNeeded: takenCount))
-        envelope.isMoreToCome = successor != nil
-        // Each reply of a stream answers the one before it.
-        successor?.envelope.requestID = envelope.requestID
-        if !request.isMoreToCome { send(reply, in: envelope) }
+        send()
         running = nil
         if context == nil { release() } else { advance() }
     }
 
+    private func envelope(answering request: Envelope) -> Envelope {
+        var envelope: Envelope = request.reply(id: Int32(truncatingIfNeeded: takenCount))
+        envelope.isMoreToCome = successor != nil
+        // Each reply of a stream answers the one before it.
+        successor?.envelope.requestID = envelope.requestID
+        return envelope
+    }
+
     private func send(_ reply: Document, in envelope: Envelope) {
-        guard let context else { return }
+        guard context != nil else { return }
         outgoing.clear()
         envelope.encode(CommandRequest(body: reply)) { outgoing.writeBytes($0.buffer) }
-        var output = outgoing
+        let output = outgoing
         if output.storageCapacity > Self.shortMax / 4 { outgoing = ByteBuffer() }
+        send(output)
+    }
+
+    private func send(_ message: ByteBuffer) {
+        guard let context else { return }
+        var output = message
         reader.sentByteCount += output.readableBytes
         output.readWithUnsafeReadableBytes { $0.count - (socket?.send(ByteView($0)).count ?? $0.count) }
-        let byteCount = output.readableBytes
-        guard byteCount > 0 else { return }
-        guard byteCount >= AnswerSpace.step else { return context.writeAndFlush(wrapOutboundOut(output), promise: nil) }
+        guard output.readableBytes > 0 else { return }
+        // The whole buffer stays until its last byte has left.
+        let byteCount = message.readableBytes
+        guard byteCount + unreadByteCount >= AnswerSpace.step else {
+            return context.writeAndFlush(wrapOutboundOut(output), promise: nil)
+        }
         answerSpace.take(byteCount)
-        context.writeAndFlush(wrapOutboundOut(output)).whenComplete { [answerSpace] _ in answerSpace.giveBack(byteCount) }
+        countedReplySize += byteCount
+        context.writeAndFlush(wrapOutboundOut(output)).whenComplete { [self] _ in
+            answerSpace.giveBack(byteCount)
+            countedReplySize -= byteCount
+            // In a new turn, since the channel is in the midst of its writes, or is closing.
+            if countedReplySize == 0, running == nil { eventLoop.execute { self.advance() } }
+        }
+        if countedReplySize > 0 { watchClient() }
     }
 
     /// Closes the connection if the client holds memory and, for a whole timeout, neither sends more nor reads more.
-    private func watchClient() {
+    ///
+    /// - Parameter silence: for how long it has done neither.
+    private func watchClient(silence: TimeAmount = .zero) {
         guard stallTimer == nil, context != nil else { return }
         let received = (takenCount, inputCount)
         _ = reader.hasTakenMore(unread: unreadByteCount)
-        stallTimer = eventLoop.scheduleTask(in: stallTimeout) { [self] in
+        let interval: TimeAmount = min(stallTimeout, .seconds(1))
+        stallTimer = eventLoop.scheduleTask(in: interval) { [self] in
             stallTimer = nil
             guard isMessageArriving || unreadByteCount > 0 else { return }
             let isAlive = reader.hasTakenMore(unread: unreadByteCount) || (takenCount, inputCount) != received
-            if isAlive { watchClient() } else { context?.close(promise: nil) }
+            let silence: TimeAmount = isAlive ? .zero : silence + interval
+            let isInTheWay: Bool = countedReplySize > 0 && silence >= Self.stallTimeoutWhenFull && answerSpace.isFull()
+            if isInTheWay { notices.tell("A document client was disconnected: it reads no replies, and their memory is used up") }
+            if silence < stallTimeout, !isInTheWay { watchClient(silence: silence) } else { context?.close(promise: nil) }
         }
     }
 
@@ -307,6 +406,10 @@ final class DocumentConnectionHandler: ChannelDuplexHandler, ServedConnection, @
 }
 
 extension ByteBuffer {
+    fileprivate func decoded() throws(WireError) -> WireMessage {
+        try withView { (view) throws(WireError) in try WireMessage(view) }
+    }
+
     fileprivate func withView<Output>(_ body: (ByteView) throws(WireError) -> Output) throws(WireError) -> Output {
         try withUnsafeReadableBytes { bytes in Result { () throws(WireError) in try body(ByteView(bytes)) } }.get()
     }

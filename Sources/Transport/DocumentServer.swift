@@ -47,6 +47,8 @@ package struct DocumentServerSettings: ListenerLimits, Sendable {
     package var requestSpaceMax = Int.max
     package var responseByteLimit = 1 << 20
     package var answerSpace = AnswerSpace(sizeMax: .max)
+    /// Decodes and encodes large messages; nil leaves that to their shards.
+    package var coding: (any Environment::Executor)?
     package var stallTimeout: UInt64 = 60_000_000_000
     package var notice: @Sendable (String) -> Void = { _ in }
 
@@ -70,11 +72,12 @@ package final class DocumentServer: Sendable {
     ) async throws {
         let listener = ClientListener<DocumentConnectionHandler>(settings, loops: loops)
         self.listener = listener
+        let largeMessages: LargeMessageSpace = LargeMessageSpace(sizeMax: settings.requestSpaceMax)
         portListener = try listener.bind(host: settings.host, port: settings.port, for: "documents", speaking: .documents) {
             channel in
             let client = try listener.admit(channel)
             try channel.pipeline.syncOperations.addHandler(
-                DocumentConnectionHandler(client, handler: handler(client), listener: listener, settings: settings)
+                DocumentConnectionHandler(client, handler: handler(client), listener: listener, settings: settings, largeMessages)
             )
         }
         port = portListener.port

@@ -10,6 +10,11 @@ package enum AllocatorSettings {
     /// These take at most 4 MiB for each thread.
     private static let settings: String = "glibc.malloc.tcache_count=128"
 
+    /// Whether the operator has set the number of malloc's arenas.
+    static var limitsArenas: Bool {
+        getenv("MALLOC_ARENA_MAX") != nil || getenv(variable).map { String(cString: $0).contains("arena_max") } ?? false
+    }
+
     /// Restarts the program in this process with the settings, unless the operator has chosen some.
     ///
     /// Call it first thing.

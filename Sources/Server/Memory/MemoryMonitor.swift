@@ -10,6 +10,8 @@ import Storage
 final class MemoryMonitor: @unchecked Sendable {  // Owner: its thread.
     /// Between two checks, in nanoseconds.
     private static let pace: UInt64 = 250_000_000
+    /// How many times as often it looks at the resident memory while that is above half of the limit.
+    private static let glancesPerCheck: UInt64 = 10
     /// The CPU time, in microseconds, up to which the process counts as idle between two checks.
     private static let idleTime: Int = 10_000
 
@@ -26,7 +28,12 @@ final class MemoryMonitor: @unchecked Sendable {  // Owner: its thread.
         self.limit = limit
         // A fresh mapping costs page faults, so the more memory there is, the larger the buffers that malloc may reuse.
         Heap.mapAllocations(from: min(max(limit / 1024, 256 << 10), 8 << 20))
-        if let addressSpace { Heap.limitReservations(to: addressSpace / 4) }
+        if let addressSpace {
+            Heap.limitReservations(to: addressSpace / 4)
+        } else if !AllocatorSettings.limitsArenas {
+            // An arena for each thread: a shard must not wait for the lock of one that a thread of low priority holds.
+            Heap.limitReservations(to: (8 * ProcessInfo.processInfo.activeProcessorCount + 2 * ComputePool.threadCount) << 26)
+        }
         thread.execute { [self] in check() }
     }
 
@@ -41,12 +48,24 @@ final class MemoryMonitor: @unchecked Sendable {  // Owner: its thread.
         let isNearLimit: Bool = resident > limit / 2
         if isNearLimit || now - checkedAt < Self.idleTime { for reserve in reserves { reserve.giveBackIdle() } }
         residentAfterTrim = min(residentAfterTrim, resident)
-        if hasSettled || isNearLimit && resident > residentAfterTrim + limit / 64 {
-            Heap.trim()
-            trimmedAt = clock()
-            residentAfterTrim = ProcessMemory()?.resident ?? 0
-        }
+        if hasSettled || isNearLimit && resident > residentAfterTrim + limit / 64 { trim() }
         checkedAt = clock()
+        for step in 1..<(isNearLimit ? Self.glancesPerCheck : 1) {
+            thread.schedule(after: Self.pace / Self.glancesPerCheck * step) { [self] in glance() }
+        }
         thread.schedule(after: Self.pace) { [self] in check() }
+    }
+
+    /// Between two checks, many computing threads can each free a large part of the budget into an arena of their own.
+    private func glance() {
+        let resident: Int = ProcessMemory()?.resident ?? 0
+        residentAfterTrim = min(residentAfterTrim, resident)
+        if resident > limit / 3 * 2, resident > residentAfterTrim + limit / 32 { trim() }
+    }
+
+    private func trim() {
+        Heap.trim()
+        trimmedAt = clock()
+        residentAfterTrim = ProcessMemory()?.resident ?? 0
     }
 }

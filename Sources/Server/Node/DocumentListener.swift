@@ -37,6 +37,7 @@ struct DocumentListener: Sendable {
         settings.tls = tls
         settings.requestSpaceMax = configuration.nativeTransportRequestSpace ?? .max
         settings.answerSpace = service.node.answerSpace
+        settings.coding = service.node.environment.reading
         settings.notice = notice
     }
 
