@@ -3,23 +3,34 @@
 package import BSON
 package import Bytes
 internal import CPCRE2
+internal import Environment
 internal import Synchronization
 
 /// A compiled PCRE2 pattern over UTF-8 text, usable from any thread.
 ///
-/// A match that backtracks too much fails with an error.
-package final class RegularExpression: @unchecked Sendable {  // PCRE2 only reads `code` and `limits`; `spare` has a lock.
-    private static let stepsMax: UInt32 = 10_000_000
-    private static let heapKibibytesMax: UInt32 = 64 << 10
+/// Compiling and matching obey `Work`. PCRE2's step limit does not bound a search, since it restarts at each position. So a short
+/// text is first searched with a limit that keeps the whole search short. All others run a second code, with a callout before
+/// each item.
+package final class RegularExpression: @unchecked Sendable {  // PCRE2 only reads the codes; `metered` has a lock.
+    private static let sizeMax: Int = 256 << 10
+    private static let stepsMax: Int = 10_000_000
+    /// The most character tests of a search without callouts.
+    private static let quickCostMax: Int = 1 << 18
+    /// The most character tests of any call that cannot be interrupted: a few seconds at worst, off the shard.
+    private static let stepCostMax: Int = 1 << 31
 
     private let pattern: String
     private let flags: UInt32
     private let code: OpaquePointer
-    private let limits: OpaquePointer?
-    /// The addresses of match data blocks that are not in use.
-    ///
-    /// Reusing them keeps matching free of allocations.
-    private let spare = Mutex<[UInt]>([])
+    private let cost: PatternCost
+    /// About the number of items in `code`.
+    private let itemCount: Int
+    private let groupCount: Int
+    private let isAnchored: Bool
+    /// Whether an item may read the whole text and then fail.
+    private let readsAhead: Bool
+    /// The address of the code with callouts once it is needed; 0 if it would be too large for PCRE2.
+    private let metered: Mutex<UInt?> = Mutex(nil)
 
     /// Throws `DocumentError` 51108 for an option other than `i`, `m`, `s`, `u` and `x`, and 51091 for an invalid pattern.
     package init(pattern: String, options: String) throws(DocumentError) {
@@ -36,65 +47,155 @@ package final class RegularExpression: @unchecked Sendable {  // PCRE2 only read
                 throw DocumentError(51108, "invalid flag in regex options: \(flag); use i, m, s, u or x")
             }
         }
+        guard pattern.utf8.count <= Self.sizeMax else {
+            throw DocumentError(51091, "a regular expression has \(pattern.utf8.count) bytes; the limit is \(Self.sizeMax)")
+        }
+        var text = pattern
+        let cost = text.withUTF8 { PatternCost(ByteView(UnsafeRawBufferPointer($0)), isCaseless: flags & PCRE2_CASELESS != 0) }
+        guard cost.foldedCount <= Self.stepCostMax / 8 else {
+            let problem = "has too many wide ranges of characters to ignore their case; use fewer, or \\p{…}"
+            throw DocumentError(51091, "regular expression \(pattern.excerpt) \(problem)")
+        }
         var status: Int32 = 0
         var offset = 0
-        guard let code = pcre2_compile_8(pattern, pattern.utf8.count, flags, &status, &offset, nil) else {
-            throw DocumentError(
-                51091,
-                "invalid regular expression \(ExtendedJSON.quoted(pattern)): \(Self.text(status)) at byte \(offset)"
-            )
+        guard let code = try Self.compile(pattern, flags, cost, &status, &offset) else {
+            throw DocumentError(51091, "invalid regular expression \(pattern.excerpt): \(Self.text(status)) at byte \(offset)")
         }
         self.pattern = pattern
         self.flags = flags
         self.code = code
-        limits = pcre2_match_context_create_8(nil)
-        pcre2_set_match_limit_8(limits, Self.stepsMax)
-        pcre2_set_heap_limit_8(limits, Self.heapKibibytesMax)
+        self.cost = cost
+        // The code begins with a header.
+        itemCount = max(Self.size(of: code) - 128, 16) / 2
+        groupCount = Int(Self.number(PCRE2_INFO_CAPTURECOUNT, of: code))
+        isAnchored = Self.number(PCRE2_INFO_ALLOPTIONS, of: code) & PCRE2_ANCHORED != 0
+        readsAhead = cost.hasClusters || Self.number(PCRE2_INFO_BACKREFMAX, of: code) > 0
     }
 
     deinit {
-        for address in spare.withLock({ $0 }) { pcre2_match_data_free_8(OpaquePointer(bitPattern: address)) }
-        pcre2_match_context_free_8(limits)
+        pcre2_code_free_8(metered.withLock { $0 }.flatMap { OpaquePointer(bitPattern: $0) })
         pcre2_code_free_8(code)
     }
 
+    private static func compile(
+        _ pattern: String,
+        _ flags: UInt32,
+        _ cost: PatternCost,
+        _ status: inout Int32,
+        _ offset: inout Int
+    ) throws(DocumentError) -> OpaquePointer? {
+        // A count copies the group before it, and names are looked up in a list.
+        let size: Int = pattern.utf8.count
+        try charge(256 + 16 * size + size * size / 256 + cost.foldedCount + 16 * cost.countMax)
+        guard let code = pcre2_compile_8(pattern, size, flags, &status, &offset, nil) else { return nil }
+        do {
+            try charge(Self.size(of: code))
+            try allocate(Self.size(of: code) + size + 256)
+        } catch {
+            pcre2_code_free_8(code)
+            throw error
+        }
+        return code
+    }
+
+    private static func size(of code: OpaquePointer) -> Int {
+        var size: Int = 0
+        pcre2_pattern_info_8(code, UInt32(PCRE2_INFO_SIZE), &size)
+        return size
+    }
+
+    private static func number(_ name: Int32, of code: OpaquePointer) -> UInt32 {
+        var number: UInt32 = 0
+        pcre2_pattern_info_8(code, UInt32(name), &number)
+        return number
+    }
+
     /// Whether the pattern occurs in `text`, which must be valid UTF-8.
-    package func matches(_ text: ByteView) throws(DocumentError) -> Bool { try search(text, from: 0) { _ in true } ?? false }
+    package func matches(_ text: ByteView) throws(DocumentError) -> Bool {
+        let matcher = PatternMatcher.current
+        defer { matcher.finish() }
+        return try search(text, from: 0, pairs: 1, matcher)
+    }
 
     /// The byte ranges of the first match at or after `start`: the whole match, then each group, nil if it took no part.
     ///
     /// `text` must be valid UTF-8, and `start` the offset of a character or of the end.
     package func firstMatch(in text: ByteView, from start: Int = 0) throws(DocumentError) -> [Range<Int>?]? {
         guard start == text.count || (start < text.count && !UTF8.isContinuation(text[start])) else { return nil }
-        return try search(text, from: start) { data in
-            let offsets = UnsafeBufferPointer(
-                start: pcre2_get_ovector_pointer_8(data),
-                count: 2 * Int(pcre2_get_ovector_count_8(data))
-            )
-            return stride(from: 0, to: offsets.count, by: 2).map {
-                offsets[$0] < 0 ? nil : min(offsets[$0], offsets[$0 + 1])..<offsets[$0 + 1]
-            }
-        }
+        let matcher = PatternMatcher.current
+        defer { matcher.finish() }
+        return try search(text, from: start, pairs: groupCount + 1, matcher) ? matcher.ranges(count: groupCount + 1) : nil
     }
 
-    private func search<Result>(
+    private func search(_ text: ByteView, from start: Int, pairs: Int, _ matcher: PatternMatcher) throws(DocumentError) -> Bool {
+        // `$regexFindAll` searches one text many times, so this must not pass over it.
+        let weight: Int = cost.hasClusters ? cost.characterWeight + text.count / 4 : cost.characterWeight
+        // Between two of PCRE2's steps lies at most one pass over the code and one over the text.
+        let stepCost: Int = (itemCount + (cost.repeats || readsAhead ? text.count : 0)) * weight
+        var status: Int32 = PCRE2_ERROR_MATCHLIMIT
+        if stepCost <= Self.quickCostMax,
+            case let steps = Self.quickCostMax / (stepCost * (isAnchored ? 1 : text.count - start + 1)), steps >= 4
+        {
+            try charge(128)
+            status = matcher.match(code, text, from: start, pairs: pairs, steps: steps)
+        }
+        if status == PCRE2_ERROR_MATCHLIMIT { status = try meteredSearch(text, from: start, pairs: pairs, matcher) }
+        guard status >= 0 || status == PCRE2_ERROR_NOMATCH else {
+            try charge(0)
+            let advice =
+                status == PCRE2_ERROR_HEAPLIMIT
+                ? "repeat a character class such as [\\s\\S]* instead of a group"
+                : "simplify it, for example by removing nested repetition"
+            throw failure("\(Self.text(status)); \(advice)")
+        }
+        return status >= 0
+    }
+
+    private func meteredSearch(
         _ text: ByteView,
         from start: Int,
-        _ read: (OpaquePointer) -> Result
-    ) throws(DocumentError) -> Result? {
-        let reused = spare.withLock { $0.popLast() }.flatMap { OpaquePointer(bitPattern: $0) }
-        guard let data = reused ?? pcre2_match_data_create_from_pattern_8(code, nil) else {
-            throw DocumentError(.exceededMemoryLimit, "out of memory while matching a regular expression")
+        pairs: Int,
+        _ matcher: PatternMatcher
+    ) throws(DocumentError) -> Int32 {
+        try charge(text.count / 8 * cost.characterWeight)
+        let weight: Int = cost.characterWeight(in: text)
+        let passCost: Int = cost.repeats || readsAhead ? text.count * weight : 0
+        guard passCost <= Self.stepCostMax else {
+            throw failure("a text of \(text.count) bytes is too long for it; use a shorter character class, or no \\X")
         }
-        defer { spare.withLock { $0.append(UInt(bitPattern: data)) } }
-        let subject = text.base.assumingMemoryBound(to: UInt8.self)
-        let status = pcre2_match_8(code, subject, text.count, start, PCRE2_NO_UTF_CHECK, data, limits)
-        if status == PCRE2_ERROR_NOMATCH { return nil }
-        guard status >= 0 else {
-            let problem = "regular expression \(ExtendedJSON.quoted(pattern)) failed: \(Self.text(status))"
-            throw DocumentError(51156, problem + "; simplify it, for example by removing nested repetition")
+        try charge(passCost / 8)
+        // A callout sees how far the match has moved, but not how far an item read before it failed.
+        let unseen: Int = readsAhead ? text.count : min(cost.countMax, text.count)
+        matcher.rates = PatternMatcher.Rates(item: 2 + groupCount / 8 + (1 + unseen) * weight / 8, distance: weight)
+        if let metered = try meteredCode() { return matcher.match(metered, text, from: start, pairs: pairs, steps: Self.stepsMax) }
+        // A code that is too large for callouts is tried at one position at a time, with as many steps as one call may take.
+        guard isAnchored || !cost.dependsOnStart else { throw failure("it is too long to have \\G or (*…); split it") }
+        guard Work.leaveShard() else { throw .stopped }
+        let steps: Int = min(Self.stepCostMax / (itemCount + passCost), Self.stepsMax)
+        for position in start...(isAnchored ? start : text.count)
+        where position == text.count || !UTF8.isContinuation(text[position]) {
+            try charge(itemCount)
+            let status: Int32 = matcher.match(code, text, from: position, pairs: pairs, steps: steps, options: PCRE2_ANCHORED)
+            if status != PCRE2_ERROR_NOMATCH { return status }
         }
-        return read(data)
+        return PCRE2_ERROR_NOMATCH
+    }
+
+    private func meteredCode() throws(DocumentError) -> OpaquePointer? {
+        if let address = metered.withLock({ $0 }) { return OpaquePointer(bitPattern: address) }
+        var (status, offset): (Int32, Int) = (0, 0)
+        // It is compiled outside the lock, for which a shard might wait.
+        let made = UInt(bitPattern: try Self.compile(pattern, flags | PCRE2_AUTO_CALLOUT, cost, &status, &offset))
+        let kept: UInt = metered.withLock { address in
+            address = address ?? made
+            return address ?? made
+        }
+        if kept != made { pcre2_code_free_8(OpaquePointer(bitPattern: made)) }
+        return OpaquePointer(bitPattern: kept)
+    }
+
+    private func failure(_ reason: String) -> DocumentError {
+        DocumentError(51156, "regular expression \(pattern.excerpt) failed: \(reason)")
     }
 
     private static func text(_ status: Int32) -> String {
