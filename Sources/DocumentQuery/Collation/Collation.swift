@@ -10,6 +10,7 @@ package final class Collation: Collator, @unchecked Sendable {  // After `init`,
     ///
     /// It does not say which ICU is in use.
     private static let compatibleVersion = "57.1"
+    private static let markCountMax: Int = 64
 
     /// An option, with each of its values as MongoDB and as ICU have it.
     private struct Option {
@@ -148,11 +149,42 @@ package final class Collation: Collator, @unchecked Sendable {  // After `init`,
 
     /// The order of the sort keys, without making them.
     func compare(_ a: ByteView, _ b: ByteView) -> Int {
-        Int(collator_compare(collator, a.base, Int32(clamping: a.count), b.base, Int32(clamping: b.count)))
+        if Self.breakingMarks(a) != nil || Self.breakingMarks(b) != nil {
+            return sortKey(a).withView { first in sortKey(b).withView { first.compare($0) } }
+        }
+        return Int(collator_compare(collator, a.base, Int32(clamping: a.count), b.base, Int32(clamping: b.count)))
+    }
+
+    /// The text with a combining grapheme joiner after every `markCountMax` combining marks in a row; nil if it needs none.
+    ///
+    /// ICU's time grows with the square of such a run. The joiner ends it and is ignored otherwise, as in Unicode's stream-safe text.
+    private static func breakingMarks(_ text: ByteView) -> String? {
+        guard text.count > 2 * markCountMax else { return nil }
+        var (wideCount, index): (Int, Int) = (0, 0)
+        while index < text.count, wideCount <= 2 * markCountMax {
+            (wideCount, index) = (text[index] < 0x80 ? 0 : wideCount + 1, index + 1)
+        }
+        guard wideCount > 2 * markCountMax else { return nil }
+        let scalars = String(decoding: text.buffer, as: UTF8.self).unicodeScalars
+        var (result, copied, run): (String?, String.Index, Int) = (nil, scalars.startIndex, 0)
+        for position in scalars.indices {
+            let scalar: Unicode.Scalar = scalars[position]
+            // Three Tibetan vowels have no combining class themselves, but decompose into marks.
+            let isMark: Bool =
+                scalar.value >= 0x300
+                && (scalar.properties.canonicalCombiningClass != .notReordered || scalar == "\u{F73}" || scalar == "\u{F75}"
+                    || scalar == "\u{F81}")
+            run = isMark ? run + 1 : 0
+            guard run > markCountMax else { continue }
+            var broken: String = result.take() ?? ""
+            broken += String(scalars[copied..<position]) + "\u{34F}"
+            (result, copied, run) = (broken, position, 1)
+        }
+        return result.map { $0 + String(scalars[copied...]) }
     }
 
     package func sortKey(_ text: ByteView) -> [UInt8] {
-        let units = Array(String(decoding: text.buffer, as: UTF8.self).utf16)
+        let units = Array((Self.breakingMarks(text) ?? String(decoding: text.buffer, as: UTF8.self)).utf16)
         var key = [UInt8](repeating: 0, count: 2 * units.count + 16)
         while true {
             let room = key.count
