@@ -17,6 +17,12 @@ struct Conversion: Sendable {
     private static let uuidDashes = [8, 13, 18, 23]
 
     func apply(to value: Value) throws -> Value {
+        if value.type == .string || value.type == .binary, value.type != target {
+            // Text is read a character at a time, and copied on the way.
+            let size: Int = ValueLimits.shallowSize(of: value)
+            try charge(4 * size)
+            if size > 256 { try allocate(3 * size) }
+        }
         let result: Value? =
             switch target {
             case .bool: .bool(value.isTruthy)
@@ -120,7 +126,7 @@ struct Conversion: Sendable {
         case nil: throw missingFormat
         case .utf8: return String(validating: bytes, as: UTF8.self)
         case .hex: return String(decoding: Self.hexadecimal(bytes, digits: "0123456789ABCDEF"), as: UTF8.self)
-        case .base64url: return String(Base64.encode(bytes).filter { $0 != "=" }.map { $0 == "+" ? "-" : $0 == "/" ? "_" : $0 })
+        case .base64url: return Self.translate(Base64.encode(bytes).utf8.filter { $0 != UInt8(ascii: "=") }, from: "+/", to: "-_")
         case .base64: return Base64.encode(bytes)
         case .auto, .uuid:
             guard isUUID else { return format == .auto ? Base64.encode(bytes) : nil }
@@ -154,8 +160,8 @@ struct Conversion: Sendable {
         case .hex: return Self.decodeHexadecimal(bytes)
         case .base64: return Base64.decode(text)
         case .base64url:
-            guard !text.contains(where: { $0 == "+" || $0 == "/" }) else { return nil }
-            let standard = String(text.map { $0 == "-" ? "+" : $0 == "_" ? "/" : $0 })
+            guard !bytes.contains(where: "+/".utf8.contains) else { return nil }
+            let standard = Self.translate(bytes, from: "-_", to: "+/")
             return Base64.decode(standard + String(repeating: "=", count: -bytes.count & 3))
         case .uuid:
             guard bytes.count == 36, Self.uuidDashes.allSatisfy({ bytes[$0] == UInt8(ascii: "-") }) else { return nil }
@@ -164,14 +170,20 @@ struct Conversion: Sendable {
         }
     }
 
+    /// Replaces two characters by two others.
+    private static func translate(_ text: [UInt8], from old: String, to new: String) -> String {
+        let (old, new) = (Array(old.utf8), Array(new.utf8))
+        return String(decoding: text.map { $0 == old[0] ? new[0] : $0 == old[1] ? new[1] : $0 }, as: UTF8.self)
+    }
+
     private static func hexadecimal(_ bytes: [UInt8], digits: String) -> [UInt8] {
         let digits = Array(digits.utf8)
         return bytes.flatMap { [digits[Int($0 >> 4)], digits[Int($0 & 15)]] }
     }
 
     private static func decodeHexadecimal(_ text: [UInt8]) -> [UInt8]? {
-        let digits = text.compactMap { Character(Unicode.Scalar($0)).hexDigitValue }
+        let digits = text.compactMap { Character(Unicode.Scalar($0)).hexDigitValue.map(UInt8.init) }
         guard digits.count == text.count, digits.count % 2 == 0 else { return nil }
-        return stride(from: 0, to: digits.count, by: 2).map { UInt8(digits[$0] << 4 | digits[$0 + 1]) }
+        return stride(from: 0, to: digits.count, by: 2).map { digits[$0] << 4 | digits[$0 + 1] }
     }
 }

@@ -63,7 +63,7 @@ extension ExpressionPath {
     }
 
     /// Embedded documents stay encoded, and take nothing.
-    private static func decodedSize(_ type: BSONType, _ payload: ByteView) -> Int {
+    static func decodedSize(_ type: BSONType, _ payload: ByteView) -> Int {
         guard type == .array else { return type == .document || payload.count <= 16 ? 0 : payload.count }
         guard payload.count > 4096 else { return 3 * payload.count }
         var size: Int = 0

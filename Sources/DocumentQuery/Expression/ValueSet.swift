@@ -15,7 +15,34 @@ struct ValueSet {
         for value in values { insert(value) }
     }
 
-    var sorted: [Value] { values.sorted { $0.compare($1, collator: collator) < 0 } }
+    /// A set whose making is charged to `Work`.
+    init(metering values: [Value], collator: (any Collator)?) throws(DocumentError) {
+        self.collator = collator
+        for value in values { try meteredInsert(value) }
+    }
+
+    func sorted() throws -> [Value] {
+        var keys = [[UInt8]](repeating: [], count: values.count)
+        for (key, index) in numbers { keys[index] = key }
+        return try values.meteredSorted(keys: keys)
+    }
+
+    func meteredContains(_ value: Value) throws(DocumentError) -> Bool {
+        var key: [UInt8] = []
+        try OrderedKey.meteredAppend(value, collator: collator, to: &key)
+        return numbers[key] != nil
+    }
+
+    /// Returns whether the value is new.
+    @discardableResult
+    mutating func meteredInsert(_ value: Value) throws(DocumentError) -> Bool {
+        key.removeAll(keepingCapacity: true)
+        try OrderedKey.meteredAppend(value, collator: collator, to: &key)
+        guard numbers[key] == nil else { return false }
+        try allocate(key.count + 112)
+        keep(value)
+        return true
+    }
 
     mutating func index(of value: Value) -> Int? {
         key.removeAll(keepingCapacity: true)
@@ -28,8 +55,13 @@ struct ValueSet {
     @discardableResult
     mutating func insert(_ value: Value) -> (isNew: Bool, index: Int) {
         if let index = index(of: value) { return (false, index) }
+        keep(value)
+        return (true, values.count - 1)
+    }
+
+    /// Adds the value whose encoding is in `key`.
+    private mutating func keep(_ value: Value) {
         numbers[key.withUnsafeBufferPointer { Array($0) }] = values.count
         values.append(value)
-        return (true, values.count - 1)
     }
 }

@@ -94,11 +94,18 @@ package struct Filter: Sendable {
             if let operand = test.equality { found.append((test.path, operand)) }
         }
         // In this order a path comes right before the paths below it.
-        found.sort { $0.path.components.lexicographicallyPrecedes($1.path.components) { $0.lexicographicallyPrecedes($1) } }
+        try withDocumentError {
+            try found.sort { a, b in
+                try charge(4 * a.path.components.count)
+                return a.path.components.lexicographicallyPrecedes(b.path.components) { $0.lexicographicallyPrecedes($1) }
+            }
+        }
         var result: [(path: String, value: Value)] = []
         for (index, next) in found.enumerated() {
             if index > 0, case let previous = found[index - 1], next.path.components.starts(with: previous.path.components) {
-                if next.path == previous.path, next.operand.order(against: previous.operand, collator: collator) == 0 { continue }
+                if next.path == previous.path, try next.operand.meteredOrder(against: previous.operand, collator: collator) == 0 {
+                    continue
+                }
                 let path = ExtendedJSON.quoted(previous.path.text)
                 throw DocumentError(.notSingleValueField, "cannot upsert: the filter gives the path \(path) more than one value")
             }
@@ -135,7 +142,9 @@ package struct ValueFilter: Sendable {
                 return try node.matches(subdocument)
             }
         } else {
-            test = { [collator = context.collator] in $0.order(against: operand, collator: collator) == 0 }
+            test = { [collator = context.collator] element throws(DocumentError) in
+                try element.meteredOrder(against: operand, collator: collator) == 0
+            }
         }
     }
 

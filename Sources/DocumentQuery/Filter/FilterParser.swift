@@ -61,7 +61,7 @@ struct FilterParser {
     /// Operators that stand in the place of a field: `{$or: [...]}`.
     static let documentOperators: [String: DocumentOperator] = [
         "$and": { parser, operand throws(DocumentError) in .and(try parser.filters(in: operand)) },
-        "$or": { parser, operand throws(DocumentError) in InCondition.anyOf(try parser.filters(in: operand), parser) },
+        "$or": { parser, operand throws(DocumentError) in try InCondition.anyOf(try parser.filters(in: operand), parser) },
         "$nor": { parser, operand throws(DocumentError) in .not(.any(try parser.filters(in: operand))) },
         "$comment": { _, _ in .and([]) },
         "$alwaysTrue": { _, operand throws(DocumentError) in try constant(.and([]), operand) },
@@ -85,6 +85,7 @@ struct FilterParser {
             guard let parse = Self.documentOperators[field.name] else {
                 throw DocumentError(.badValue, "unknown top level operator: \(ExtendedJSON.quoted(field.name))")
             }
+            try countNode()
             let node = try parse(self, field)
             if case .and(let children) = node, children.isEmpty { continue }
             nodes.append(node)
@@ -96,6 +97,7 @@ struct FilterParser {
     func operators(_ document: Document, at path: QueryPath) throws(DocumentError) -> FilterNode {
         var nodes: [FilterNode] = []
         for operand in document {
+            try countNode()
             guard let parse = Self.fieldOperators[operand.name] else {
                 if Self.nearOperators.contains(operand.name) {
                     return try NearSearch.parse(Clause(parser: self, path: path, operand: operand, siblings: document))
@@ -132,6 +134,7 @@ struct FilterParser {
 
     /// A bare value: a regular expression is matched, and anything else must be equal.
     func literal(_ operand: Field, at path: QueryPath) throws(DocumentError) -> FilterNode {
+        try countNode()
         if case .regex(let pattern, let options)? = operand.type == .regex ? operand.value : nil {
             return .field(FieldTest(path, try RegexCondition(pattern: pattern, options: options), "$regex", operand))
         }
@@ -145,6 +148,10 @@ struct FilterParser {
             throw DocumentError(5_729_100, "the path \(ExtendedJSON.quoted(field.name)) has over \(QueryPath.depthMax) components")
         }
         let path = QueryPath(field.nameBytes)
+        if path.components.count > 4 {
+            try charge(16 * path.components.count)
+            try allocate(64 * path.components.count)
+        }
         guard Self.holdsOperators(field), let document = field.container else { return try literal(field, at: path) }
         return try operators(document, at: path)
     }
@@ -153,10 +160,17 @@ struct FilterParser {
         guard let elements = operand.elements, !elements.isEmpty else { throw operand.unexpected("a non-empty array of filters") }
         var nodes: [FilterNode] = []
         for element in elements {
+            try charge(4)
+            try allocate(MemoryLayout<FilterNode>.stride)
             guard let document = element.subdocument else { throw operand.unexpected("an array of documents") }
             nodes.append(try filter(document))
         }
         return nodes
+    }
+
+    private func countNode() throws(DocumentError) {
+        try charge(32)
+        try allocate(192)
     }
 
     private static func constant(_ node: FilterNode, _ operand: Field) throws(DocumentError) -> FilterNode {
@@ -175,17 +189,19 @@ struct FilterParser {
     private static func parseAll(_ clause: Clause) throws(DocumentError) -> FilterNode {
         guard let elements = clause.operand.elements else { throw clause.operand.unexpected("an array") }
         let matchesElements = elements.first?.subdocument?.first?.name == "$elemMatch"
-        var nodes: [FilterNode] = []
+        var (nodes, values): ([FilterNode], [Field]) = ([], [])
         for element in elements {
+            try charge(8)
+            try allocate(MemoryLayout<Field>.stride)
             if matchesElements, let inner = element.subdocument?.first, inner.name == "$elemMatch" {
                 let part = Clause(parser: clause.parser, path: clause.path, operand: inner, siblings: Document())
                 nodes.append(try ElementMatchCondition.parse(part))
             } else if matchesElements || beginsWithFieldOperator(element) {
                 throw clause.operand.unexpected("either plain values or $elemMatch conditions only")
             } else {
-                nodes.append(try clause.parser.literal(element, at: clause.path))
+                values.append(element)
             }
         }
-        return nodes.isEmpty ? .or([]) : .all(nodes)
+        return !values.isEmpty ? try AllCondition.node(values, clause) : nodes.isEmpty ? .or([]) : .all(nodes)
     }
 }

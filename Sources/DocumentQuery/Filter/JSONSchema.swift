@@ -2,6 +2,7 @@
 
 internal import BSON
 internal import Bytes
+internal import Environment
 
 /// `$jsonSchema`: draft 4 of JSON Schema with `bsonType`, and without references, formats and the type `integer`.
 ///
@@ -23,9 +24,12 @@ struct JSONSchema: Sendable {
 
     private init(_ field: Field) throws(DocumentError) {
         guard let schema = field.subdocument else { throw field.unexpected("a schema document", code: .typeMismatch) }
+        try charge(8)
         var seen: Set<String> = []
         var rules: [Rule] = []
         for keyword in schema {
+            try charge(128 + keyword.bytes.count / 4)
+            try allocate(256)
             guard seen.insert(keyword.name).inserted else { throw Self.invalid(keyword, "occurs twice") }
             if let rule = try Self.rule(keyword, in: schema) { rules.append(rule) }
         }
@@ -38,6 +42,7 @@ struct JSONSchema: Sendable {
     }
 
     private func accepts(_ value: Value) throws(DocumentError) -> Bool {
+        try charge(2 + rules.count * (4 + ValueLimits.shallowSize(of: value) / 8))
         for rule in rules where try !rule(value) { return false }
         return true
     }
@@ -68,7 +73,10 @@ struct JSONSchema: Sendable {
         case "items", "additionalItems": return try itemsRule(keyword, in: schema)
         case "uniqueItems":
             guard let isOn = keyword.value.asBool else { throw keyword.unexpected("a boolean", code: .typeMismatch) }
-            return { value in !isOn || value.asArray.map { Set($0.map(identity)).count == $0.count } ?? true }
+            return { value throws(DocumentError) in
+                guard isOn, let elements = value.asArray else { return true }
+                return try identities(elements).count == elements.count
+            }
         case "required": return try requiredRule(keyword)
         case "properties", "dependencies": return try propertiesRule(keyword)
         case "patternProperties", "additionalProperties": return try otherPropertiesRule(keyword, in: schema)
@@ -84,14 +92,39 @@ struct JSONSchema: Sendable {
     }
 
     /// Equal for values that JSON Schema calls equal: the order of fields does not count.
-    private static func identity(_ value: Value) -> [UInt8] {
+    private static func identity(_ value: Value) throws(DocumentError) -> [UInt8] {
+        var parts: [[UInt8]] = []
+        let held = Work.held
+        defer { Work.hold(held) }
         switch value {
         case .document(let fields):
-            let parts = fields.map { [1] + $0.nameBytes.array + [0] + identity($0.value) }
-            return [value.type.rank] + parts.sorted { $0.lexicographicallyPrecedes($1) }.joined() + [0]
-        case .array(let elements): return [value.type.rank] + elements.flatMap(identity) + [0]
-        default: return OrderedKey.encode(value)
+            for field in fields { parts.append(try kept([1] + field.nameBytes.array + [0] + identity(field.value))) }
+            try withDocumentError {
+                try parts.sort { a, b in
+                    try charge(2 + a.count / 16)
+                    return a.lexicographicallyPrecedes(b)
+                }
+            }
+        case .array(let elements): for element in elements { parts.append(try kept(identity(element))) }
+        default:
+            var key: [UInt8] = []
+            try OrderedKey.meteredAppend(value, collator: nil, to: &key)
+            return key
         }
+        return [value.type.rank] + parts.joined() + [0]
+    }
+
+    private static func identities(_ values: [Value]) throws(DocumentError) -> Set<[UInt8]> {
+        var found: Set<[UInt8]> = []
+        for value in values { found.insert(try kept(identity(value))) }
+        return found
+    }
+
+    /// Counts an identity that stays in memory.
+    private static func kept(_ key: [UInt8]) throws(DocumentError) -> [UInt8] {
+        try charge(16 + key.count / 4)
+        try allocate(64 + key.count)
+        return key
     }
 
     /// A non-empty array of distinct strings.
@@ -99,7 +132,7 @@ struct JSONSchema: Sendable {
         guard let items = keyword.value.asArray, case let names = items.compactMap(\.asString), names.count == items.count else {
             throw keyword.unexpected("an array of strings", code: .typeMismatch)
         }
-        guard !names.isEmpty, Set(items.map(identity)).count == names.count else {
+        guard !names.isEmpty, try identities(items).count == names.count else {
             throw invalid(keyword, "needs at least one name, and each only once")
         }
         return names
@@ -127,11 +160,11 @@ struct JSONSchema: Sendable {
 
     private static func enumRule(_ keyword: Field) throws(DocumentError) -> Rule {
         guard let values = keyword.value.asArray else { throw keyword.unexpected("an array", code: .typeMismatch) }
-        let allowed = Set(values.map(identity))
+        let allowed = try identities(values)
         guard !values.isEmpty, allowed.count == values.count else {
             throw invalid(keyword, "needs at least one value, and each only once")
         }
-        return { allowed.contains(identity($0)) }
+        return { value throws(DocumentError) in allowed.contains(try identity(value)) }
     }
 
     private static func combinationRule(_ keyword: Field) throws(DocumentError) -> Rule {
@@ -154,7 +187,11 @@ struct JSONSchema: Sendable {
     private static func multipleRule(_ keyword: Field) throws(DocumentError) -> Rule {
         guard let divisor = keyword.value.asDecimal else { throw keyword.unexpected("a number", code: .typeMismatch) }
         guard !divisor.isZero, !divisor.isNegative else { throw invalid(keyword, "must be positive") }
-        return { value in value.asDecimal.map { isMultiple($0, of: divisor) } ?? true }
+        return { value throws(DocumentError) in
+            guard let number = value.asDecimal else { return true }
+            try charge(64 + 4 * abs(number.exponent - divisor.exponent))
+            return isMultiple(number, of: divisor)
+        }
     }
 
     /// Exact, also where the quotient would have more digits than a decimal holds.
@@ -198,16 +235,23 @@ struct JSONSchema: Sendable {
     }
 
     /// As in MongoDB, a dot in a property's name leads into embedded documents, also those in an array.
-    private static func values(named name: String, in document: Value) -> [Value] {
-        guard document.type == .document else { return [] }
-        return name.utf8.split(separator: UInt8(ascii: "."), omittingEmptySubsequences: false).reduce([document]) { parents, part in
+    private static func values(named name: String, in document: Value) throws(DocumentError) -> [Value] {
+        guard let fields = document.asDocument else { return [] }
+        try charge(32 + name.utf8.count)
+        let parts = name.utf8.split(separator: UInt8(ascii: "."), maxSplits: ValueLimits.depthMax, omittingEmptySubsequences: false)
+        try charge(parts.count * fields.size / 16)
+        return parts.reduce([document]) { parents, part in
             parents.flatMap { $0.asArray ?? [$0] }.compactMap { $0.asDocument?[String(decoding: part, as: UTF8.self)] }
         }
     }
 
     private static func requiredRule(_ keyword: Field) throws(DocumentError) -> Rule {
         let required = try names(keyword)
-        return { value in value.type != .document || required.allSatisfy { !values(named: $0, in: value).isEmpty } }
+        return { value throws(DocumentError) in
+            guard value.type == .document else { return true }
+            for name in required where try values(named: name, in: value).isEmpty { return false }
+            return true
+        }
     }
 
     /// If a named field is there, `properties` checks the field and `dependencies` the document that has it.
@@ -218,8 +262,9 @@ struct JSONSchema: Sendable {
             (entry.name, try checksParent && entry.type == .array ? JSONSchema(rules: [requiredRule(entry)]) : JSONSchema(entry))
         }
         return { value throws(DocumentError) in
+            guard value.type == .document else { return true }
             for (name, schema) in schemas {
-                let children = values(named: name, in: value)
+                let children = try values(named: name, in: value)
                 var isAccepted = children.isEmpty
                 for child in children where !isAccepted { isAccepted = try schema.accepts(checksParent ? value : child) }
                 guard isAccepted else { return false }
@@ -240,10 +285,11 @@ struct JSONSchema: Sendable {
                 throw DocumentError(.badValue, error.message)
             }
         }
-        let named = schema["properties"]?.asDocument
+        let named = Set(schema["properties"]?.asDocument?.map(\.nameBytes.array) ?? [])
         return { value throws(DocumentError) in
             for field in value.asDocument ?? Document() {
-                var isCovered = named?.field(field.nameBytes) != nil
+                try charge(16)
+                var isCovered = named.contains(field.nameBytes.array)
                 for (pattern, schema) in patterns where try pattern.matches(field.nameBytes) {
                     guard try schema.accepts(field.value) else { return false }
                     isCovered = true

@@ -11,6 +11,7 @@ struct ArrayFilters: Sendable {
 
     init(_ specifications: [Document], context: QueryContext) throws(DocumentError) {
         for specification in specifications {
+            try charge(128 + specification.size)
             let filter = try Filter(specification, context: context, allows: [])
             let identifiers = Set(filter.paths.map { String(decoding: $0.utf8.prefix { $0 != UInt8(ascii: ".") }, as: UTF8.self) })
             guard identifiers.count == 1, let identifier = identifiers.first else {
@@ -57,6 +58,7 @@ struct ArrayFilters: Sendable {
         guard node.children.first?.component.kind == .elements else { return [] }
         var matching: [UpdateNode] = []
         for child in node.children {
+            try charge(16 + (element.bytes.count + child.component.name.utf8.count) / 16)
             let identifier = child.component.identifier
             if let filter = filters[identifier] {
                 var holder = DocumentBuilder(capacity: element.bytes.count + 32)

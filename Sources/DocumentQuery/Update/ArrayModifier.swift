@@ -8,14 +8,14 @@ enum ArrayModifier: Sendable {
     case addToSet([Value])
     case pop(first: Bool)
     case pull(ValueFilter)
-    case pullAll([Value])
+    case pullAll(ValueSet)
 
     init(addToSet operand: Value) throws(DocumentError) {
         guard let document = operand.asDocument, let each = document.first, each.name == "$each" else {
             self = .addToSet([operand])
             return
         }
-        guard let values = each.value.asArray else {
+        guard let values = try each.meteredValue().asArray else {
             throw DocumentError(.typeMismatch, "$each", needs: "an array", got: each.value)
         }
         guard document.count(where: { _ in true }) == 1 else {
@@ -31,9 +31,9 @@ enum ArrayModifier: Sendable {
         self = .pop(first: end == -1)
     }
 
-    init(pullAll operand: Value) throws(DocumentError) {
+    init(pullAll operand: Value, collator: (any Collator)?) throws(DocumentError) {
         guard let values = operand.asArray else { throw DocumentError(.badValue, "$pullAll", needs: "an array", got: operand) }
-        self = .pullAll(values)
+        self = .pullAll(try ValueSet(metering: values, collator: collator))
     }
 
     /// The new elements of a field that is `current` or missing; nil to leave it as it is.
@@ -43,26 +43,27 @@ enum ArrayModifier: Sendable {
             throw DocumentError(code, "the update", needs: "an array at \(path)", got: current)
         }
         let elements = current?.asArray
-        func key(_ value: Value) -> [UInt8] { OrderedKey.encode(value, collator: collator) }
         switch self {
         case .push(let push) where push.values.isEmpty && elements?.isEmpty == true: return nil
-        case .push(let push): return push.apply(to: elements ?? [], collator: collator)
+        case .push(let push): return try push.apply(to: elements ?? [], collator: collator)
         case .addToSet(let values):
             let elements = elements ?? []
             if values.count == 1 {
-                return elements.contains { $0.compare(values[0], collator: collator) == 0 } ? elements : elements + values
+                let isPresent = try elements.meteredIndex(of: values[0], in: elements.indices, collator: collator) != nil
+                return isPresent ? elements : elements + values
             }
-            var present = Set(elements.lazy.map(key))
-            return elements + values.filter { present.insert(key($0)).inserted }
+            var present = try ValueSet(metering: elements, collator: collator)
+            return try elements + withDocumentError { try values.filter { try present.meteredInsert($0) } }
         case .pop(let first): return elements.map { Array(first ? $0.dropFirst() : $0.dropLast()) }
         case .pull(let filter):
             guard let elements else { return nil }
             var kept: [Value] = []
-            for element in elements where try !filter.matches(element) { kept.append(element) }
+            for element in elements {
+                try charge(32)
+                if try !filter.matches(element) { kept.append(element) }
+            }
             return kept
-        case .pullAll(let values):
-            let unwanted = Set(values.lazy.map(key))
-            return elements?.filter { !unwanted.contains(key($0)) }
+        case .pullAll(let unwanted): return try withDocumentError { try elements?.filter { try !unwanted.meteredContains($0) } }
         }
     }
 }
@@ -80,7 +81,7 @@ struct Push: Sendable {
         guard let document = operand.asDocument, document.field("$each") != nil else { return }
         var seen: Set<String> = []
         for field in document {
-            let (name, value) = (field.name, field.value)
+            let (name, value) = (field.name, try field.meteredValue())
             switch seen.insert(name).inserted ? name : "" {
             case "$each":
                 guard let each = value.asArray else { throw DocumentError(.badValue, name, needs: "an array", got: value) }
@@ -109,14 +110,11 @@ struct Push: Sendable {
 
     var addsOrSorts: Bool { !values.isEmpty || !order.isEmpty }
 
-    func apply(to current: [Value], collator: (any Collator)?) -> [Value] {
+    func apply(to current: [Value], collator: (any Collator)?) throws(DocumentError) -> [Value] {
         var elements = current
         let start = position.map { $0 < 0 ? max(0, current.count + $0) : min($0, current.count) }
         elements.insert(contentsOf: values, at: start ?? current.count)
-        if !order.isEmpty {
-            let keyed = elements.map { (key: sortKey($0, collator), element: $0) }
-            elements = keyed.sorted { $0.key.lexicographicallyPrecedes($1.key) }.map(\.element)
-        }
+        if !order.isEmpty { elements = try elements.meteredSorted { try appendSortKey($0, collator, to: &$1) } }
         guard let slice else { return elements }
         return Array(slice < 0 ? elements.suffix(-max(slice, -elements.count)) : elements.prefix(slice))
     }
@@ -124,12 +122,11 @@ struct Push: Sendable {
     /// Unlike the sort of a query, this one compares arrays as wholes.
     ///
     /// A missing field counts as null.
-    private func sortKey(_ element: Value, _ collator: (any Collator)?) -> [UInt8] {
-        var key: [UInt8] = []
+    private func appendSortKey(_ element: Value, _ collator: (any Collator)?, to key: inout [UInt8]) throws(DocumentError) {
         for (path, isDescending) in order {
+            try charge((path?.text.utf8.count ?? 0) + ValueLimits.shallowSize(of: element) / 16)
             let value = path.map { path in element.asDocument.flatMap { path.find(in: $0).target.field?.value } ?? .null }
-            OrderedKey.append(value ?? element, descending: isDescending, collator: collator, to: &key)
+            try OrderedKey.meteredAppend(value ?? element, descending: isDescending, collator: collator, to: &key)
         }
-        return key
     }
 }

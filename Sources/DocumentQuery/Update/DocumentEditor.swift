@@ -2,6 +2,7 @@
 
 internal import BSON
 internal import Bytes
+internal import Environment
 
 /// Applies a tree of operations to one document.
 ///
@@ -36,6 +37,7 @@ struct DocumentEditor {
     ///
     /// `inArray` tells whether an existing array lies on the way to the target.
     private mutating func edit(_ target: UpdateTarget, _ node: UpdateNode, inArray: Bool) throws(DocumentError) -> Edit? {
+        try charge(8)
         guard let child = node.children.first else { return try editLeaf(target, node.operations[0], inArray: inArray) }
         let field = target.field
         if let field, field.type == .array, let array = field.container {
@@ -71,16 +73,22 @@ struct DocumentEditor {
             return .remove
         case .setOnInsert where !isInsert: return nil
         case .rename(let sourcePath):
+            try charge(document: original)
             let source = sourcePath.find(in: original)
             guard let field = try source.target.reachableField(at: sourcePath) else { return nil }
             guard !source.crossesArray, !inArray else {
                 throw DocumentError(.badValue, "cannot rename \(sourcePath) to \(path): $rename does not work inside arrays")
             }
-            modifier = .set(field.value)
+            modifier = .set(try field.meteredValue())
         default: break
         }
         let current = try target.reachableField(at: path)
-        guard let value = try modifier.value(after: current, at: path, collator: context.collator) else { return nil }
+        try charge((operation.operandSize + (current?.bytes.count ?? 0)) / 8)
+        let held = Work.held
+        let value = try modifier.value(after: current, at: path, collator: context.collator)
+        Work.hold(held)
+        guard let value else { return nil }
+        try allocate(ValueLimits.shallowSize(of: value))
         guard path.components.count + value.depth <= Document.depthMax else { throw StoredDocument.tooDeep }
         if modifier.alwaysModifies { countsAsModified = true }
         return .set(value)
@@ -89,10 +97,12 @@ struct DocumentEditor {
     private mutating func editFields(of document: Document, _ node: UpdateNode, inArray: Bool) throws(DocumentError) -> Document? {
         let outerSize = pendingSize
         // Searching the document for each of many names would take quadratic time.
-        let byName = node.children.count <= 8 ? nil : Dictionary(document.map { ($0.nameBytes.array, $0) }) { first, _ in first }
+        let byName = node.children.count <= 8 ? nil : try Self.fields(of: document, namedIn: node)
+        try charge(document.size / 16)
         var edits: [(offset: Int, size: Int, name: String, edit: Edit)] = []
         for child in node.children {
             let name = child.component.name
+            try charge(name.utf8.count / 4)
             let field = if let byName { byName[Array(name.utf8)] } else { document.field(name) }
             guard let edit = try edit(field.map(UpdateTarget.field) ?? .missing, child, inArray: inArray) else { continue }
             if node.depth == 0, !isInsert, field == nil || child.children.isEmpty { try Self.checkTopLevel(name, edit) }
@@ -112,9 +122,24 @@ struct DocumentEditor {
         return try finish(builder, outerSize: outerSize)
     }
 
+    /// The first field of each name that a child of `node` has.
+    private static func fields(of document: Document, namedIn node: UpdateNode) throws(DocumentError) -> [[UInt8]: Field] {
+        var (names, found): (Set<[UInt8]>, [[UInt8]: Field]) = ([], [:])
+        for child in node.children {
+            try charge(16 + child.component.name.utf8.count / 4)
+            names.insert(Array(child.component.name.utf8))
+        }
+        for field in document {
+            try charge(16)
+            if let name = names.remove(field.nameBytes.array) { found[name] = field }
+        }
+        return found
+    }
+
     private mutating func editElements(of array: Document, in field: Field, _ node: UpdateNode) throws(DocumentError) -> Document? {
         var byIndex: [Int: [UpdateNode]] = [:]
         for child in node.children where child.component.kind != .elements {
+            try charge(16 + child.component.name.utf8.count)
             if let index = child.component.index {
                 byIndex[index, default: []].append(child)
             } else {
@@ -125,6 +150,8 @@ struct DocumentEditor {
         var builder = DocumentBuilder(capacity: array.size + 32)
         var (count, isChanged) = (0, false)
         for element in array {
+            try charge(4 + element.bytes.count / 16)
+            let held = Work.held
             let nodes = try arrayFilters.children(of: node, matching: element) + (byIndex.removeValue(forKey: count) ?? [])
             if let merged = try UpdateNode.merging(nodes), let edit = try edit(.field(element), merged, inArray: true) {
                 // Removing an element would move those behind it.
@@ -135,13 +162,16 @@ struct DocumentEditor {
                 builder.append(element)
             }
             count += 1
-            if count % 1024 == 0 { try context.checkDeadline() }
+            // Of the element's edit only its bytes remain.
+            Work.hold(held)
         }
         for (index, nodes) in byIndex.sorted(by: { $0.key < $1.key }) {
             guard let merged = try UpdateNode.merging(nodes), let edit = try edit(.missing, merged, inArray: true) else { continue }
             guard index - count <= Self.paddingMax else {
                 throw DocumentError(34, "the path \(merged.path) would pad an array with more than \(Self.paddingMax) nulls")
             }
+            try charge(4 * (index - count))
+            try allocate(9 * (index - count))
             for gap in count..<index { builder.append(String(gap), .null) }
             try Self.append(String(index), edit, to: &builder)
             (count, isChanged) = (index + 1, true)
@@ -152,7 +182,9 @@ struct DocumentEditor {
     private static func append(_ name: String, _ edit: Edit, to builder: inout DocumentBuilder) throws(DocumentError) {
         switch edit {
         case .remove: break
-        case .set(let value): builder.append(name, value)
+        case .set(let value):
+            if let elements = value.asArray { try charge(4 * elements.count) }
+            builder.append(name, value)
         case .rebuilt(let container, let isArray):
             let mark = builder.begin(name, isArray: isArray)
             builder.append(contentsOf: container)
@@ -164,6 +196,7 @@ struct DocumentEditor {
     private mutating func finish(_ builder: consuming DocumentBuilder, outerSize: Int) throws(DocumentError) -> Document {
         pendingSize = outerSize + builder.size
         try StoredDocument.checkSize(pendingSize)
+        try allocate(builder.size)
         return builder.finish()
     }
 

@@ -20,26 +20,24 @@ enum Modifier: Sendable {
     typealias Parser = @Sendable (_ operand: Value, QueryContext) throws(DocumentError) -> Modifier
 
     /// The operators that have one path, which is all but `$rename`.
-    static func parser(for name: String) -> Parser? {
-        switch name {
-        case "$set": { operand, _ in .set(operand) }
-        case "$setOnInsert": { operand, _ in .setOnInsert(operand) }
-        case "$unset": { _, _ in .unset }
-        case "$inc": { (operand, _) throws(DocumentError) in .increment(try number(operand, for: name)) }
-        case "$mul": { (operand, _) throws(DocumentError) in .multiply(try number(operand, for: name)) }
-        case "$min": { operand, _ in .min(operand) }
-        case "$max": { operand, _ in .max(operand) }
-        case "$bit": { (operand, _) throws(DocumentError) in try bit(operand) }
-        case "$currentDate": { (operand, context) throws(DocumentError) in try currentDate(operand, now: context.now) }
-        case "$push": { (operand, _) throws(DocumentError) in .array(.push(try Push(operand))) }
-        case "$addToSet": { (operand, _) throws(DocumentError) in .array(try ArrayModifier(addToSet: operand)) }
-        case "$pop": { (operand, _) throws(DocumentError) in .array(try ArrayModifier(pop: operand)) }
-        case "$pull":
-            { (operand, context) throws(DocumentError) in .array(.pull(try ValueFilter(pull: operand, context: context))) }
-        case "$pullAll": { (operand, _) throws(DocumentError) in .array(try ArrayModifier(pullAll: operand)) }
-        default: nil
-        }
-    }
+    static let parsers: [String: Parser] = [
+        "$set": { operand, _ in .set(operand) },
+        "$setOnInsert": { operand, _ in .setOnInsert(operand) },
+        "$unset": { _, _ in .unset },
+        "$inc": { (operand, _) throws(DocumentError) in .increment(try number(operand, for: "$inc")) },
+        "$mul": { (operand, _) throws(DocumentError) in .multiply(try number(operand, for: "$mul")) },
+        "$min": { operand, _ in .min(operand) },
+        "$max": { operand, _ in .max(operand) },
+        "$bit": { (operand, _) throws(DocumentError) in try bit(operand) },
+        "$currentDate": { (operand, context) throws(DocumentError) in try currentDate(operand, now: context.now) },
+        "$push": { (operand, _) throws(DocumentError) in .array(.push(try Push(operand))) },
+        "$addToSet": { (operand, _) throws(DocumentError) in .array(try ArrayModifier(addToSet: operand)) },
+        "$pop": { (operand, _) throws(DocumentError) in .array(try ArrayModifier(pop: operand)) },
+        "$pull": { (operand, context) throws(DocumentError) in .array(.pull(try ValueFilter(pull: operand, context: context))) },
+        "$pullAll": { (operand, context) throws(DocumentError) in
+            .array(try ArrayModifier(pullAll: operand, collator: context.collator))
+        },
+    ]
 
     private static func number(_ operand: Value, for name: String) throws(DocumentError) -> Value {
         guard operand.isNumber else { throw DocumentError(.typeMismatch, name, needs: "a number", got: operand) }
@@ -75,8 +73,10 @@ enum Modifier: Sendable {
         switch self {
         case .set(let operand), .setOnInsert(let operand), .currentDate(let operand): return operand
         case .unset, .rename: return nil
-        case .min(let operand): return current.map { operand.compare($0.value, collator: collator) < 0 } ?? true ? operand : nil
-        case .max(let operand): return current.map { operand.compare($0.value, collator: collator) > 0 } ?? true ? operand : nil
+        case .min(let operand), .max(let operand):
+            guard let current else { return operand }
+            let order = try operand.meteredCompare(current.meteredValue(), collator: collator)
+            return if case .min = self { order < 0 ? operand : nil } else { order > 0 ? operand : nil }
         case .increment(let operand):
             guard let current else { return operand }
             return try Self.calculate("$inc", current.value, at: path) { $0.adding(operand) }
@@ -93,7 +93,7 @@ enum Modifier: Sendable {
                 return value.type == .int32 && step.operand.type == .int32 ? .integer(Int(bits)) : .int64(bits)
             }
         case .array(let modifier):
-            return try modifier.elements(after: current?.value, at: path, collator: collator).map(Value.array)
+            return try modifier.elements(after: current?.meteredValue(), at: path, collator: collator).map(Value.array)
         }
     }
 

@@ -16,22 +16,25 @@ struct OperatorUpdate: Sendable {
         var operations: [UpdateOperation] = []
         for group in specification {
             let name = group.name
-            let parser = Modifier.parser(for: name)
+            let parser = Modifier.parsers[name]
             guard parser != nil || name == "$rename" else {
                 let hint = "an update has only operators such as $set, or is a replacement or a pipeline"
                 throw DocumentError(.failedToParse, "unknown update operator \(ExtendedJSON.excerpt(.string(name))); \(hint)")
             }
-            guard let fields = group.value.asDocument else {
+            guard let fields = group.subdocument else {
                 throw DocumentError(.failedToParse, name, needs: "a document of paths and values", got: group.value)
             }
+            try charge(16)
             for field in fields {
+                try charge(32 + field.bytes.count / 8)
                 let path = try UpdatePath(field.name)
                 guard let parser else {
                     operations += try Self.rename(path, to: field.value)
                     continue
                 }
                 try arrayFilters.checkIdentifiers(in: path)
-                operations.append(UpdateOperation(path: path, modifier: try parser(field.value, context)))
+                let modifier = try parser(field.meteredValue(), context)
+                operations.append(UpdateOperation(path: path, modifier: modifier, operandSize: field.bytes.count))
             }
         }
         root = operations.isEmpty ? nil : try UpdateNode(operations)

@@ -6,6 +6,8 @@ internal import BSON
 struct UpdateOperation: Sendable {
     var path: UpdatePath
     let modifier: Modifier
+    /// The encoded size of the operand, with which the time to apply it grows.
+    var operandSize: Int = 0
 }
 
 /// The operations whose paths share their first `depth` components, as a tree.
@@ -28,6 +30,8 @@ struct UpdateNode: Sendable {
     var path: UpdatePath { operations[0].path }
 
     init(_ operations: [UpdateOperation], depth: Int = 0) throws(DocumentError) {
+        try charge(16 * operations.count)
+        try allocate(64 + operations.count * MemoryLayout<UpdateOperation>.stride)
         self.operations = operations
         self.depth = depth
         if operations.count == 1 {
@@ -41,14 +45,24 @@ struct UpdateNode: Sendable {
             else { throw Self.conflict(first, other.path) }
         }
         func name(_ operation: UpdateOperation) -> String.UTF8View { operation.path.components[depth].name.utf8 }
-        var rest = operations.sorted { name($0).lexicographicallyPrecedes(name($1)) }[...]
+        var rest = try withDocumentError {
+            try operations.sorted { a, b in
+                try charge(8 + name(a).count / 4)
+                return name(a).lexicographicallyPrecedes(name(b))
+            }[...]
+        }
         var children: [UpdateNode] = []
         while let next = rest.first {
             let group = rest.prefix { name($0).elementsEqual(name(next)) }
             children.append(try UpdateNode(Array(group), depth: depth + 1))
             rest.removeFirst(group.count)
         }
-        self.children = children.sorted { Self.precedes($0.component, $1.component) }
+        self.children = try withDocumentError {
+            try children.sorted { a, b in
+                try charge(16 + (a.component.name.utf8.count + b.component.name.utf8.count) / 4)
+                return Self.precedes(a.component, b.component)
+            }
+        }
     }
 
     /// One node for several that turn out to update the same array element.

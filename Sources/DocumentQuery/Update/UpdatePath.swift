@@ -28,8 +28,10 @@ struct UpdatePath: Sendable {
 
     /// A path in which every component is a field name.
     init(literal text: String) throws(DocumentError) {
+        try charge(16 + text.utf8.count)
         let parts = text.utf8.split(separator: UInt8(ascii: "."), maxSplits: Validator.depthMax, omittingEmptySubsequences: false)
         guard parts.count <= Validator.depthMax else { throw StoredDocument.tooDeep }
+        try allocate(2 * text.utf8.count + parts.count * MemoryLayout<Component>.stride)
         self.text = text
         components = parts.map { Component(name: String(decoding: $0, as: UTF8.self)) }
     }

@@ -1,7 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import BSON
+internal import Bytes
 internal import DocumentQuery
+internal import Environment
 
 /// Names the rules of a validator that a document breaks, in the form of MongoDB's `errInfo.details`.
 ///
@@ -57,7 +59,8 @@ struct ValidationFailure {
             guard !field.name.hasPrefix("$"), let operators = field.value.asDocument, operators.first?.name.hasPrefix("$") == true,
                 operators["$ref"] == nil
             else { return [[field.name: field.value]] }
-            return operators.filter { $0.name != "$options" }.map { one in
+            return operators.filter { $0.name != "$options" }.compactMap { one in
+                guard Work.charge(operators.size) else { return nil }
                 let parts: [Field] = operators.filter { $0.name == one.name || (one.name == "$regex" && $0.name == "$options") }
                 return [field.name: .document(Document(parts.map { ($0.name, $0.value) }))]
             }
@@ -154,7 +157,9 @@ struct ValidationFailure {
         switch name {
         case "properties":
             let entries: [Value] = (operand.asDocument ?? Document()).compactMap { property in
-                guard let child = value.asDocument?[property.name], !test(property.value)(child) else { return nil }
+                guard let fields = value.asDocument, Work.charge(fields.size / 16), let child = fields[property.name],
+                    !test(property.value)(child)
+                else { return nil }
                 let labels: Fields = Self.labels(of: property.value.asDocument ?? Document())
                 return .document(Document([("propertyName", .string(property.name))] + labels + [details(property.value, child)]))
             }
@@ -176,7 +181,7 @@ struct ValidationFailure {
                     ("reason", "more than one subschema matched"), ("matchingSchemaIndexes", .array(matching.map(Value.integer))),
                 ]
             }
-            let entries: [Value] = schemas.indices.filter { !matching.contains($0) }.map {
+            let entries: [Value] = Set(schemas.indices).subtracting(matching).sorted().map {
                 .document(Document([("index", .integer($0)), details(schemas[$0], value)]))
             }
             return [("schemasNotSatisfied", .array(entries))]
@@ -189,7 +194,9 @@ struct ValidationFailure {
         let (fields, accepts) = (value.asDocument ?? Document(), test(rule))
         switch name {
         case "required":
-            let missing: [Value] = rule.asDocument?[name]?.asArray?.filter { fields[$0.asString ?? ""] == nil } ?? []
+            let present: Set<[UInt8]> = Set(fields.map(\.nameBytes.array))
+            let missing: [Value] =
+                rule.asDocument?[name]?.asArray?.filter { !present.contains(Array(($0.asString ?? "").utf8)) } ?? []
             return [("missingProperties", .array(missing))]
         case "additionalProperties", "patternProperties":
             return [(name, .array(fields.filter { !accepts([$0.name: $0.value]) }.prefix(100).map { .string($0.name) }))]

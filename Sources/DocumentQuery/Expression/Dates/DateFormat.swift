@@ -30,6 +30,8 @@ struct DateFormat: Sendable {
     }
 
     init(_ text: String, forParsing: Bool = false) throws {
+        try charge(4 * text.utf8.count)
+        try allocate(MemoryLayout<Item>.stride * text.utf8.count)
         self.init(unchecked: text)
         let known = forParsing ? "bBdGHjLmMSuVYzZ" : "bBdGHjLmMSuUVwYzZ"
         for case .specifier(let letter) in items where !known.unicodeScalars.contains(letter) {
@@ -39,9 +41,11 @@ struct DateFormat: Sendable {
     }
 
     func text(of time: Int64, in zone: TimeZone) throws -> String {
+        try allocate(4 * items.count)
         let local = zone.local(time)
         var result = ""
         for item in items {
+            try charge(4)
             switch item {
             case .literal(let scalar): result.unicodeScalars.append(scalar)
             case .specifier(let letter): result += try Self.text(letter, of: local, offsetMinutes: zone.offset(at: time) / 60)

@@ -127,6 +127,8 @@ enum DateOperators {
     private static func format(_ call: Call, forParsing: Bool) throws -> DateFormat? {
         guard let value = try call[1].nonNull else { return nil }
         let text = try call.string(value, else: forParsing ? 40684 : 18533)
+        // The cache is not counted as memory of the request.
+        guard text.utf8.count <= 256 else { return try DateFormat(text, forParsing: forParsing) }
         return try call.site.cached(text, "format") { try DateFormat(text, forParsing: forParsing) }
     }
 

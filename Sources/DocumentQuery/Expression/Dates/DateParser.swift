@@ -18,6 +18,8 @@ struct DateParser {
     private var parts: [Unicode.Scalar: Int] = [:]
 
     static func time(of text: String, format: DateFormat?, in zone: TimeZone) throws -> Int64 {
+        // Without a format, many notations are tried.
+        try charge(format == nil ? 1024 + 16 * text.utf8.count : 64 + 4 * text.utf8.count)
         var parser = DateParser(rest: ArraySlice(text.utf8))
         let isRead = format.map { parser.read($0) } ?? parser.readFreeForm()
         guard isRead, parser.rest.isEmpty, let local = parser.civilTime() else {

@@ -22,7 +22,7 @@ enum DateUnit: String, Sendable {
     ///
     /// The name is whole or its first three letters, in any case.
     static func weekday(named name: String) -> Int? {
-        let name = name.lowercased()
+        let name = String(decoding: name.utf8.prefix(16), as: UTF8.self).lowercased()
         return weekdays.firstIndex { $0 == name || $0.prefix(3) == name }
     }
 

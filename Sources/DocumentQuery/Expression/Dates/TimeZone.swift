@@ -13,9 +13,11 @@ struct TimeZone: Sendable {
 
     /// A name such as `Europe/Oslo`, or an offset: `+01`, `+0130` or `+01:30`.
     init(_ name: String, context: QueryContext) throws {
-        if let offset = name == "UTC" || name == "GMT" ? 0 : Self.offset(Array(name.utf8)) {
+        if let offset = name == "UTC" || name == "GMT" ? 0 : Self.offset(Array(name.utf8.prefix(8))) {
             self.init(offset: offset)
         } else if ZoneRules.isFileName(name), let file = context.timeZoneFile(name), let zone = TimeZone(file: file) {
+            try charge(4 * file.count)
+            try allocate(2 * file.count)
             self = zone
         } else {
             throw DocumentError(

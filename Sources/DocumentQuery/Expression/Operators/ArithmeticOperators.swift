@@ -119,7 +119,10 @@ enum ArithmeticOperators {
         let (dividend, divisor) = try (call.double(a, else: 16611), call.double(b, else: 16611))
         let decimals = decimals(a, b)
         guard b.isTruthy else { throw divisionByZero(call, decimals == nil ? 16610 : 5_733_415, inGroup: 4_848_403) }
-        if let (x, y) = decimals { return .decimal(x.remainder(dividingBy: y)) }
+        if let (x, y) = decimals {
+            try charge(MathOperators.decimalCost)
+            return .decimal(x.remainder(dividingBy: y))
+        }
         guard a.type != .double, b.type != .double, let x = a.asExactInt64, let y = b.asExactInt64 else {
             return .double(dividend.truncatingRemainder(dividingBy: divisor))
         }

@@ -64,14 +64,16 @@ enum ArrayOperators {
 
     private static func contains(_ call: Call) throws -> Value? {
         let wanted = try call[0] ?? .undefined
-        return .bool(try call.array(call[1], else: 40081).contains { $0.compare(wanted, collator: call.collator) == 0 })
+        let elements = try call.array(call[1], else: 40081)
+        return .bool(try elements.meteredIndex(of: wanted, in: elements.indices, collator: call.collator) != nil)
     }
 
     private static func indexOf(_ call: Call) throws -> Value? {
         guard let input = try call[0].nonNull else { return .null }
         let (elements, wanted) = try (call.array(input, else: 40090), call[1] ?? .undefined)
         let (start, end) = try call.searchBounds(notWhole: 9_711_600, negative: 9_711_601)
-        return .integer(elements.prefix(end).dropFirst(start).firstIndex { $0.compare(wanted, collator: call.collator) == 0 } ?? -1)
+        let range = elements.indices.prefix(end).dropFirst(start)
+        return .integer(try elements.meteredIndex(of: wanted, in: range, collator: call.collator) ?? -1)
     }
 
     private static func isArray(_ call: Call) throws -> Value? { .bool(try call[0]?.type == .array) }
@@ -81,8 +83,11 @@ enum ArrayOperators {
         let end = try call.int32(call[1], notNumber: 34445, notWhole: 34446)
         let step = call.has(2) ? try call.int32(call[2], notNumber: 34447, notWhole: 34448) : 1
         guard step != 0 else { throw call.error(34449, "a step other than zero", got: .int32(0)) }
-        try ValueLimits.checkTotalSize((end - start) / step * MemoryLayout<Value>.stride)
-        return .array(stride(from: start, to: end, by: step).map(Value.integer))
+        let count = max((end - start + step - step.signum()) / step, 0)
+        try ValueLimits.checkTotalSize(count * MemoryLayout<Value>.stride)
+        try charge(count)
+        try allocate(count * MemoryLayout<Value>.stride)
+        return .array((0..<count).map { .integer(start + $0 * step) })
     }
 
     private static func reverse(_ call: Call) throws -> Value? {
@@ -108,15 +113,14 @@ enum ArrayOperators {
         let keys = try sortKeys(given[1] ?? .null)
         return try parser.call(name, [given[0].map(parser.parse)]) { call in
             guard let input = try call[0].nonNull else { return .null }
-            let keyed = try call.array(input, else: 2_942_504).map { element in
-                var bytes: [UInt8] = []
+            let sorted = try call.array(input, else: 2_942_504).meteredSorted { element, bytes in
                 for key in keys {
+                    try charge(key.path.count * (1 + ValueLimits.shallowSize(of: element) / 16))
                     let value = key.path.reduce(Optional(element)) { child($1, of: $0) } ?? .null
-                    OrderedKey.append(value, descending: key.isDescending, collator: call.collator, to: &bytes)
+                    try OrderedKey.meteredAppend(value, descending: key.isDescending, collator: call.collator, to: &bytes)
                 }
-                return (key: bytes, element: element)
             }
-            return .array(keyed.sorted { $0.key.lexicographicallyPrecedes($1.key) }.map(\.element))
+            return .array(sorted)
         }
     }
 
@@ -138,6 +142,8 @@ enum ArrayOperators {
         }
         guard !fields.isEmpty else { throw invalid(2_942_505) }
         return try fields.map { field in
+            try charge(32 * field.bytes.count)
+            try allocate(16 * field.bytes.count)
             guard let path = try? ExpressionPath(field.name) else { throw invalid(2_942_505) }
             return (path.parts, try isDescending(field.value, else: 2_942_505))
         }

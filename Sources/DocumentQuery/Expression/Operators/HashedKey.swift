@@ -21,7 +21,10 @@ enum HashedKey {
             let seed: Int32 = 0
             var bytes: [UInt8] = []
             append(seed, to: &bytes)
-            append(Field.wrapping(try call[0] ?? .null), isNamed: false, to: &bytes)
+            let field = Field.wrapping(try call[0] ?? .null)
+            try charge(64 + field.bytes.count)
+            try allocate(3 * field.bytes.count)
+            append(field, isNamed: false, to: &bytes)
             return .int64(SecureHash.md5.hash(bytes).prefix(8).reversed().reduce(0) { $0 << 8 | Int64($1) })
         }
     }

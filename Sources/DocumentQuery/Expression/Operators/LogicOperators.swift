@@ -22,7 +22,7 @@ enum LogicOperators {
 
     /// A missing value sorts as undefined does, below null.
     private static func order(_ call: Call) throws -> Int {
-        try (call[0] ?? .undefined).compare(call[1] ?? .undefined, collator: call.collator).signum()
+        try (call[0] ?? .undefined).meteredCompare(call[1] ?? .undefined, collator: call.collator).signum()
     }
 
     private static func comparison(holdsFor orders: ClosedRange<Int>) -> ExpressionOperator {

@@ -33,6 +33,9 @@ enum MathOperators {
         "$rand": ExpressionOperator(parse: parseRandom),
     ]
 
+    /// The units of `Work` for an elementary function or a remainder of decimals.
+    static let decimalCost: Int = 1024
+
     private enum Domain: String {
         case all = "a number"
         case positive = "a positive number"
@@ -66,6 +69,7 @@ enum MathOperators {
             guard domain.contains(value) else { throw call.error(code, domain.rawValue, got: value) }
             // MongoDB's logarithm of a decimal NaN is a double.
             guard case .decimal(let exact) = value, !(exact.isNaN && domain == .positive) else { return .double(double(number)) }
+            try charge(decimalCost)
             return .decimal(exact.applying(decimal))
         }
     }
@@ -84,6 +88,7 @@ enum MathOperators {
         let (base, exponent) = try (call.double(a, else: 28762), call.double(b, else: 28763))
         guard base != 0 || !(exponent < 0) else { throw DocumentError(28764, "$pow cannot raise 0 to a negative exponent") }
         if let (x, y) = ArithmeticOperators.decimals(a, b) {
+            try charge(decimalCost)
             let result = x.exactInt64 == 10 ? y.applying(.exp10) : x.exactInt64 == 2 ? y.applying(.exp2) : x.raised(to: y)
             return .decimal(result.padded)
         }
@@ -114,13 +119,16 @@ enum MathOperators {
             throw call.error(28759, "a positive base other than 1", got: b)
         }
         guard !a.isNaN, !b.isNaN, let (x, y) = ArithmeticOperators.decimals(a, b) else { return .double(log(number) / log(base)) }
+        try charge(decimalCost)
         return .decimal(x.applying(.log) / y.applying(.log))
     }
 
     private static func angle(_ call: Call) throws -> Value? {
         guard case (let a?, let b?) = try (call[0].nonNull, call[1].nonNull) else { return .null }
         let (y, x) = try (call.double(a, else: 51044), call.double(b, else: 51045))
-        return ArithmeticOperators.decimals(a, b).map { .decimal($0.atan2($1)) } ?? .double(atan2(y, x))
+        guard let (rise, run) = ArithmeticOperators.decimals(a, b) else { return .double(atan2(y, x)) }
+        try charge(decimalCost)
+        return .decimal(rise.atan2(run))
     }
 
     private static func sigmoid(_ call: Call) throws -> Value? {
@@ -128,6 +136,7 @@ enum MathOperators {
         guard case .decimal(let number) = value else {
             return .double(1 / (1 + exp(-(try call.double(value, else: .typeMismatch)))))
         }
+        try charge(decimalCost)
         let one = Decimal128(Int64(1))
         return .decimal(one / (one + number.negated.applying(.exp)))
     }

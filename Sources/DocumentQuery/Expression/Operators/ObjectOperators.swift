@@ -87,6 +87,7 @@ enum ObjectOperators {
         let elements = try call.array(input, else: 40386)
         let hasPairs = elements.first?.type == .array
         if let first = elements.first, !hasPairs, first.type != .document { throw call.error(40398, "pairs or {k, v}", got: first) }
+        try allocate(160 * elements.count)
         var merged = MergedDocument()
         for element in elements {
             let (key, value) = try hasPairs ? pair(element, call) : keyAndValue(element, call)
@@ -94,6 +95,7 @@ enum ObjectOperators {
             if name.utf8.contains(0) { throw call.error(hasPairs ? 4_940_400 : 4_940_401, "keys without NUL", got: key) }
             try merged.set(name, to: value)
         }
+        try allocate(merged.size)
         return .document(try merged.document())
     }
 
@@ -133,6 +135,7 @@ struct MergedDocument {
 
     mutating func set(_ name: String, to value: Value) throws {
         let field = (name: name, value: value, size: name.utf8.count + (try ValueLimits.size(of: value)))
+        try charge(32 + field.size / 16)
         if let index = positions[Array(name.utf8)] {
             size -= fields[index].size
             fields[index] = field

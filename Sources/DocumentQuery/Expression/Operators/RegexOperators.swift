@@ -21,7 +21,7 @@ enum RegexOperators {
     private static func arguments(_ call: Call) throws -> (bytes: [UInt8], expression: RegularExpression)? {
         let (input, regex, flags) = try (call[0].nonNull, call[1].nonNull, call[2].nonNull)
         if let regex, regex.type != .regex, regex.type != .string { throw call.error(51105, "a pattern", got: regex) }
-        var options = try flags.map { try call.string($0, else: 51106) } ?? ""
+        var options = try flags.map { try call.text($0, else: 51106) } ?? ""
         var pattern = regex?.asString
         if case .regex(let text, let own) = regex {
             guard own.isEmpty || flags == nil else {
@@ -30,10 +30,11 @@ enum RegexOperators {
             pattern = text
             options += own
         }
+        try charge(((pattern?.utf8.count ?? 0) + options.utf8.count) / 4)
         if pattern?.utf8.contains(0) == true { throw call.error(51109, "a pattern without NUL", got: regex) }
         if options.utf8.contains(0) { throw call.error(51110, "options without NUL", got: flags) }
         let expression = try pattern.map { pattern in try call.site.cached(pattern, options) { try compile(pattern, options) } }
-        guard let bytes = try input.map({ Array(try call.string($0, else: 51104).utf8) }), let expression else { return nil }
+        guard let bytes = try input.map({ Array(try call.text($0, else: 51104).utf8) }), let expression else { return nil }
         return (bytes, expression)
     }
 
@@ -58,7 +59,6 @@ enum RegexOperators {
         var start = 0
         var counted = (bytes: 0, codePoints: 0)
         repeat {
-            if found.elements.count % 1024 == 1023 { try call.site.context.checkDeadline() }
             guard let groups = try bytes.withView({ try expression.firstMatch(in: $0, from: start) }), let whole = groups[0]
             else { break }
             let end = max(counted.bytes, whole.lowerBound)

@@ -19,17 +19,17 @@ enum SetOperators {
         var bounded = BoundedArray()
         for index in 0..<call.count {
             guard let input = try call[index].nonNull else { return .null }
-            for element in try call.array(input, else: 17043) where set.insert(element).isNew { try bounded.append(element) }
+            for element in try call.array(input, else: 17043) where try set.meteredInsert(element) { try bounded.append(element) }
         }
-        return .array(set.sorted)
+        return .array(try set.sorted())
     }
 
     private static func intersection(_ call: Call) throws -> Value? {
         var common: [Value] = []
         for index in 0..<call.count {
             guard let input = try call[index].nonNull else { return .null }
-            var set = ValueSet(try call.array(input, else: 17047), collator: call.collator)
-            common = index == 0 ? set.sorted : common.filter { set.contains($0) }
+            let set = try ValueSet(metering: call.array(input, else: 17047), collator: call.collator)
+            common = try index == 0 ? set.sorted() : common.filter(set.meteredContains)
         }
         return .array(common)
     }
@@ -37,23 +37,29 @@ enum SetOperators {
     private static func difference(_ call: Call) throws -> Value? {
         guard case (let first?, let second?) = try (call[0].nonNull, call[1].nonNull) else { return .null }
         let elements = try call.array(first, else: 17048)
-        var seen = ValueSet(try call.array(second, else: 17049), collator: call.collator)
-        return .array(elements.filter { seen.insert($0).isNew })
+        var seen = try ValueSet(metering: call.array(second, else: 17049), collator: call.collator)
+        return .array(try elements.filter { try seen.meteredInsert($0) })
     }
 
     private static func equals(_ call: Call) throws -> Value? {
-        func set(_ index: Int) throws -> Value {
+        func set(_ index: Int) throws -> ValueSet {
             let code: ErrorCode = call.site.arguments[index]?.isLiteral == true ? 5_887_502 : 17044
-            return .array(ValueSet(try call.array(call[index], else: code), collator: call.collator).sorted)
+            return try ValueSet(metering: call.array(call[index], else: code), collator: call.collator)
         }
         let first = try set(0)
-        return .bool(try (1..<call.count).allSatisfy { try set($0).compare(first, collator: call.collator) == 0 })
+        for index in 1..<call.count {
+            let held = call.scope.held
+            let other = try set(index).values
+            guard other.count == first.values.count, try other.allSatisfy(first.meteredContains) else { return false }
+            call.scope.held = held
+        }
+        return true
     }
 
     private static func isSubset(_ call: Call) throws -> Value? {
         let elements = try call.array(call[0], else: 17046)
-        var set = ValueSet(try call.array(call[1], else: 17042), collator: call.collator)
-        return .bool(elements.allSatisfy { set.contains($0) })
+        let set = try ValueSet(metering: call.array(call[1], else: 17042), collator: call.collator)
+        return .bool(try elements.allSatisfy(set.meteredContains))
     }
 
     private static func allTrue(_ call: Call) throws -> Value? {

@@ -37,7 +37,9 @@ enum StringOperators {
     private static func coerced(_ call: Call, _ index: Int) throws -> String {
         switch try call[index].nonNull {
         case nil: return ""
-        case .string(let text), .symbol(let text), .code(let text): return text
+        case .string(let text), .symbol(let text), .code(let text):
+            try charge(text.utf8.count / 4)
+            return text
         case .int32(let number): return String(number)
         case .int64(let number): return String(number)
         case .decimal(let number): return number.description
@@ -58,8 +60,10 @@ enum StringOperators {
         var result = ""
         for index in 0..<call.count {
             guard let value = try call[index].nonNull else { return .null }
-            result += try call.string(value, else: 16702)
-            try ValueLimits.checkStringSize(result.utf8.count)
+            let text = try call.string(value, else: 16702)
+            try ValueLimits.checkStringSize(result.utf8.count + text.utf8.count)
+            if text.utf8.count > 256 { try allocate(text.utf8.count) }
+            result += text
         }
         return .string(result)
     }
@@ -80,7 +84,7 @@ enum StringOperators {
     private static func byteCount(_ call: Call) throws -> Value? { .integer(try call.string(call[0], else: 34473).utf8.count) }
 
     private static func codePointCount(_ call: Call) throws -> Value? {
-        .integer(try call.string(call[0], else: 34471).unicodeScalars.count)
+        .integer(try call.text(call[0], else: 34471).unicodeScalars.count)
     }
 
     private static func substringBytes(_ call: Call) throws -> Value? {
@@ -111,7 +115,7 @@ enum StringOperators {
 
     private static func indexOfBytes(_ call: Call) throws -> Value? {
         guard let input = try call[0].nonNull else { return .null }
-        let (bytes, needle) = try (Array(call.string(input, else: 40091).utf8), Needle(call.string(call[1], else: 40092)))
+        let (bytes, needle) = try (Array(call.text(input, else: 40091).utf8), Needle(call.text(call[1], else: 40092)))
         let (start, end) = try call.searchBounds(notWhole: 40096, negative: 40097)
         guard start <= min(end, bytes.count) else { return .int32(-1) }
         return .integer(needle.firstIndex(in: bytes[start..<min(end, bytes.count)]) ?? -1)
@@ -119,7 +123,7 @@ enum StringOperators {
 
     private static func indexOfCodePoints(_ call: Call) throws -> Value? {
         guard let input = try call[0].nonNull else { return .null }
-        let (text, needle) = try (call.string(input, else: 40093), Needle(call.string(call[1], else: 40094)))
+        let (text, needle) = try (call.text(input, else: 40093), Needle(call.text(call[1], else: 40094)))
         let (start, end) = try call.searchBounds(notWhole: 40096, negative: 40097)
         if text.isEmpty, needle.isEmpty, start == 0 { return .int32(0) }
         let bytes = Array(String(text.unicodeScalars.dropFirst(start)).utf8)
@@ -130,8 +134,8 @@ enum StringOperators {
 
     private static func split(_ call: Call) throws -> Value? {
         guard case (let input?, let second?) = try (call[0].nonNull, call[1].nonNull) else { return .null }
-        var rest = Array(try call.string(input, else: 40085).utf8)[...]
-        let separator = Needle(try call.string(second, else: 40086))
+        var rest = Array(try call.text(input, else: 40085).utf8)[...]
+        let separator = try Needle(call.text(second, else: 40086))
         guard !separator.isEmpty else { throw call.error(40087, "a separator that is not empty", got: second) }
         var parts = BoundedArray()
         while let found = separator.firstIndex(in: rest) {
@@ -145,11 +149,11 @@ enum StringOperators {
     private static func trim(start: Bool, end: Bool) -> ExpressionOperator {
         ExpressionOperator(Parameters(["input": 50695, "chars": nil], notDocument: 50696, unknown: 50694)) { call in
             guard let input = try call[0].nonNull else { return .null }
-            let scalars = try call.string(input, else: 50699).unicodeScalars
+            let scalars = try call.text(input, else: 50699).unicodeScalars
             var unwanted = whitespace
             if call.has(1) {
                 guard let given = try call[1].nonNull else { return .null }
-                unwanted = Set(try call.string(given, else: 50700).unicodeScalars.map(\.value))
+                unwanted = Set(try call.text(given, else: 50700).unicodeScalars.map(\.value))
             }
             guard let first = scalars.firstIndex(where: { !start || !unwanted.contains($0.value) }),
                 let last = scalars.lastIndex(where: { !end || !unwanted.contains($0.value) })
@@ -162,12 +166,14 @@ enum StringOperators {
         let parameters = Parameters(["input": 51749, "find": 51748, "replacement": 51747], notDocument: 51751, unknown: 51750)
         return ExpressionOperator(parameters) { call in
             let arguments = try zip(0..., [10_503_904, 10_503_901, 10_503_902] as [ErrorCode]).compactMap { index, code in
-                try call[index].nonNull.map { try call.string($0, else: code) }
+                try call[index].nonNull.map { try call.text($0, else: code) }
             }
             guard arguments.count == 3 else { return .null }
-            let (needle, replacement) = (Needle(arguments[1]), Array(arguments[2].utf8))
+            let (needle, replacement) = (try Needle(arguments[1]), Array(arguments[2].utf8))
             var (result, rest, count) = ([UInt8](), ArraySlice(arguments[0].utf8), 0)
             while count < countMax, let found = needle.firstIndex(in: rest) {
+                try charge(4 + replacement.count / 16)
+                try allocate(2 * replacement.count)
                 result += rest[..<found]
                 result += replacement
                 try ValueLimits.checkStringSize(result.count)
@@ -186,13 +192,24 @@ enum StringOperators {
     }
 }
 
+extension Call {
+    /// `string`, for an operator that copies the text and looks at each character.
+    func text(_ value: Value?, else code: ErrorCode) throws -> String {
+        let text = try string(value, else: code)
+        try charge(text.utf8.count)
+        if text.utf8.count > 256 { try allocate(text.utf8.count) }
+        return text
+    }
+}
+
 /// Finds a text in linear time, by the method of Knuth, Morris and Pratt.
 private struct Needle {
     private let bytes: [UInt8]
     /// For each length of a partial match, the length to go on with after a mismatch.
     private var fallbacks = [0, 0]
 
-    init(_ text: String) {
+    init(_ text: String) throws {
+        try allocate(9 * text.utf8.count)
         bytes = Array(text.utf8)
         for index in bytes.indices.dropFirst() { fallbacks.append(advance(fallbacks[index], by: bytes[index])) }
     }

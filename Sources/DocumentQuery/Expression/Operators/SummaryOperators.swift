@@ -28,12 +28,19 @@ enum SummaryOperators {
         for index in 0..<call.count {
             let value = try call[index]
             if call.count == 1, let elements = value?.asArray {
-                for element in elements { try accumulator.add(element) }
+                try add(elements, to: accumulator)
             } else {
                 try accumulator.add(value)
             }
         }
         return try accumulator.result()
+    }
+
+    private static func add(_ elements: [Value], to accumulator: any Accumulator) throws {
+        for element in elements {
+            try charge(4 + ValueLimits.shallowSize(of: element) / 16)
+            try accumulator.add(element)
+        }
     }
 
     /// The `n` of `$firstN` and its siblings.
@@ -48,7 +55,7 @@ enum SummaryOperators {
     private static func selection(_ kind: SelectionAccumulator.Kind) -> ExpressionOperator {
         ExpressionOperator(kind.parameters) { call in
             let accumulator = SelectionAccumulator(kind, count: try count(call[1], of: call.name), collator: call.collator)
-            for element in try call.array(call[0], else: 5_788_200) { try accumulator.add(element) }
+            try add(call.array(call[0], else: 5_788_200), to: accumulator)
             return accumulator.result()
         }
     }

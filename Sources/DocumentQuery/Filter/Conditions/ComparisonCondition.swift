@@ -48,11 +48,11 @@ final class ComparisonCondition: FieldCondition {
         return .not(clause.node(try ComparisonCondition(.equal, clause.operand, collator: clause.collator), as: "$eq"))
     }
 
-    func matches(_ field: Field) -> Bool {
+    func matches(_ field: Field) throws(DocumentError) -> Bool {
         guard crossesTypes || field.type.rank == operand.type.rank else { return false }
         // NaN sorts first, but is neither less nor greater than another number.
         if !crossesTypes, isNaN != ((field.type == .double || field.type == .decimal) && field.value.isNaN) { return false }
-        return relation.holds(for: field.order(against: operand, collator: collator))
+        return relation.holds(for: try field.meteredOrder(against: operand, collator: collator))
     }
 
     var matchesMissing: Bool {

@@ -4,13 +4,13 @@ internal import BSON
 
 /// `$in`: a binary search among the values, then the regular expressions.
 final class InCondition: FieldCondition {
-    private let values: [Field]
+    private let values: SortedFields
     private let patterns: [RegexCondition]
     private let collator: (any Collator)?
     let matchesMissing: Bool
 
-    private init(values: [Field], patterns: [RegexCondition], collator: (any Collator)?) {
-        self.values = values.sorted { $0.order(against: $1, collator: collator) < 0 }
+    private init(values: [Field], patterns: [RegexCondition], collator: (any Collator)?) throws(DocumentError) {
+        self.values = try SortedFields(values, collator: collator)
         self.patterns = patterns
         self.collator = collator
         matchesMissing = values.contains { $0.type == .null }
@@ -21,6 +21,8 @@ final class InCondition: FieldCondition {
         var values: [Field] = []
         var patterns: [RegexCondition] = []
         for element in elements {
+            try charge(4)
+            try allocate(MemoryLayout<Field>.stride)
             guard element.type != .undefined, !FilterParser.holdsOperators(element) else {
                 throw clause.operand.unexpected("values, without operators or undefined")
             }
@@ -32,35 +34,30 @@ final class InCondition: FieldCondition {
         }
         // As an equality, a single value also goes into an upserted document.
         if values.count == 1, patterns.isEmpty { return try clause.parser.literal(values[0], at: clause.path) }
-        return clause.node(InCondition(values: values, patterns: patterns, collator: clause.collator), as: "$in")
+        return clause.node(try InCondition(values: values, patterns: patterns, collator: clause.collator), as: "$in")
     }
 
     /// An `$or` of equalities on one path is an `$in`: it is searched, and tells the positional operator which element matched.
-    static func anyOf(_ branches: [FilterNode], _ parser: FilterParser) -> FilterNode {
+    static func anyOf(_ branches: [FilterNode], _ parser: FilterParser) throws(DocumentError) -> FilterNode {
         guard branches.count > 1, case .field(let first) = branches[0] else { return .any(branches) }
         var values: [Field] = []
         for branch in branches {
             guard case .field(let test) = branch, test.path == first.path, let value = test.equality else { return .or(branches) }
             values.append(value)
         }
-        let condition = InCondition(values: values, patterns: [], collator: parser.context.collator)
+        let condition = try InCondition(values: values, patterns: [], collator: parser.context.collator)
         return .field(FieldTest(first.path, condition, "$in", .wrapping(.array(values.map(\.value)))))
     }
 
     func matches(_ field: Field) throws(DocumentError) -> Bool {
-        var (low, high) = (0, values.count)
-        while low < high {
-            let middle = (low + high) / 2
-            let order = field.order(against: values[middle], collator: collator)
-            if order == 0 { return true }
-            if order < 0 { high = middle } else { low = middle + 1 }
-        }
+        if try values.index(of: field) != nil { return true }
+        if !patterns.isEmpty { try charge(patterns.count) }
         for pattern in patterns where try pattern.matches(field) { return true }
         return false
     }
 
     var bounds: ValueBounds? {
-        let points = values.map { ValueInterval(point: $0.value, collator: collator) }
+        let points = values.fields.map { ValueInterval(point: $0.value, collator: collator) }
         return ValueBounds(points + patterns.flatMap { $0.intervals(usingPrefix: collator == nil) }, isExact: patterns.isEmpty)
     }
 }

@@ -46,6 +46,8 @@ final class BitsCondition: FieldCondition {
         self.needsAll = needsAll
         wantsSet = set
         let bytes: [UInt8]
+        try charge(operand.bytes.count)
+        try allocate(8 * operand.bytes.count)
         switch operand.value {
         case .array(let positions):
             mask = try positions.map { item throws(DocumentError) in
@@ -70,7 +72,8 @@ final class BitsCondition: FieldCondition {
         { clause throws(DocumentError) in clause.node(try BitsCondition(clause.operand, needsAll: needsAll, set: set)) }
     }
 
-    func matches(_ field: Field) -> Bool {
+    func matches(_ field: Field) throws(DocumentError) -> Bool {
+        try charge(mask.count / 4)
         if field.type == .binary {
             let data = field.payload.dropFirst(5)
             return test { $0 < data.count ? data[$0] : 0 }

@@ -14,6 +14,7 @@ final class RegexCondition: FieldCondition {
     }
 
     static func parse(_ clause: FilterParser.Clause) throws(DocumentError) -> FilterNode {
+        try charge(clause.siblings.size)
         var pattern = ""
         var options = ""
         for field in clause.siblings {
@@ -35,6 +36,7 @@ final class RegexCondition: FieldCondition {
 
     /// `$regex` reads the options; here they only need one.
     static func parseOptions(_ clause: FilterParser.Clause) throws(DocumentError) -> FilterNode {
+        try charge(document: clause.siblings)
         guard clause.siblings.field("$regex") != nil else { throw DocumentError(.badValue, "$options needs a $regex beside it") }
         return .and([])
     }
@@ -42,8 +44,9 @@ final class RegexCondition: FieldCondition {
     private static let conflict = "options are set in both $regex and $options; keep one"
 
     func matches(_ field: Field) throws(DocumentError) -> Bool {
-        guard let text = field.stringBytes else { return field.type == .regex && field.value == literal }
-        return try expression.matches(text)
+        if let text = field.stringBytes { return try expression.matches(text) }
+        guard field.type == .regex else { return false }
+        return try field.value.meteredCompare(literal, collator: nil) == 0
     }
 
     var bounds: ValueBounds? { ValueBounds(intervals(usingPrefix: true), isExact: false) }

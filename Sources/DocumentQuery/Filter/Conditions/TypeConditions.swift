@@ -17,6 +17,7 @@ struct TypeCondition: FieldCondition {
     let types: [BSONType]
 
     static func parse(_ clause: FilterParser.Clause) throws(DocumentError) -> FilterNode {
+        try charge(16 * clause.operand.bytes.count)
         var types: [BSONType] = []
         for item in clause.operand.value.asArray ?? [clause.operand.value] {
             guard item.isNumber || item.type == .string else {
