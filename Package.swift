@@ -134,7 +134,7 @@ let package = Package(
         ),
         .testTarget(
             name: "DocumentQueryTests",
-            dependencies: ["BSON", "Bytes", "DocumentQuery", "Environment", "TestEffort"],
+            dependencies: ["BSON", "Bytes", "DocumentQuery", "Environment", "FuzzTargets", "TestEffort"],
             swiftSettings: settings
         ),
 
@@ -470,8 +470,8 @@ let package = Package(
         .target(
             name: "FuzzTargets",
             dependencies: [
-                "BSON", "MongoProtocol", "Bytes", "CQL", "CQLProtocol", "CassandraSSTable", "Cluster", "Environment", "Import",
-                "Model", "Shell", "ShellLanguage", "Storage",
+                "BSON", "MongoProtocol", "Bytes", "CQL", "CQLProtocol", "CassandraSSTable", "Cluster", "DocumentQuery",
+                "Environment", "Import", "Model", "Shell", "ShellLanguage", "Storage",
             ],
             swiftSettings: settings
         ),

@@ -33,6 +33,7 @@ package struct FuzzTarget: Sendable {
         FuzzTarget(name: "import", run: ImportFuzz.run, seeds: ImportFuzz.seeds),
         FuzzTarget(name: "cassandra", run: CassandraFuzz.run, seeds: CassandraFuzz.seeds),
         FuzzTarget(name: "shell", run: ShellFuzz.run, seeds: ShellFuzz.seeds),
+        FuzzTarget(name: "pipeline", run: PipelineFuzz.run, seeds: PipelineFuzz.seeds),
     ]
 
     package static func named(_ name: String) -> FuzzTarget? { all.first { $0.name == name } }

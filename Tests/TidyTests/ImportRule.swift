@@ -98,8 +98,8 @@ enum ImportRule {
         (
             "FuzzTargets",
             [
-                "BSON", "MongoProtocol", "Bytes", "CQL", "CQLProtocol", "CassandraSSTable", "Cluster", "Environment", "Import",
-                "Model", "Shell", "ShellLanguage", "Storage",
+                "BSON", "MongoProtocol", "Bytes", "CQL", "CQLProtocol", "CassandraSSTable", "Cluster", "DocumentQuery",
+                "Environment", "Import", "Model", "Shell", "ShellLanguage", "Storage", "Synchronization",
             ]
         ),
         ("Fuzz", ["Bytes", "FuzzTargets", "Glibc"]),

@@ -69,6 +69,8 @@ struct AccumulatorDefinition: Sendable {
         "$percentile": percentile,
     ]
 
+    static var names: [String] { Array(table.keys) }
+
     /// Nil if there is no accumulator of that name.
     static func parse(_ name: String, _ operand: Value, _ parser: ExpressionParser) throws -> AccumulatorDefinition? {
         if name == "$accumulator" { throw ObjectOperators.javaScriptError(name) }

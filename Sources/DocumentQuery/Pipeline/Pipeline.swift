@@ -71,7 +71,7 @@ package struct Pipeline: Sendable {
     }
 
     /// Runs the whole pipeline on a collection.
-    func stream(in collection: String?, access: any CollectionAccess) async throws(DocumentError) -> any DocumentStream {
+    package func stream(in collection: String?, access: any CollectionAccess) async throws(DocumentError) -> any DocumentStream {
         if let input = try ownInput(of: collection, access: access) { return stream(from: 0, over: input, access: access) }
         let filter = if let filter = leading.filter { filter } else { try Filter(Document(), context: context) }
         let input = try await access.find(in: collection ?? "", filter: filter)

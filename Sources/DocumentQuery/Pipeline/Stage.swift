@@ -64,6 +64,8 @@ enum StageTable {
         "$unwind": one(UnwindStage.init),
     ]
 
+    static var names: [String] { Array(parsers.keys) }
+
     /// Stages of MongoDB that Tholos does not have.
     private static let unsupported: [String: ErrorCode] = [
         "$listClusterCatalog": 115, "$listSampledQueries": 115, "$rankFusion": 115, "$scoreFusion": 115,

@@ -34,6 +34,8 @@ struct WindowFunction: Sendable {
         }
     }
 
+    static var names: [String] { Array(table.keys) }
+
     private static let table: [String: @Sendable (Specification) throws -> WindowFunction] = [
         "$rank": rank, "$denseRank": rank, "$documentNumber": rank, "$shift": shift, "$locf": carryForward,
         "$covariancePop": covariance, "$covarianceSamp": covariance, "$expMovingAvg": WindowSeries.movingAverage,
