@@ -36,6 +36,7 @@ package final class DocumentService: Sendable {
     let random: any RandomSource
     let planted: PlantedBugs
     let pool: ComputePool
+    let documentMemory: DocumentMemory
     let catalog: Catalog
     let cursors: CursorRegistry
     let workspace: QueryWorkspace
@@ -50,11 +51,12 @@ package final class DocumentService: Sendable {
         self.settings = settings
         (clock, random, planted) = (node.environment.clock, node.environment.random, node.environment.planted)
         pool = node.computePool
+        documentMemory = DocumentMemory(node.memory)
         activity = Activity(start: node.environment.clock.monotonicNanoseconds())
         catalog = Catalog(node: node)
         temporaries = TemporaryCollections(node: node)
         self.admission = CommandAdmission(node, admission ?? AdmissionControl(clock: clock, executors: node.shards.map(\.executor)))
-        cursors = CursorRegistry(node.environment, timeout: settings.cursorTimeout)
+        cursors = CursorRegistry(node.environment, timeout: settings.cursorTimeout, budget: node.memory)
         workspace = QueryWorkspace(node, settings)
         slowQueries = SlowQueryLog(settings, clock: clock)
         let firstID: UInt64 = node.environment.random.next() >> 1
@@ -76,16 +78,26 @@ package final class DocumentService: Sendable {
             let started = try Invocation(request, connection: connection, service: self)
             invocation = started
             if let session = started.session { cursors.refresh(session) }
+            defer { started.operation.releaseMemory() }
             let result = try await admission.run(started)
+            let hasOK: Bool = result.size > Operation.freeReplySize && result.field("ok") != nil
+            let concernError: DocumentError? = started.writeConcern.unsatisfiable ?? started.operation.writeConcernError
+            if hasOK, concernError == nil { return result }
+            if result.size > Operation.freeReplySize, !hasOK, started.isRepeatableRead {
+                try await started.operation.reserveReply(size: result.size)
+            }
             var reply = DocumentBuilder(capacity: result.size + 16)
             reply.append(contentsOf: result)
-            if let error = started.writeConcern.unsatisfiable ?? started.operation.writeConcernError {
-                reply.append("writeConcernError", .document(error.fields))
-            }
-            reply.append("ok", 1.0)
+            if let concernError { reply.append("writeConcernError", .document(concernError.fields)) }
+            if !hasOK { reply.append("ok", 1.0) }
             return reply.finish()
         } catch {
-            return error.reply(isRetryableWrite: invocation?.operation.retry != nil, isRead: invocation?.isRepeatableRead == true)
+            let isRepeatable: Bool = invocation.map { $0.isRepeatableRead || $0.isUnappliedWrite } ?? false
+            if error.code == .temporarilyUnavailable, cursors.evictForShortage(), isRepeatable {
+                invocation = nil
+                return await run(request, connection: connection)
+            }
+            return error.reply(isRetryableWrite: invocation?.operation.retry != nil, isRead: isRepeatable)
         }
     }
 
@@ -109,6 +121,8 @@ extension DocumentError {
     /// The reply of a command that failed.
     ///
     /// After an overload, drivers back off. `RetryableError` makes them send any command again, so it needs one that is safe to repeat.
+    ///
+    /// - Parameter isRead: whether the command has changed nothing.
     package func reply(isRetryableWrite: Bool = false, isRead: Bool = false) -> Document {
         var reply = DocumentBuilder()
         reply.append("ok", 0.0)

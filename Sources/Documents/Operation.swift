@@ -41,7 +41,9 @@ final class Operation: MeteredRequest {
     private let shardTime: Atomic<Int> = Atomic(0)
     private let planReservation: Mutex<MemoryReservation?> = Mutex(nil)
     /// The operation of the command that runs this one, as `explain` and `$merge` do; its limits apply too.
-    private let outer: Operation?
+    let outer: Operation?
+    let memory: OperationMemory
+    private let written: Atomic<Bool> = Atomic(false)
     private let unconfirmed = Mutex<DocumentError?>(nil)
 
     /// - Parameter timeLimit: in nanoseconds.
@@ -60,6 +62,7 @@ final class Operation: MeteredRequest {
         outer: Operation? = nil
     ) {
         self.outer = outer
+        memory = OperationMemory(isWrite: isWrite)
         self.connection = connection
         self.permissions = permissions
         self.service = service
@@ -72,6 +75,8 @@ final class Operation: MeteredRequest {
         self.isWrite = isWrite
         deadline = Atomic(timeLimit.map { service.clock.monotonicNanoseconds() + $0 } ?? .max)
     }
+
+    deinit { releaseMemory() }
 
     var environment: Environment { service.node.environment }
 
@@ -87,6 +92,14 @@ final class Operation: MeteredRequest {
             return reservation
         }
     }
+
+    /// The bytes of `planMemory`.
+    var planSize: Int { planReservation.withLock { $0?.size ?? 0 } }
+
+    /// Whether it has changed a document, or may have.
+    var hasWritten: Bool { written.load(ordering: .relaxed) }
+
+    func noteWrite() { written.store(true, ordering: .relaxed) }
 
     /// Its waits for replicas end at the operation's deadline.
     var proxy: StorageProxy {
@@ -107,7 +120,7 @@ final class Operation: MeteredRequest {
         let random = service.random
         var context = QueryContext(now: now) { random.next() }
         context.request = self
-        (context.workspace, context.memoryMax) = (service.workspace, service.workspace.stageMemory)
+        (context.workspace, context.memoryMax) = (self, service.workspace.stageMemory)
         context.timeZoneFile = { [self] in timeZoneFile($0) }
         return context
     }

@@ -11,18 +11,22 @@ final class FlatMapStream<Results: IteratorProtocol<Document>>: DocumentStream {
     private let context: QueryContext
     private let transform: (Document) throws -> Results
     private var pending: ArraySlice<Document> = []
+    private var kept: PendingBatch
     private var results: Results?
 
     init(_ input: any DocumentStream, _ context: QueryContext, _ transform: @escaping (Document) throws -> Results) {
         self.input = input
         self.context = context
         self.transform = transform
+        kept = PendingBatch(context)
     }
 
     func next(wanted: Int) async throws(DocumentError) -> [Document]? {
+        // An iterator of many results still holds its document.
+        defer { if pending.isEmpty, results == nil || Results.self == OptionalDocument.self { pending = kept.keep([]) } }
         if pending.isEmpty, results == nil {
             guard let batch = try await input.next(wanted: wanted) else { return nil }
-            pending = batch[...]
+            pending = kept.keep(batch)
         }
         var (batch, size) = ([Document](), 0)
         try await context.compute {
@@ -52,15 +56,18 @@ final class AsyncMapStream: DocumentStream {
     private let context: QueryContext
     private let transform: Transform
     private var pending: ArraySlice<Document> = []
+    private var kept: PendingBatch
 
     init(_ input: any DocumentStream, _ context: QueryContext, _ transform: @escaping Transform) {
+        kept = PendingBatch(context)
         (self.input, self.context, self.transform) = (input, context, transform)
     }
 
     func next(wanted: Int) async throws(DocumentError) -> [Document]? {
+        defer { if pending.isEmpty { pending = kept.keep([]) } }
         if pending.isEmpty {
             guard let batch = try await input.next(wanted: wanted) else { return nil }
-            pending = batch[...]
+            pending = kept.keep(batch)
         }
         var (batch, size) = ([Document](), 0)
         while batch.count < max(wanted, 1), size < batchSizeMax, let document = pending.popFirst() {

@@ -17,8 +17,10 @@ struct DocumentRow: Sendable {
     /// The retryable insert that wrote the document, and its timestamp.
     private(set) var origin: (attempt: [UInt8], timestamp: Int64)?
 
-    private init(_ fragment: ByteView) throws(DocumentError) {
+    private init(_ fragment: ByteView, knownVersion: Int64?) throws(DocumentError) {
         do throws(MalformedBytes) {
+            var bytes: ByteView?
+            defer { if let bytes, version != knownVersion { document = Document(trusted: bytes) } }
             var row = try RowFragment(fragment)
             version = row.deletion?.timestamp ?? 0
             while let cell = try row.nextCell() {
@@ -26,7 +28,7 @@ struct DocumentRow: Sendable {
                 version = max(version, cell.timestamp)
                 guard cell.flags.hasValue else { continue }
                 if cell.column == CollectionTables.documentColumn {
-                    document = Document(trusted: cell.value)
+                    bytes = cell.value
                 } else {
                     origin = (cell.value.array, cell.timestamp)
                 }
@@ -36,9 +38,10 @@ struct DocumentRow: Sendable {
         }
     }
 
-    init(_ fragment: [UInt8]?) throws(DocumentError) {
+    /// - Parameter knownVersion: a version whose document the caller does not need; it is left nil then.
+    init(_ fragment: [UInt8]?, knownVersion: Int64? = nil) throws(DocumentError) {
         guard let fragment else { return }
-        self = try fragment.withView { (view) throws(DocumentError) in try DocumentRow(view) }
+        self = try fragment.withView { (view) throws(DocumentError) in try DocumentRow(view, knownVersion: knownVersion) }
     }
 
     /// The document's bytes within a merged row fragment; nil if there is none.
@@ -116,6 +119,6 @@ struct RowMutation: ~Copyable {
         if storageID != table.storageID { mutation.begin(table: table.storageID) }
         storageID = table.storageID
         mutation.add(key: key, value: row.view)
-        row.removeAll()
+        row.removeAll(keepingAtMost: 2 << 20)
     }
 }

@@ -109,6 +109,9 @@ final class Invocation: Sendable {
             && PipelineReferences(arguments.body["pipeline"]?.asArray ?? []).outputs.isEmpty
     }
 
+    /// Whether it is a write of documents that has changed none so far.
+    var isUnappliedWrite: Bool { Self.retryable.contains(arguments.owner) && !operation.hasWritten }
+
     /// The value of the command's first field.
     var subject: Value { arguments.body.first?.value ?? .null }
 

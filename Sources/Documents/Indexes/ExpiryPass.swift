@@ -44,6 +44,7 @@ struct ExpiryPass {
                     return (.delete, WriteResult(count: 1))
                 }
             }
+            defer { operation.releaseMemory() }
             _ = try await writer.apply(changes, isOrdered: false)
             guard let next = page.next else { return }
             scan.after = next

@@ -7,66 +7,6 @@ internal import Model
 internal import Node
 internal import Synchronization
 
-/// The rest of a result, between `getMore` commands.
-final class Cursor: @unchecked Sendable {  // Owner: the task that took it from the registry.
-    /// As replies show it.
-    let namespace: String
-    let session: UUID?
-    let operation: Operation
-    /// The read whose permissions each `getMore` checks again; nil if there is nothing to check.
-    let opener: Invocation?
-    var timesOut = true
-    private var stream: (any DocumentStream)?
-    private var buffer: ArraySlice<Document> = []
-    /// How many more documents a limit allows.
-    private var remaining: Int
-
-    init(_ stream: any DocumentStream, namespace: String, limit: Int = .max, _ invocation: Invocation) {
-        self.stream = stream
-        self.namespace = namespace
-        remaining = limit
-        session = invocation.session
-        operation = invocation.operation
-        opener = invocation.connection.requiresLogin && !invocation.command.isWrite ? invocation : nil
-    }
-
-    var isExhausted: Bool { remaining == 0 || (stream == nil && buffer.isEmpty) }
-
-    /// Reads ahead, and tells about how many bytes the first `count` documents of that take in a reply.
-    func prepare(count: Int) async throws(DocumentError) -> Int {
-        if buffer.isEmpty, count > 0, remaining > 0 {
-            try operation.checkDeadline()
-            if let batch = try await stream?.next(wanted: min(count, remaining)) { buffer = batch[...] } else { stream = nil }
-        }
-        return min(buffer.prefix(count).reduce(0) { $0 + $1.size + 8 }, 1 << 20)
-    }
-
-    /// Appends up to `count` documents, and up to `sizeMax` bytes but at least one, as the elements of an array.
-    func fill(_ reply: inout DocumentBuilder, count: Int, sizeMax: Int) async throws(DocumentError) {
-        var added = 0
-        while added < count, remaining > 0 {
-            guard let document = buffer.first else {
-                try operation.checkDeadline()
-                guard let batch = try await stream?.next(wanted: min(count - added, remaining)) else { return stream = nil }
-                buffer = batch[...]
-                continue
-            }
-            // As in MongoDB, a computed result may be 16 KiB larger than a stored document.
-            guard document.size <= Document.sizeMax + (16 << 10) else {
-                throw DocumentError(
-                    .objectTooLarge,
-                    "a result document has \(document.size) bytes; the limit is \(Document.sizeMax)"
-                )
-            }
-            guard added == 0 || reply.size + document.size <= sizeMax else { return }
-            reply.append(String(added), .document(document))
-            buffer.removeFirst()
-            added += 1
-            remaining -= 1
-        }
-    }
-}
-
 /// The open cursors of a node.
 ///
 /// A cursor lives on the node that opened it.
@@ -77,6 +17,11 @@ final class CursorRegistry: Sendable {
         let cursor: Cursor
         /// On the monotonic clock; nil while a command uses the cursor.
         var idleSince: UInt64?
+        /// What it holds beside its stages and plans.
+        let memory: MemoryReservation
+        /// The bytes of those.
+        var querySize: Int = 0
+        var isContinued: Bool = false
     }
 
     private struct State {
@@ -84,13 +29,35 @@ final class CursorRegistry: Sendable {
         /// When each session with a cursor was last used, on the monotonic clock.
         var sessions: [UUID: UInt64] = [:]
         var isSweepScheduled: Bool = false
+        /// The ids of the cursors that were evicted lately, in two generations.
+        var evicted: (new: Set<Int64>, old: Set<Int64>) = ([], [])
+
+        func idleCursors(but excluded: Int64? = nil, now: UInt64) -> [CursorEviction.Candidate] {
+            entries.compactMap { $0 == excluded ? nil : candidate($0, $1, now: now) }
+        }
+
+        func candidate(_ id: Int64, _ entry: Entry, now: UInt64) -> CursorEviction.Candidate? {
+            entry.idleSince.map {
+                let (size, querySize): (Int, Int) = (entry.memory.size, entry.querySize)
+                return .init(id: id, idleTime: now - min($0, now), isContinued: entry.isContinued, size: size, querySize: querySize)
+            }
+        }
+
+        /// Returns the entries, so that they are freed outside the lock.
+        mutating func evict(_ ids: [Int64]) -> [Entry] {
+            if evicted.new.count >= CursorRegistry.countMax { evicted = ([], evicted.new) }
+            evicted.new.formUnion(ids)
+            return ids.compactMap { entries.removeValue(forKey: $0) }
+        }
     }
 
     private let environment: Environment
     private let timeout: UInt64
+    private let budget: MemoryBudget
     private let state: Mutex<State> = Mutex(State())
 
-    init(_ environment: Environment, timeout: UInt64) {
+    init(_ environment: Environment, timeout: UInt64, budget: MemoryBudget) {
+        self.budget = budget
         self.environment = environment
         self.timeout = timeout
     }
@@ -109,10 +76,10 @@ final class CursorRegistry: Sendable {
     /// The reply with the next batch.
     func next(_ id: Int64, namespace: String, session: UUID?, batchSize: Int?) async throws(DocumentError) -> Document {
         let cursor = try take(id, namespace: namespace, session: session)
+        defer { cursor.operation.releaseMemory() }
         do throws(DocumentError) {
-            return try await reply(cursor, "nextBatch", count: batchSize ?? .max) {
-                let now = environment.clock.monotonicNanoseconds()
-                state.withLock { if cursor.isExhausted { $0.entries[id] = nil } else { $0.entries[id]?.idleSince = now } }
+            return try await reply(cursor, "nextBatch", count: batchSize ?? .max) { () throws(DocumentError) in
+                if cursor.isExhausted { _ = close(id) } else { try park(cursor, id: id) }
                 return cursor.isExhausted ? 0 : id
             }
         } catch {
@@ -124,6 +91,15 @@ final class CursorRegistry: Sendable {
     /// Notes that a session is in use, which keeps its cursors open.
     func refresh(_ session: UUID) {
         state.withLock { if $0.sessions[session] != nil { $0.sessions[session] = environment.clock.monotonicNanoseconds() } }
+    }
+
+    /// Closes idle cursors whose stages and plans may be what a refused command lacked; returns whether there were any.
+    func evictForShortage() -> Bool {
+        guard budget.used(by: .stages) + budget.used(by: .plans) > budget.size / 16 else { return false }
+        let now: UInt64 = environment.clock.monotonicNanoseconds()
+        return !state.withLock { state in
+            state.evict(CursorEviction(state.idleCursors(now: now).filter { $0.querySize > 0 }, budget).victimsOfShortage)
+        }.isEmpty
     }
 
     /// Whether there was such a cursor.
@@ -142,18 +118,19 @@ final class CursorRegistry: Sendable {
         id: () throws(DocumentError) -> Int64
     ) async throws(DocumentError) -> Document {
         let count: Int = isLast || cursor.operation.service.quiesce.phase == .serving ? count : .max
-        var reply = DocumentBuilder(capacity: 256 + (try await cursor.prepare(count: count)))
+        // A node with little memory sends smaller batches, unless no further one can be asked for.
+        let room: Int = min(budget.size / 32, max(budget.available(for: .responses) / 8, Operation.freeReplySize))
+        let sizeMax: Int = min(Document.sizeMax, isLast ? .max : room)
+        var reply = DocumentBuilder(capacity: 256 + (try await cursor.prepare(count: count, sizeMax: sizeMax)))
         let outer = reply.begin("cursor")
         let batch = reply.begin(batchName, isArray: true)
-        // A node with little memory sends smaller batches, unless no further one can be asked for.
-        let memory = isLast ? nil : cursor.operation.service.node.options.memory
-        try await cursor.fill(&reply, count: count, sizeMax: min(Document.sizeMax, (memory ?? .max) / 128))
+        try await cursor.fill(&reply, count: count, sizeMax: sizeMax, mayShrink: !isLast)
         try cursor.operation.checkDeadline()
         reply.end(batch)
         reply.append("id", .int64(try id()))
         reply.append("ns", .string(cursor.namespace))
         reply.end(outer)
-        return reply.finish()
+        return reply.finishReply()
     }
 
     private func add(_ cursor: Cursor) throws(DocumentError) -> Int64 {
@@ -162,19 +139,48 @@ final class CursorRegistry: Sendable {
             guard state.entries.count < Self.countMax else {
                 throw DocumentError(.temporarilyUnavailable, "this node has \(Self.countMax) open cursors, its limit; close some")
             }
-            state.entries[id] = Entry(cursor: cursor, idleSince: now)
+            state.entries[id] = Entry(cursor: cursor, memory: MemoryReservation(budget, .cursors))
             if let session = cursor.session { state.sessions[session] = now }
             defer { state.isSweepScheduled = true }
             return !state.isSweepScheduled
         }
         if needsSweep { scheduleSweep() }
+        try park(cursor, id: id)
         return id
+    }
+
+    /// Makes a cursor idle, and closes others if they hold too much together.
+    ///
+    /// Only a new one can be refused.
+    private func park(_ cursor: Cursor, id: Int64) throws(DocumentError) {
+        let (size, now): (Int, UInt64) = (cursor.park(), environment.clock.monotonicNanoseconds())
+        let querySize: Int = cursor.operation.memory.stageSize.load(ordering: .relaxed) + cursor.operation.planSize
+        let evicted: [Entry]? = state.withLock { state in
+            state.entries[id]?.memory.force(to: size)
+            state.entries[id]?.querySize = querySize
+            state.entries[id]?.idleSince = now
+            let isFull: Bool =
+                budget.used(by: .cursors) > budget.limit(of: .cursors)
+                || querySize > 0 && budget.used(by: .stages) + budget.used(by: .plans) > CursorEviction.querySizeMax(budget)
+            guard isFull, let parked = state.entries[id].flatMap({ state.candidate(id, $0, now: now) }) else { return [] }
+            return CursorEviction(state.idleCursors(but: id, now: now), budget).victims(for: parked).map { state.evict($0) }
+        }
+        guard evicted == nil else { return }
+        _ = close(id)
+        throw DocumentError(budget.shortage(of: min(size, budget.limit(of: .cursors)), for: .cursors))
     }
 
     private func take(_ id: Int64, namespace: String, session: UUID?) throws(DocumentError) -> Cursor {
         let now = environment.clock.monotonicNanoseconds()
         return try state.withLock { (state) throws(DocumentError) in
             guard let entry = state.entries[id] else {
+                guard !state.evicted.new.contains(id), !state.evicted.old.contains(id) else {
+                    throw DocumentError(
+                        .cursorNotFound,
+                        "cursor id \(id) not found: it was closed because this node ran short of memory for idle cursors; run the query "
+                            + "again, close cursors that you no longer read, or raise the setting memory"
+                    )
+                }
                 throw DocumentError(.cursorNotFound, "cursor id \(id) not found: it was closed, timed out or is on another node")
             }
             guard entry.cursor.namespace == namespace else {
@@ -187,6 +193,7 @@ final class CursorRegistry: Sendable {
             guard let idleSince = entry.idleSince else { throw DocumentError(143, "cursor \(id) is in use by another command") }
             entry.cursor.operation.extendDeadline(by: now - min(now, idleSince))
             state.entries[id]?.idleSince = nil
+            state.entries[id]?.isContinued = true
             return entry.cursor
         }
     }

@@ -23,10 +23,11 @@ final class DocumentSink: ScanProgram, @unchecked Sendable {  // Owner: the shar
 
     /// A page ends after this many matches.
     var wanted: Int = .max
+    /// A page ends when it has copied this many bytes.
+    var sizeMax: Int
     private let filter: StoredFilter
     private let groups: PartialGroups?
     private let operation: Operation
-    private let sizeMax: Int
     private let isSimple: Bool
     private var output: Output = Output()
     /// The page's documents that are left to `takeDeferred`, since they took too long on the shard.

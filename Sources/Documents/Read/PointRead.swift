@@ -39,15 +39,11 @@ struct PointRead {
 
     func run(_ operation: Operation) async throws(DocumentError) -> Document {
         collection.indexes[0].uses.wrappingAdd(1, ordering: .relaxed)
-        let fragment: [UInt8]?
-        do {
-            let proxy: StorageProxy = operation.proxy
-            fragment = try await proxy.read([key], of: collection.table, at: operation.readLevel, durable: operation.isDurable)[0]
-        } catch {
-            throw DocumentError(error)
+        let fragment: [UInt8]? = try await operation.reading { (proxy) throws(ProxyError) in
+            try await proxy.read([key], of: collection.table, at: operation.readLevel, durable: operation.isDurable)[0]
         }
         try operation.checkDeadline()
-        var reply: DocumentBuilder = DocumentBuilder(capacity: (fragment?.count ?? 0) + 128)
+        var reply: DocumentBuilder = DocumentBuilder(capacity: (fragment?.count ?? 0) + ((fragment?.count ?? 0) < 4096 ? 128 : 512))
         let cursor: DocumentBuilder.Mark = reply.begin("cursor")
         let batch: DocumentBuilder.Mark = reply.begin("firstBatch", isArray: true)
         fragment?.withView { view in
@@ -57,6 +53,6 @@ struct PointRead {
         reply.append("id", .int64(0))
         reply.append("ns", .string(collection.namespace.description))
         reply.end(cursor)
-        return reply.finish()
+        return reply.finishReply()
     }
 }

@@ -105,7 +105,7 @@ final class ScanContext: Sendable {
 final class IDLookup: DocumentStream {
     private var ids: ArraySlice<[UInt8]>
     private let scan: ScanContext
-    /// Starts small and follows the size of the documents, so that a page of large ones fits in memory.
+    /// Starts small and follows the size of the documents, since rows beyond a page's bytes are read in vain.
     private var pageSize = 16
 
     init(_ ids: [[UInt8]], _ scan: ScanContext) {
@@ -115,14 +115,15 @@ final class IDLookup: DocumentStream {
 
     func next(wanted: Int) async throws(DocumentError) -> [Document]? {
         guard !ids.isEmpty else { return nil }
-        let keys = ids.prefix(pageSize).filter { $0.count <= DocumentRow.idSizeMax }.map { DocumentRow.key($0) }
-        ids = ids.dropFirst(pageSize)
+        ids = ids.drop { $0.count > DocumentRow.idSizeMax }
+        let keys = ids.prefix(pageSize).prefix { $0.count <= DocumentRow.idSizeMax }.map { DocumentRow.key($0) }
         let (operation, table) = (scan.operation, scan.table)
-        let fragments = try await DocumentError.translating { () throws(ProxyError) in
-            try await operation.proxy.read(keys, of: table, at: operation.readLevel, durable: operation.isDurable)
-        }
+        let fragments = try await operation.read(leading: keys, of: table, at: operation.readLevel, durable: operation.isDurable)
+        ids = ids.dropFirst(fragments.count)
         let documents = fragments.compactMap { $0?.withView(ScanContext.document) }
-        pageSize = documents.reduce(0) { $0 + $1.size } < 1 << 20 ? min(pageSize * 4, 256) : 16
+        let size: Int = documents.reduce(0) { $0 + $1.size }
+        operation.notePage(size: size)
+        pageSize = max(min(pageSize * 4, 256, fragments.count * operation.pageSize / max(size, 1)), 1)
         let matches: [Document] = try await scan.matches(among: documents)
         try scan.note(keys: documents.count, documents: documents.count, matches: matches.count)
         return matches
@@ -154,9 +155,10 @@ final class IndexStream: DocumentStream {
     func start(wanted: Int) async throws(DocumentError) -> Refusal? {
         guard var request = request.take() else { return nil }
         request.rowsMax = min(max(wanted, 1), 1024)
+        request.bytesMax = scan.operation.pageSize
         let scan = scan
-        let result = try await DocumentError.translating { () throws(ProxyError) in
-            try await scan.operation.proxy.scanIndex(request, of: scan.table, at: scan.level, durable: scan.operation.isDurable)
+        let result = try await scan.operation.reading { (proxy) throws(ProxyError) in
+            try await proxy.scanIndex(request, of: scan.table, at: scan.level, durable: scan.operation.isDurable)
         }
         switch result {
         case .multikey(let fields): return .multikey(fields: fields)
@@ -166,6 +168,7 @@ final class IndexStream: DocumentStream {
             try scan.note(keys: page.keysExamined, documents: page.rowsExamined, matches: documents.count)
             self.page = documents
             guard let next = page.next else { return nil }
+            scan.operation.notePage(size: documents.reduce(0) { $0 + $1.size })
             request.after = next
             request.singleKeyFields = 0
             request.keysMax = max(request.keysMax, min(request.keysMax * 4, 2048))
@@ -192,7 +195,7 @@ final class IDOrderScan: DocumentStream {
     private var index: IndexStream?
     private let scan: ScanContext
     private var matchCount = 0
-    private var last: Document?
+    private var lastID: [UInt8] = []
     private var hasTriedGathering = false
     private let lease: MemoryLease
 
@@ -214,7 +217,7 @@ final class IDOrderScan: DocumentStream {
     func next(wanted: Int) async throws(DocumentError) -> [Document]? {
         guard let index, var documents = try await index.next(wanted: wanted) else { return nil }
         matchCount += documents.count
-        last = documents.last ?? last
+        if !index.isAtEnd, let last = documents.last { lastID = DocumentRow.id(of: last) }
         let examined = scan.documentsExamined.load(ordering: .relaxed)
         guard !hasTriedGathering, !index.isAtEnd, documents.count < wanted, examined > Self.probeCount + matchCount * 16 else {
             return documents
@@ -234,7 +237,7 @@ final class IDOrderScan: DocumentStream {
 
     /// The matches behind the last one that was returned; nil if there are too many.
     private func gather() async throws(DocumentError) -> [Document]? {
-        let (tokens, after) = (TokenScan(scan), last.map(DocumentRow.id) ?? [])
+        let (tokens, after) = (TokenScan(scan), lastID)
         var matches: [(id: [UInt8], document: Document)] = []
         var size = 0
         while let documents = try await tokens.next(wanted: .max) {

@@ -15,6 +15,8 @@ final class TokenScan: DocumentStream {
         var request: ScanRequest
         let sink: DocumentSink
         var page: ScanPage?
+        /// The bytes of the row that has kept it from getting a page.
+        var refusedSize: Int = 0
 
         init(_ request: ScanRequest, _ sink: DocumentSink) {
             self.request = request
@@ -23,12 +25,26 @@ final class TokenScan: DocumentStream {
         }
     }
 
+    /// The gate of all lanes but the first, which alone may read the largest rows.
+    private final class SideGate: LargeRowGate {
+        static let sizeMax: Int = 1 << 20
+
+        private let operation: Operation
+        private let laneCount: Int
+
+        init(_ operation: Operation, laneCount: Int) { (self.operation, self.laneCount) = (operation, laneCount) }
+
+        func admits(rowsOf size: Int) -> Bool { size <= Self.sizeMax && operation.admits(rowsOf: size * laneCount) }
+    }
+
     private let scan: ScanContext
     private let fold: GroupFold?
     private let laneCount: Int
     private var waiting: ArraySlice<KeyBounds>
     private var lanes: [Lane] = []
     private var program: [UInt8]
+    /// Whether the last page had a row that only the first lane may read.
+    private var hasLargeRows: Bool = false
 
     /// With a fold, the stream gives partial groups instead of documents.
     init(_ scan: ScanContext, fold: GroupFold? = nil) {
@@ -50,7 +66,10 @@ final class TokenScan: DocumentStream {
         try await readPages(wanted: fold == nil ? max(wanted, 1) : .max)
         var (results, unfinished): ([Document], [Lane]) = ([], [])
         for lane in lanes {
-            guard let page = lane.page.take() else { continue }
+            guard let page = lane.page.take() else {
+                unfinished.append(lane)
+                continue
+            }
             try await lane.sink.takeDeferred()
             let output: DocumentSink.Output =
                 if let remote = page.output { try DocumentSink.Output(remote) } else { try lane.sink.takeOutput() }
@@ -66,21 +85,36 @@ final class TokenScan: DocumentStream {
             }
         }
         lanes = unfinished
+        hasLargeRows = results.last?.size ?? 0 > SideGate.sizeMax
+        if fold == nil { scan.operation.notePage(size: results.reduce(0) { $0 + $1.size }) }
         return results
     }
 
+    /// A lane whose next row is not admitted gets no page.
     private func readPages(wanted: Int) async throws(DocumentError) {
-        let proxy: StorageProxy = scan.operation.proxy
+        let refused: Int? = self.lanes.firstIndex { $0.refusedSize > 0 }
+        self.lanes.swapAt(0, refused ?? 0)
+        let lanes: ArraySlice<Lane> = self.lanes.prefix(refused != nil || hasLargeRows ? 1 : .max)
+        let first: StorageProxy = scan.operation.gatedProxy
+        var side: StorageProxy = first
+        // Groups are made of the stored bytes, so a lone node copies no rows for them.
+        if fold == nil || scan.operation.service.node.coordinator != nil {
+            side.gate = SideGate(scan.operation, laneCount: lanes.count)
+        }
+        let sizeMax: Int = max(min(scan.operation.pageSize, 2 << 20) / lanes.count, 32 << 10)
         let failure: ProxyError? = await withUnsafeContinuation { continuation in
             let gate: Countdown<ProxyError> = Countdown(lanes.count) { continuation.resume(returning: $0) }
             for lane in lanes {
-                lane.sink.wanted = wanted
+                (lane.sink.wanted, lane.sink.sizeMax, lane.refusedSize) = (wanted, sizeMax, 0)
                 lane.request.rowsMax = scan.filter.isEmpty ? wanted : .max
                 lane.request.program = program
-                proxy.scan(lane.request) { result in
+                (lane === lanes[0] ? first : side).scan(lane.request) { result in
                     switch result {
                     case .success(let page):
                         lane.page = page
+                        gate.finish()
+                    case .failure(.largeRow(let size)):
+                        lane.refusedSize = size
                         gate.finish()
                     case .failure(let error): gate.finish(error)
                     }
@@ -88,5 +122,7 @@ final class TokenScan: DocumentStream {
             }
         }
         try await DocumentError.translating { () throws(ProxyError) in if let failure { throw failure } }
+        // Pages that were read must not wait in memory.
+        if lanes.allSatisfy({ $0.page == nil }) { try await scan.operation.waitForTurn(size: lanes[0].refusedSize) }
     }
 }

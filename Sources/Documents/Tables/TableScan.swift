@@ -53,8 +53,9 @@ final class TableScan: DocumentStream {
         // Under a filter, few of the rows may be among those that are wanted.
         request.rowsMax = max(wanted, scan.filter.isEmpty ? 1 : 256)
         request.durable = scan.operation.isDurable
-        let proxy = scan.operation.proxy
-        let page = try await DocumentError.translating { () throws(ProxyError) in try await proxy.scan(request) }
+        request.bytesMax = min(request.bytesMax, scan.operation.pageSize)
+        let page = try await scan.operation.reading { (proxy) throws(ProxyError) in try await proxy.scan(request) }
+        scan.operation.notePage(size: page.rows.reduce(0) { $0 + $1.fragment.count })
         if let remaining = page.remaining { ranges.append(remaining) }
         let documents = try convert(page)
         let matches: [Document] = try await scan.matches(among: documents)

@@ -105,6 +105,7 @@ final class BulkInsert: Sendable {
                 Run(insert: self, positions: wanted[$0...].prefix(Run.countMax), isProbe: isProbe)
             }
         }
+        if !isProbe { operation.noteWrite() }
         var isNew: [Bool] = Array(repeating: false, count: count)
         for (run, outcome) in zip(runs, await operation.proxy.compareAndSet(runs, options: operation.updateOptions)) {
             switch outcome {

@@ -30,7 +30,7 @@ struct ChangeUpdate: Sendable {
     }
 
     /// What stays the same from round to round, in an object so that copying an update counts few references.
-    private final class Target: Sendable {
+    private final class Target: LargeRowGate {
         let change: DocumentChange
         let collection: Collection
         let operation: Operation
@@ -50,7 +50,13 @@ struct ChangeUpdate: Sendable {
         }
 
         var planted: PlantedBugs { operation.service.planted }
+
+        /// The gate of an update without a plan.
+        func admits(rowsOf size: Int) -> Bool { size <= ChangeUpdate.decidedSizeMax && operation.admits(rowsOf: size) }
     }
+
+    /// A larger document is never decided on its shard, so an update without a plan does not even copy it.
+    static let decidedSizeMax: Int = 2 << 20
 
     private let target: Target
     /// Used if the document's version is still the same.
@@ -78,14 +84,16 @@ struct ChangeUpdate: Sendable {
     var needsClaims: Bool { !isClaimed && plan?.gained.isEmpty == false }
 
     var compareAndSet: CompareAndSet<StorageProxy.Boxed> {
-        CompareAndSet(target.rows, isDeletion: target.change.isDeletion) { fragments, timestamp in
+        var update = CompareAndSet<StorageProxy.Boxed>(target.rows, isDeletion: target.change.isDeletion) { fragments, timestamp in
             do throws(DocumentError) {
                 let receipt: Document? = fragments.count == 1 ? nil : try DocumentRow(fragments[1]).document
-                return decide(try DocumentRow(fragments[0]), receipt: receipt, timestamp)
+                return decide(try DocumentRow(fragments[0], knownVersion: plan?.version), receipt: receipt, timestamp)
             } catch {
                 return .keep(Box(.failed(error)))
             }
         }
+        update.gate = plan == nil && failure == nil ? target : target.operation
+        return update
     }
 
     private func decide(_ row: DocumentRow, receipt: Document?, _ timestamp: Int64) -> UpdateDecision<StorageProxy.Boxed> {

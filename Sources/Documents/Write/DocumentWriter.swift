@@ -29,6 +29,8 @@ final class DocumentWriter {
 
     private(set) var collection: Collection
     private let operation: Operation
+    /// Whether the next change is known to need a plan.
+    private var needsPlan: Bool = false
     static let batchMax = 1024
     /// The bytes of old and new documents at which a batch ends.
     private static let batchSizeMax = 32 << 20
@@ -52,6 +54,7 @@ final class DocumentWriter {
         }
         var outcomes: [Outcome] = []
         var size = Self.batchMax
+        let hadTurn: Bool = changes.count > 1 && operation.hasTurn
         while outcomes.count < changes.count {
             try operation.checkDeadline()
             let batch = try await applyBatch(changes[outcomes.count...].prefix(size), isOrdered: isOrdered)
@@ -61,6 +64,8 @@ final class DocumentWriter {
             }
             if batch.count == changes.count { return batch }
             outcomes += batch
+            // Others get their turn between two batches, unless the caller holds large documents.
+            if !hadTurn, operation.hasTurn { operation.releaseMemory() }
             // What is cut off a batch is planned again, so short batches are followed by short ones.
             size = min(Self.batchMax, batch.count * 2 + 8)
         }
@@ -91,8 +96,16 @@ final class DocumentWriter {
             try operation.checkDeadline()
             let update: CompareAndSet<StorageProxy.Boxed> = ChangeUpdate(change, in: collection, operation).compareAndSet
             switch await operation.proxy.compareAndSet(boxed: [update], options: operation.updateOptions)[0] {
-            case .success(let update): if let outcome = outcome(of: update) { return outcome }
-            case .failure(let error): try error.checkRepeatable(failures: 1, hasAttempt: change.attempt != nil)
+            case .success(let update):
+                if update.isApplied { operation.noteWrite() }
+                if let outcome = outcome(of: update) { return outcome }
+                needsPlan = true
+            case .failure(.largeRow(let size)):
+                try await operation.waitForTurn(size: size)
+                needsPlan = size > ChangeUpdate.decidedSizeMax
+            case .failure(let error):
+                if error.mayHaveWritten { operation.noteWrite() }
+                try error.checkRepeatable(failures: 1, hasAttempt: change.attempt != nil)
             }
         }
         return try await apply([change], isOrdered: true)[0]
@@ -116,6 +129,7 @@ final class DocumentWriter {
     private func applyBatch(_ changes: ArraySlice<DocumentChange>, isOrdered: Bool) async throws(DocumentError) -> [Outcome] {
         if collection.movingTo != nil { collection = try await operation.service.catalog.cancelMove(of: collection) }
         var updates = independentUpdates(of: changes)
+        updates[0].needsPlan = exchange(&self.needsPlan, with: false)
         let (isUnique, isInsert) = (!collection.uniqueIndexes.isEmpty, changes[changes.startIndex].isInsert)
         let planted = operation.service.planted
         let needsPlan = updates.count > 1 ? isOrdered || isUnique || !isInsert : isUnique && isInsert
@@ -164,18 +178,15 @@ final class DocumentWriter {
     ///
     /// It only predicts: each outcome comes from the compare-and-set.
     private func plan(_ updates: inout [ChangeUpdate], isOrdered: Bool) async throws(DocumentError) {
-        let (table, proxy) = (collection.table, operation.proxy)
         var terms: Set<Claim> = []
         var fragments: ArraySlice<[UInt8]?> = []
         var size = 0
         for index in updates.indices {
-            guard size < Self.batchSizeMax else { return updates.removeSubrange(index...) }
+            guard size < Self.batchSizeMax, operation.mayHold(size) else { return updates.removeSubrange(index...) }
             if fragments.isEmpty {
                 // Pages grow only while the documents are small.
                 let keys = updates[index...].prefix(size < index << 16 ? min(index * 4, 256) : 8).map(\.key)
-                fragments = try await DocumentError.translating { () throws(ProxyError) in
-                    try await proxy.read(keys, of: table, at: .quorum)[...]
-                }
+                fragments = try await operation.read(leading: keys, of: collection.table, at: .quorum)[...]
             }
             let fragment = fragments.removeFirst()
             size += fragment?.count ?? 0
@@ -206,21 +217,21 @@ final class DocumentWriter {
         on known: DocumentRow? = nil
     ) async throws(DocumentError) -> PlannedChange? {
         let (table, key, change) = (collection.table, update.key, update.change)
-        let row: DocumentRow
-        if let known {
-            row = known
-        } else {
-            let fragments: [[UInt8]?] = try await DocumentError.translating { () throws(ProxyError) in
-                try await operation.proxy.read([key], of: table, at: .quorum)
-            }
-            row = try DocumentRow(fragments[0])
-        }
+        let row: DocumentRow =
+            if let known { known } else { try DocumentRow(await operation.read(leading: [key], of: table, at: .quorum)[0]) }
         (update.needsPlan, update.plan) = (false, nil)
         do throws(DocumentError) {
             update.plan = try await operation.context.computeOffShard { try PlannedChange(change, on: row, in: collection) }
         } catch {
             guard !error.endsCommand else { throw error }
             update.failure = (row.version, error)
+        }
+        // An update can make a small document large.
+        let size: Int = if case .put(let new) = update.plan?.effect, !change.isInsert { new.size } else { 0 }
+        if size > StorageProxy.smallRowSizeMax, !operation.admits(rowsOf: size) {
+            update.plan = nil
+            try await operation.waitForTurn(size: size)
+            return try await planOffShard(&update)
         }
         return update.plan
     }
@@ -259,12 +270,18 @@ final class DocumentWriter {
         var stale: ProxyError?
         var lost: [Claims.Request] = []
         defer { if !lost.isEmpty { Claims(collection: collection, operation: operation).release(lost) } }
-        for (index, result) in zip(
-            open,
-            await operation.proxy.compareAndSet(boxed: open.map { updates[$0].compareAndSet }, options: operation.updateOptions)
-        ) {
+        let results = await operation.gatedProxy.compareAndSet(
+            boxed: open.map { updates[$0].compareAndSet },
+            options: operation.updateOptions
+        )
+        if results.contains(where: \.mayHaveWritten) { operation.noteWrite() }
+        var refusedSize: Int = 0
+        for (index, result) in zip(open, results) {
             updates[index].wasSent = true
             switch result {
+            case .failure(.largeRow(let size)):
+                refusedSize = max(refusedSize, size)
+                updates[index].needsPlan = updates[index].plan == nil && size > ChangeUpdate.decidedSizeMax
             case .failure(let error):
                 updates[index].failures += 1
                 try error.checkRepeatable(failures: updates[index].failures, hasAttempt: updates[index].change.attempt != nil)
@@ -283,6 +300,7 @@ final class DocumentWriter {
             }
         }
         if let stale { throw DocumentError(.queryPlanKilled, stale.description) }
+        if refusedSize > 0 { try await operation.waitForTurn(size: refusedSize) }
     }
 
     /// Nil if the change needs claims or a plan first.
@@ -305,5 +323,14 @@ final class DocumentWriter {
             throw DocumentError(.queryPlanKilled, "\(collection.namespace) was dropped or renamed during the write")
         }
         collection = current.movingTo == nil ? current : try await operation.service.catalog.cancelMove(of: current)
+    }
+}
+
+extension Result<UpdateResult<StorageProxy.Boxed>, ProxyError> {
+    fileprivate var mayHaveWritten: Bool {
+        switch self {
+        case .success(let update): update.isApplied
+        case .failure(let error): error.mayHaveWritten
+        }
     }
 }

@@ -158,6 +158,8 @@ struct StatementRunner {
         var seen: Set<[UInt8]> = []
         var total = WriteResult()
         while let documents = try await matches.next(wanted: .max) {
+            // Others get their turn for large documents between two pages.
+            defer { if operation.hasTurn { operation.releaseMemory() } }
             var ids = documents.map(DocumentRow.id)
             if matches.mayRevisit { ids = ids.filter { seen.insert($0).inserted } }
             for outcome in try await writer.apply(ids.map { statement.change($0, in: namespace) }, isOrdered: true) {

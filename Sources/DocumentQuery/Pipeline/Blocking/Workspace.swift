@@ -10,6 +10,8 @@ package protocol Workspace: AnyObject, Sendable {
     /// - Parameter isEssential: whether the stage cannot work with less. Some memory is kept back for those.
     func reserve(_ count: Int, isEssential: Bool) -> Bool
     func release(_ count: Int)
+    /// Adds to the bytes of the batches that streams keep between two calls.
+    func notePending(_ count: Int)
 
     /// False if spilling is turned off.
     var canSpill: Bool { get }
@@ -18,6 +20,10 @@ package protocol Workspace: AnyObject, Sendable {
 
     /// Runs a job on a thread that may wait for the disk or compute for long, so that the shard serves other requests meanwhile.
     func offload(_ job: @escaping @Sendable () -> Void)
+}
+
+extension Workspace {
+    package func notePending(_ count: Int) {}
 }
 
 /// A temporary file that is written once and then read.

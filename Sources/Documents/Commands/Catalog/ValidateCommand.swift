@@ -64,7 +64,7 @@ struct ValidateCommand {
         request.rowsMax = 512
         while true {
             try operation.checkDeadline()
-            let page = try await DocumentError.translating { () throws(ProxyError) in try await operation.proxy.scan(request) }
+            let page = try await operation.reading { (proxy) throws(ProxyError) in try await proxy.scan(request) }
             var documents: [Document] = []
             for row in page.rows {
                 guard let document = try DocumentRow(row.fragment).document else { continue }

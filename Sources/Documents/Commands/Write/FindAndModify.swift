@@ -2,6 +2,7 @@
 
 internal import BSON
 internal import DocumentQuery
+internal import Synchronization
 
 /// Updates or deletes one document and returns it.
 enum FindAndModify {
@@ -20,6 +21,7 @@ enum FindAndModify {
     private static func run(_ invocation: Invocation) async throws(DocumentError) -> Document {
         let runner = StatementRunner(namespace: try invocation.namespace(), operation: invocation.operation)
         let statement = try await invocation.parse { () throws(DocumentError) in try Self.statement(invocation) }
+        invocation.operation.memory.returnsDocuments.store(true, ordering: .relaxed)
         let result = try await runner.run([.success(statement)])[0].get()
         var reply = DocumentBuilder(capacity: 128 + (result.image?.size ?? 0))
         let summary = reply.begin("lastErrorObject")
@@ -28,7 +30,7 @@ enum FindAndModify {
         if let id = result.upsertedID { reply.append("upserted", id) }
         reply.end(summary)
         reply.append("value", result.image.map(Value.document) ?? .null)
-        return reply.finish()
+        return reply.finishReply()
     }
 
     static func statement(_ invocation: Invocation) throws(DocumentError) -> WriteStatement {

@@ -1,0 +1,108 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import BSON
+internal import DocumentQuery
+internal import Environment
+internal import Model
+internal import Node
+internal import Synchronization
+
+/// The rest of a result, between `getMore` commands.
+final class Cursor: @unchecked Sendable {  // Owner: the task that took it from the registry.
+    /// About the bytes of an operation and its streams.
+    private static let overhead: Int = 4 << 10
+    /// So much of a command, and of a blocking stage, has no reservation of its own.
+    private static let uncountedCommandSize: Int = 16 << 10
+    private static let uncountedStageSize: Int = 64 << 10
+
+    /// As replies show it.
+    let namespace: String
+    let session: UUID?
+    let operation: Operation
+    /// The read whose permissions each `getMore` checks again; nil if there is nothing to check.
+    let opener: Invocation?
+    var timesOut: Bool = true
+    private var stream: (any DocumentStream)?
+    private var buffer: ArraySlice<Document> = []
+    /// How many more documents a limit allows.
+    private var remaining: Int
+    private let commandSize: Int
+    /// The bytes of the batch that `buffer` is a part of, once it has been idle.
+    private var bufferSize: Int?
+
+    init(_ stream: any DocumentStream, namespace: String, limit: Int = .max, _ invocation: Invocation) {
+        self.stream = stream
+        self.namespace = namespace
+        remaining = limit
+        session = invocation.session
+        operation = invocation.operation
+        opener = invocation.connection.requiresLogin && !invocation.command.isWrite ? invocation : nil
+        commandSize = invocation.arguments.body.size
+    }
+
+    var isExhausted: Bool { remaining == 0 || (stream == nil && buffer.isEmpty) }
+
+    /// Drops the documents that were returned, and tells about how many bytes it holds beside its stages and plans.
+    func park() -> Int {
+        if buffer.isEmpty, let known = (stream as? ArrayStream)?.next(wanted: .max) { (buffer, bufferSize) = (known[...], nil) }
+        // A slice keeps its whole array. Copying only when half is gone keeps many small batches linear.
+        if bufferSize == nil || buffer.startIndex >= buffer.count {
+            buffer = buffer.map { $0 }[...]
+            bufferSize = buffer.reduce(0) { $0 + $1.size + 64 }
+        }
+        let size: Int = (bufferSize ?? 0) + operation.memory.pendingSize.load(ordering: .relaxed)
+        return Self.overhead + commandSize + 8 * min(commandSize, Self.uncountedCommandSize) + size
+            + min(size, Self.uncountedStageSize)
+    }
+
+    /// Reads ahead, and tells about how many bytes the first `count` documents of that take in a reply.
+    func prepare(count: Int, sizeMax: Int) async throws(DocumentError) -> Int {
+        if buffer.isEmpty, count > 0, remaining > 0 { try await read(count: count, room: sizeMax) }
+        // A large document must not be copied again for the few bytes behind it.
+        return min(buffer.prefix(count).reduce(0) { $0 + $1.size + 8 }, max(1 << 20, (buffer.first?.size ?? 0) + 256))
+    }
+
+    private func read(count: Int, room: Int) async throws(DocumentError) {
+        try operation.checkDeadline()
+        operation.memory.batchRoom.store(room / 2, ordering: .relaxed)
+        (buffer, bufferSize) = ([], nil)
+        if let batch = try await stream?.next(wanted: min(count, remaining)) { buffer = batch[...] } else { stream = nil }
+    }
+
+    /// Appends up to `count` documents, and up to `sizeMax` bytes but at least one, as the elements of an array.
+    ///
+    /// - Parameter mayShrink: whether the batch ends earlier when memory is short, since another can follow.
+    func fill(_ reply: inout DocumentBuilder, count: Int, sizeMax: Int, mayShrink: Bool) async throws(DocumentError) {
+        var (added, reserved, lastSize): (Int, Int, Int) = (0, Operation.freeReplySize, 0)
+        while added < count, remaining > 0 {
+            guard let document = buffer.first else {
+                // What is read and does not fit would wait in memory for a `getMore` that may never come.
+                let room: Int = sizeMax - reply.size
+                let isFrugal: Bool = mayShrink && added > 0 && sizeMax < Document.sizeMax
+                guard stream != nil, !isFrugal || room >= max(sizeMax / 4, 4 * lastSize) else { return }
+                try await read(count: count - added, room: room)
+                continue
+            }
+            // As in MongoDB, a computed result may be 16 KiB larger than a stored document.
+            guard document.size <= Document.sizeMax + (16 << 10) else {
+                throw DocumentError(
+                    .objectTooLarge,
+                    "a result document has \(document.size) bytes; the limit is \(Document.sizeMax)"
+                )
+            }
+            let size: Int = reply.size + document.size
+            guard added == 0 || size <= sizeMax else { return }
+            if size > reserved {
+                reserved = max(size, min(2 * reserved, sizeMax))
+                if added == 0 || !mayShrink {
+                    try await operation.reserveReply(size: reserved)
+                } else if !operation.mayGrowReply(to: reserved) {
+                    return
+                }
+            }
+            reply.append(String(added), .document(document))
+            buffer.removeFirst()
+            (added, remaining, lastSize) = (added + 1, remaining - 1, document.size)
+        }
+    }
+}
