@@ -65,13 +65,18 @@ final class RunningStatement: RunningRequest {
 
     /// Call it when the work has ended.
     func end(_ outcome: StatementOutcome) {
-        if let ticket = ticket.take() { admission.running.remove(ticket) }
-        guard !isAnswered.exchange(true, ordering: .relaxed) else { return }
+        guard withdraw() else { return }
         switch outcome.result {
         case .success: record(.success)
         case .failure(let error): record(error.isTooLongAnswer ? .failure(.workLimit) : .inconclusive)
         }
         completion(outcome)
+    }
+
+    /// Takes it off the list without an answer; false if it was stopped, so that its client has one.
+    func withdraw() -> Bool {
+        if let ticket = ticket.take() { admission.running.remove(ticket) }
+        return !isAnswered.exchange(true, ordering: .relaxed)
     }
 
     func stop(_ reason: StopReason) {

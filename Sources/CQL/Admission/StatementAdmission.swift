@@ -21,15 +21,15 @@ struct StatementAdmission {
     private var timeout: UInt64?
     /// A batch counts once for each partition.
     private var counted: Set<Partition> = []
+    /// What `start` counts against the limits of partitions.
+    private var accesses: [(token: Model.Token, table: TableSchema, isWrite: Bool)] = []
 
     init(_ processor: QueryProcessor, _ origin: StatementOrigin) {
         self.processor = processor
         self.origin = origin
     }
 
-    /// Adds a statement of the request.
-    ///
-    /// Throws if one of its partitions is over its limit.
+    /// Adds a statement of the request. It has no side effects.
     mutating func add(_ statement: PreparedStatement, _ values: BoundValues) throws(CQLError) {
         guard statement.plan.hasTimeoutOrPartitionLimit else { return }
         try processor.bind(statement, values, timestamp: nil, nowInSeconds: nil, time: processor.clock.now()) {
@@ -49,13 +49,14 @@ struct StatementAdmission {
 
     /// Starts the request with `body`, under supervision if it may run long or has a timeout.
     ///
-    /// `statement` stands for the request in lists.
+    /// `statement` stands for the request in lists. Throws if one of its partitions is over its limit.
     func start(
         _ statement: PreparedStatement?,
         _ consistency: Consistency,
         _ completion: @escaping QueryProcessor.Completion,
         _ body: (StatementOrigin, @escaping QueryProcessor.Completion) throws(CQLError) -> Void
     ) throws(CQLError) {
+        for (token, table, isWrite) in accesses { try processor.admission.admit(token, of: table, isWrite: isWrite, origin.caller) }
         guard let statement, timeout != nil || statement.mayRunLong else { return try body(origin, completion) }
         let running: RunningStatement = RunningStatement(
             statement,
@@ -89,7 +90,7 @@ struct StatementAdmission {
         for key in try restrictions.partitions(table, bindings) {
             let token: Model.Token = key.withView { Key.token(of: $0) }
             guard counted.insert(Partition(table: table.id, token: token)).inserted else { continue }
-            try processor.admission.admit(token, of: table, isWrite: isWrite, origin.caller)
+            accesses.append((token, table, isWrite))
         }
     }
 
@@ -106,7 +107,7 @@ struct StatementAdmission {
 }
 
 extension StatementPlan {
-    fileprivate var hasTimeoutOrPartitionLimit: Bool {
+    var hasTimeoutOrPartitionLimit: Bool {
         switch self {
         case .select(let plan): plan.timeout != nil || plan.limitsPartitions
         case .write(let plan): plan.timeout != nil || plan.limitsPartitions
@@ -119,7 +120,8 @@ extension StatementPlan {
 extension PreparedStatement {
     /// Whether its work depends on the stored data and not only on the request.
     fileprivate var mayRunLong: Bool {
-        if case .select(let plan) = plan { !isPointRead && !SystemSchema.isVirtual(plan.table) } else { false }
+        guard case .select(let plan) = plan else { return false }
+        return !isPointRead && (plan.computesRows || !SystemSchema.isVirtual(plan.table))
     }
 }
 

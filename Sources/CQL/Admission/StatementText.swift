@@ -5,8 +5,10 @@ internal import Bytes
 /// What admission control reads from a statement's text.
 package enum StatementText {
     /// The statement with `?` for each literal and each list of literals, without comments, in one case and spacing.
+    ///
+    /// Only the first 32 KiB count, since shards call it.
     static func shape(of text: String) -> String {
-        let bytes: [UInt8] = Array(text.utf8)
+        let bytes: [UInt8] = Array(text.utf8.prefix(32 << 10))
         var words: [String] = []
         bytes.withView { view in
             var lexer: Lexer = Lexer(view)

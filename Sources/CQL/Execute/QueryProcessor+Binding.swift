@@ -40,6 +40,7 @@ extension QueryProcessor {
         _ body: (borrowing Bindings) throws(CQLError) -> R
     ) throws(CQLError) -> R {
         let count = statement.markerNames.count
+        try charge(16 + count)
         let server = time ?? clock.next()
         return try values.storage.withView { (view) throws(CQLError) -> R in
             var cursor = values.cursor(over: view)

@@ -103,8 +103,6 @@ package struct QueryLimits: Sendable {
     package var namedBytesMax = 64 << 20
     /// A read of more deletions than this for one page warns the client.
     package var tombstoneWarnThreshold = 1000
-    /// Whether the shards also serve sockets, which a long read must not starve.
-    package var yieldsToSockets: Bool = false
 
     package init() {}
 }
@@ -132,6 +130,8 @@ package final class QueryProcessor: Sendable {
     let trips: [OutgoingTrips]
     /// The scratch memory of each shard's executor.
     private let builders: [WriteBuilder]
+    /// What meters the attempts on each shard.
+    let slices: [MeteredStatement]
     /// Told of every schema change, for events.
     let onSchemaChange: @Sendable (SchemaNotice) -> Void
 
@@ -161,6 +161,7 @@ package final class QueryProcessor: Sendable {
             textSizeMax: limits.preparedTextSizeMax
         )
         builders = node.shards.map { _ in WriteBuilder(node) }
+        slices = node.shards.map { _ in MeteredStatement(node.computePool) }
         gate = AccessGate(node)
         self.admission = admission ?? AdmissionControl(clock: node.environment.clock, executors: node.shards.map(\.executor))
         clock = node.writeClock
@@ -184,17 +185,18 @@ package final class QueryProcessor: Sendable {
         do throws(CQLError) {
             try gate.requireLogin(origin, for: "QUERY")
             let keyspace = try defaultKeyspace(parameters.keyspace, origin)
-            // It reads on one shard at most, and once.
-            let statement = try gate.auditing("QUERY", origin) { () throws(CQLError) in
-                try plan(text, keyspace, schema(origin), readerCount: 1)
+            try compute(origin, completion) { [self] (origin) throws(CQLError) in
+                // It reads on one shard at most, and once.
+                try gate.auditing("QUERY", origin) { () throws(CQLError) in try plan(text, keyspace, schema(origin), readerCount: 1) }
+            } then: { [self] (statement) throws(CQLError) in
+                try execute(statement, parameters, origin, SlowStatements(self).timing([statement], origin, completion))
             }
-            try execute(statement, parameters, origin, SlowStatements(self).timing([statement], origin, completion))
         } catch {
             completion(StatementOutcome(.failure(error)))
         }
     }
 
-    /// Prepares a statement.
+    /// Prepares a statement within the call, however long that takes.
     ///
     /// - Parameter named: the keyspace that the request itself names, if any.
     package func prepare(
@@ -202,23 +204,37 @@ package final class QueryProcessor: Sendable {
         in named: String? = nil,
         _ origin: StatementOrigin
     ) -> Result<PreparedResult, CQLError> {
+        Result { () throws(CQLError) in try keep(planToPrepare(text, in: named, origin), origin) }
+    }
+
+    /// The same for a shard, which a long text must not hold up.
+    package func prepare(_ text: String, in named: String?, _ origin: StatementOrigin, _ completion: @escaping Completion) {
         do throws(CQLError) {
-            try gate.requireLogin(origin, for: "PREPARE")
-            let keyspace = try defaultKeyspace(named, origin)
-            let statement = try gate.auditing("PREPARE", origin) { () throws(CQLError) in try plan(text, keyspace, schema(origin)) }
-            prepared.remember(statement, shard: origin.shard)
-            if statement.hasOtherResults { origin.knownColumns?.note(statement.result.identifier, of: statement.id) }
-            return .success(
-                PreparedResult(
-                    id: statement.id,
-                    resultMetadataID: statement.result.identifier,
-                    bind: statement.bind,
-                    result: ResultMetadata(columns: statement.result)
-                )
-            )
+            try compute(origin, completion) { [self] (origin) throws(CQLError) in
+                try planToPrepare(text, in: named, origin)
+            } then: { [self] (statement) throws(CQLError) in
+                completion(StatementOutcome(.success(.prepared(try keep(statement, origin)))))
+            }
         } catch {
-            return .failure(error)
+            completion(StatementOutcome(.failure(error)))
         }
+    }
+
+    private func planToPrepare(_ text: String, in named: String?, _ origin: StatementOrigin) throws(CQLError) -> PreparedStatement {
+        try gate.requireLogin(origin, for: "PREPARE")
+        let keyspace = try defaultKeyspace(named, origin)
+        return try gate.auditing("PREPARE", origin) { () throws(CQLError) in try plan(text, keyspace, schema(origin)) }
+    }
+
+    private func keep(_ statement: PreparedStatement, _ origin: StatementOrigin) throws(CQLError) -> PreparedResult {
+        prepared.remember(statement, shard: origin.shard)
+        if statement.hasOtherResults { origin.knownColumns?.note(statement.result.identifier, of: statement.id) }
+        return PreparedResult(
+            id: statement.id,
+            resultMetadataID: statement.result.identifier,
+            bind: statement.bind,
+            result: ResultMetadata(columns: statement.result)
+        )
     }
 
     /// What executes the prepared statements of a shard's connections.
@@ -235,24 +251,41 @@ package final class QueryProcessor: Sendable {
         _ completion: @escaping Completion
     ) {
         do throws(CQLError) {
-            let statement = try find(id, origin)
-            if let known = resultMetadataID {
-                if known != statement.result.identifier, statement.result.count > 0 {
-                    // The client's columns are out of date: it gets the new ones.
-                    let renewing = QueryProcessor.renewing(completion)
-                    return try execute(statement, parameters.withMetadata, origin, renewing)
-                }
-            } else if statement.hasOtherResults {
-                // Protocol v4 doesn't say which columns the client has.
-                if parameters.skipMetadata, let known = origin.knownColumns, !known.has(statement.result.identifier, of: id) {
-                    throw .unprepared(id, "gives other columns since its table was changed")
-                }
-                return try execute(statement, parameters.withMetadata, origin, completion)
+            if let statement = try attempt(origin, { () throws(CQLError) in try find(id, origin) }) {
+                return try execute(statement, knownBy: resultMetadataID, parameters, origin, completion)
             }
-            try execute(statement, parameters, origin, completion)
+            try computeOffShard(origin, completion) { [self] (origin) throws(CQLError) in
+                try find(id, origin)
+            } then: { [self] (statement) throws(CQLError) in
+                prepared.adopt(statement, on: origin.shard)
+                try execute(statement, knownBy: resultMetadataID, parameters, origin, completion)
+            }
         } catch {
             completion(StatementOutcome(.failure(error)))
         }
+    }
+
+    private func execute(
+        _ statement: PreparedStatement,
+        knownBy resultMetadataID: StatementID?,
+        _ parameters: QueryParameters,
+        _ origin: StatementOrigin,
+        _ completion: @escaping Completion
+    ) throws(CQLError) {
+        if let known = resultMetadataID {
+            if known != statement.result.identifier, statement.result.count > 0 {
+                // The client's columns are out of date: it gets the new ones.
+                let renewing = QueryProcessor.renewing(completion)
+                return try execute(statement, parameters.withMetadata, origin, renewing)
+            }
+        } else if statement.hasOtherResults {
+            // Protocol v4 doesn't say which columns the client has.
+            if parameters.skipMetadata, let known = origin.knownColumns, !known.has(statement.result.identifier, of: statement.id) {
+                throw .unprepared(statement.id, "gives other columns since its table was changed")
+            }
+            return try execute(statement, parameters.withMetadata, origin, completion)
+        }
+        try execute(statement, parameters, origin, completion)
     }
 
     /// Tells the client that the columns of an answer take the place of those it has.
@@ -274,31 +307,42 @@ package final class QueryProcessor: Sendable {
     ) {
         do throws(CQLError) {
             try gate.requireLogin(origin, for: "BATCH")
-            var writes: [(PreparedStatement, BoundValues)] = []
-            let keyspace = try defaultKeyspace(request.keyspace, origin)
-            for entry in request.entries {
-                let statement: PreparedStatement
-                switch entry.statement {
-                case .prepared(let id): statement = try find(id, origin)
-                case .text(let text):
-                    statement = try gate.auditing("BATCH", origin) { () throws(CQLError) in try plan(text, keyspace, schema(origin)) }
+            try compute(origin, completion) { [self] (current) throws(CQLError) in
+                let writes = try statements(of: request, current)
+                try request.consistency.requireWritable(isConditional: writes.contains { $0.0.isConditional })
+                var admitted = StatementAdmission(self, origin)
+                for (statement, values) in writes { try admitted.add(statement, values) }
+                return (writes: writes, admitted: admitted)
+            } then: { [self] (planned) throws(CQLError) in
+                let writes = planned.writes
+                let masking = writes.first { $0.0.isConditional }.flatMap { gate.masking($0.0, origin) }
+                let timed: Completion = SlowStatements(self).timing(writes.map(\.0), isBatch: true, origin, completion)
+                let completion = masking?.maskingConditionalResult(timed) ?? timed
+                try planned.admitted.start(writes.first?.0, request.consistency, completion) { (origin, completion) throws(CQLError) in
+                    try BatchExecution(processor: self, consistency: request.consistency, completion: completion)
+                        .start(writes, request, origin)
                 }
-                try gate.authorize(statement, origin)
-                writes.append((statement, entry.values))
-            }
-            try request.consistency.requireWritable(isConditional: writes.contains { $0.0.isConditional })
-            let masking = writes.first { $0.0.isConditional }.flatMap { gate.masking($0.0, origin) }
-            let timed: Completion = SlowStatements(self).timing(writes.map(\.0), isBatch: true, origin, completion)
-            let completion = masking?.maskingConditionalResult(timed) ?? timed
-            var admitted = StatementAdmission(self, origin)
-            for (statement, values) in writes { try admitted.add(statement, values) }
-            try admitted.start(writes.first?.0, request.consistency, completion) { (origin, completion) throws(CQLError) in
-                try BatchExecution(processor: self, consistency: request.consistency, completion: completion)
-                    .start(writes, request, origin)
             }
         } catch {
             completion(StatementOutcome(.failure(error)))
         }
+    }
+
+    private func statements(of request: BatchRequest, _ origin: StatementOrigin) throws(CQLError) -> [(PreparedStatement, BoundValues)] {
+        var writes: [(PreparedStatement, BoundValues)] = []
+        let keyspace = try defaultKeyspace(request.keyspace, origin)
+        for entry in request.entries {
+            try charge(32)
+            let statement: PreparedStatement
+            switch entry.statement {
+            case .prepared(let id): statement = try find(id, origin)
+            case .text(let text):
+                statement = try gate.auditing("BATCH", origin) { () throws(CQLError) in try plan(text, keyspace, schema(origin)) }
+            }
+            try gate.authorize(statement, origin)
+            writes.append((statement, entry.values))
+        }
+        return writes
     }
 
     // MARK: Statements
@@ -346,11 +390,14 @@ package final class QueryProcessor: Sendable {
     }
 
     func parse(_ text: String) throws(CQLError) -> ParsedStatement {
+        try charge(64 + text.utf8.count / 4)
         do throws(SyntaxError) {
             var syntax = SyntaxLimits()
             syntax.statementSizeMax = limits.statementSizeMax
             return try CQLParser.parse(text, limits: syntax)
         } catch {
+            // The text is read twice more for the message.
+            try charge(2 * text.utf8.count)
             throw MissingFeatures.refusal(of: text, error) ?? CQLError(.syntax, PasswordRedaction.description(of: error, in: text))
         }
     }
@@ -413,6 +460,8 @@ package final class QueryProcessor: Sendable {
         do throws(CQLError) {
             fresh = try plan(statement.text, statement.keyspace, schema(origin))
         } catch {
+            // A statement is not at fault if its planning was stopped.
+            try charge(0)
             prepared.forget(statement, shard: origin.shard)
             throw error
         }
@@ -431,17 +480,38 @@ package final class QueryProcessor: Sendable {
         _ origin: StatementOrigin,
         _ completion: @escaping Completion
     ) throws(CQLError) {
-        if try OwnTraces(origin.caller)?.cover(statement, parameters, self) == true {
+        if let traces = OwnTraces(origin.caller),
+            try Work.limit(to: 100_000, { () throws(CQLError) in try traces.cover(statement, parameters, self) }) == true
+        {
             try gate.requireLogin(origin, for: "SELECT")
         } else {
             try gate.authorize(statement, origin)
         }
-        var admitted = StatementAdmission(self, origin)
-        try admitted.add(statement, parameters.values)
+        guard statement.plan.hasTimeoutOrPartitionLimit else {
+            return try start(statement, StatementAdmission(self, origin), parameters, completion)
+        }
+        try compute(origin, completion) { [self] (_) throws(CQLError) in
+            var admitted = StatementAdmission(self, origin)
+            try admitted.add(statement, parameters.values)
+            return admitted
+        } then: { [self] (admitted) throws(CQLError) in
+            try start(statement, admitted, parameters, completion)
+        }
+    }
+
+    private func start(
+        _ statement: PreparedStatement,
+        _ admitted: StatementAdmission,
+        _ parameters: QueryParameters,
+        _ completion: @escaping Completion
+    ) throws(CQLError) {
         try admitted.start(statement, parameters.consistency, completion) { (origin, completion) throws(CQLError) in
             guard let masking = gate.masking(statement, origin) else { return try run(statement, parameters, origin, completion) }
-            let (masked, opened, masks) = try masking.adapt(statement, parameters, self, origin, completion)
-            try run(masked, opened, origin, masks)
+            try compute(origin, completion) { [self] (origin) throws(CQLError) in
+                try masking.adapt(statement, parameters, self, origin, completion)
+            } then: { [self] (adapted) throws(CQLError) in
+                try run(adapted.0, adapted.1, origin, adapted.2)
+            }
         }
     }
 
@@ -456,9 +526,13 @@ package final class QueryProcessor: Sendable {
             try parameters.requireReadable()
             let remote = replicas(of: plan.table.keyspace, parameters.consistency)
             if let nearest = plan.nearest {
-                return try bind(statement, parameters) { (bindings) throws(CQLError) in
-                    try NearestSelect(plan, nearest, bindings, parameters, remote, self)
-                }.start(origin, completion)
+                return try compute(origin, completion) { [self] (_) throws(CQLError) in
+                    try bind(statement, parameters) { (bindings) throws(CQLError) in
+                        try NearestSelect(plan, nearest, bindings, parameters, remote, self)
+                    }
+                } then: {
+                    $0.start(origin, completion)
+                }
             }
             guard remote == nil, parameters.consistency.isSerial else {
                 return try read(plan, statement, parameters, origin, remote, completion)
@@ -512,18 +586,36 @@ package final class QueryProcessor: Sendable {
         _ completion: @escaping Completion
     ) throws(CQLError) {
         // The short way doesn't ask replicas what they have read.
-        if statement.isPointRead, parameters.pagingState == nil, remote?.level.isSerial != true, remote == nil || origin.meter == nil {
+        if statement.isPointRead, parameters.pagingState == nil, remote?.level.isSerial != true, remote == nil || origin.meter == nil,
+            statement.takesShortPath(parameters.values)
+        {
             return try readPoint(plan, statement, parameters, origin, remote, completion)
         }
-        let request = try bind(statement, parameters) { (bindings) throws(CQLError) in
-            try SelectRequest(plan, bindings, parameters, node.shardMap, remote?.map)
+        try compute(origin, completion) { [self] (_) throws(CQLError) in
+            try bind(statement, parameters) { (bindings) throws(CQLError) in
+                try SelectRequest(plan, bindings, parameters, node.shardMap, remote?.map)
+            }
+        } then: { [self] (request) throws(CQLError) in
+            try read(request, statement, parameters, origin, remote, completion)
         }
+    }
+
+    private func read(
+        _ request: SelectRequest,
+        _ statement: PreparedStatement,
+        _ parameters: QueryParameters,
+        _ origin: StatementOrigin,
+        _ remote: ReplicaSource?,
+        _ completion: @escaping Completion
+    ) throws(CQLError) {
+        let plan: SelectPlan = request.plan
         if SizeEstimates.isTable(plan.table) { return SizeEstimates.read(request, self, origin, completion) }
         let virtual = SystemSchema.isVirtual(plan.table)
             ? SlowStatements(self).memtable(for: plan.table, origin)
                 ?? systemTables.memtable(for: plan.table, schema: schema(origin), within: request.pieces.map(\.bounds))
             : nil
         var question = remote == nil && origin.meter == nil && plan.isShareable && plan.restrictions.namesPartitions
+            && request.pieces.count <= ReadQuestion.piecesMax
             ? request.question(statement, parameters) : nil
         question?.endsAtEmptyPage = origin.endsAtEmptyPage
         try SelectExecution(

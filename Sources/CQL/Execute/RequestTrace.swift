@@ -34,6 +34,9 @@ extension QueryProcessor {
 
     private static func shown(_ text: String) -> String { String(text.unicodeScalars.prefix(tracedTextMax)) }
 
+    /// Only what is shown is searched for passwords: a text may have megabytes.
+    private static func shown(statement text: String) -> String { shown(PasswordRedaction.redacted(shown(text))) }
+
     /// Begins the trace of a request that has just come.
     ///
     /// - Parameters:
@@ -62,7 +65,7 @@ extension QueryProcessor {
         case .execute(let id, _, let parameters):
             ("Execute CQL3 prepared query", Self.description(of: text(of: id), parameters))
         case .prepare(let text, _):
-            ("Preparing CQL3 query", ["query": Self.shown(PasswordRedaction.redacted(text))])
+            ("Preparing CQL3 query", ["query": Self.shown(statement: text)])
         case .batch(let batch):
             ("Execute batch of CQL3 queries", ["consistency_level": batch.consistency.description])
         case .options, .startup, .register, .authResponse:
@@ -75,7 +78,7 @@ extension QueryProcessor {
             "consistency_level": parameters.consistency.description,
             "serial_consistency_level": (parameters.serialConsistency ?? .serial).description,
         ]
-        description["query"] = text.map { shown(PasswordRedaction.redacted($0)) }
+        description["query"] = text.map { shown(statement: $0) }
         description["page_size"] = parameters.pageSize.map { String($0) }
         return description
     }

@@ -53,9 +53,17 @@ final class ExplainExecution: @unchecked Sendable {  // Handed from one page's c
 
     func start(analyzes: Bool) throws(CQLError) {
         parameters.pagingState = nil
-        try processor.bind(statement, parameters, time: processor.clock.now()) { (bindings) throws(CQLError) in
-            try describe(RestrictionText(bindings: copy bindings))
+        try processor.compute(origin, completion) { [self] (origin) throws(CQLError) in
+            try processor.bind(statement, parameters, time: processor.clock.now()) { (bindings) throws(CQLError) in
+                try charge(statement.text.utf8.count)
+                try describe(RestrictionText(bindings: copy bindings), origin)
+            }
+        } then: { [self] in
+            begin(analyzes: analyzes)
         }
+    }
+
+    private func begin(analyzes: Bool) {
         guard analyzes else { return completion(answer(withFigures: false)) }
         if case .select(let plan) = statement.plan { parameters.pageSize = plan.isMerged ? nil : Self.pageSize }
         origin.meter = meter
@@ -65,7 +73,7 @@ final class ExplainExecution: @unchecked Sendable {  // Handed from one page's c
 
     private var now: UInt64 { processor.admission.clock.monotonicNanoseconds() }
 
-    private func describe(_ text: RestrictionText) throws(CQLError) {
+    private func describe(_ text: RestrictionText, _ origin: StatementOrigin) throws(CQLError) {
         let schema: Schema = processor.schema(origin)
         let writes: WriteSteps = WriteSteps(parameters: parameters, text: text, schema: schema, processor: processor)
         switch (statement.plan, statement.statement) {
@@ -124,12 +132,7 @@ final class ExplainExecution: @unchecked Sendable {  // Handed from one page's c
         }
         parameters.pagingState = state
         let shard: Shard = origin.shard ?? processor.node.shards[0]
-        // A server's executor polls its sockets between tasks, but not between plain jobs.
-        if processor.limits.yieldsToSockets {
-            Task(executorPreference: shard.executor) { [self] in run() }
-        } else {
-            shard.executor.execute { [self] in run() }
-        }
+        shard.executor.yield { [self] in run() }
         return true
     }
 

@@ -53,14 +53,22 @@ struct CollectionPart: Sendable {
         guard let keyType = type.selectedBy else { return 0..<0 }
         var start = 0
         var end = members.count
-        // The elements are in order.
-        if let least = try bound(from, bindings) {
-            start = least.withView { least in members.firstIndex { keyType.compare($0.key, least) >= 0 } ?? members.count }
-        }
-        if let greatest = try bound(to, bindings) {
-            end = greatest.withView { greatest in members.firstIndex { keyType.compare($0.key, greatest) > 0 } ?? members.count }
-        }
+        if let least = try bound(from, bindings) { start = try count(of: members, keyType, to: least, isIncluded: false) }
+        if let greatest = try bound(to, bindings) { end = try count(of: members, keyType, to: greatest, isIncluded: true) }
         return start..<max(start, end)
+    }
+
+    /// How many of the elements, which are in order, come before a bound.
+    private func count(
+        of members: [(key: ByteView, value: ByteView)],
+        _ type: CQLType,
+        to bound: [UInt8],
+        isIncluded: Bool
+    ) throws(CQLError) -> Int {
+        try bound.withView { (bound) throws(CQLError) in
+            for (index, member) in members.enumerated() where try type.order(member.key, bound) >= (isIncluded ? 1 : 0) { return index }
+            return members.count
+        }
     }
 
     /// The value of a bound; nil if there is none.

@@ -111,7 +111,9 @@ extension Expression {
     func evaluate(_ bindings: borrowing Bindings) throws(CQLError) -> Evaluated {
         switch self {
         case .null: return .null
-        case .constant(let bytes): return .bytes(bytes)
+        case .constant(let bytes):
+            if bytes.count > ValueWork.smallSize { try charge(bytes.count / 32) }
+            return .bytes(bytes)
         case .marker(let index, let type):
             guard index < bindings.values.count else {
                 throw .invalid("a value is missing for bind marker \(index + 1)")
@@ -120,6 +122,7 @@ extension Expression {
             case .null: return .null
             case .unset: return .unset
             case .value(let view):
+                if view.count > ValueWork.smallSize { try charge(view.count / (type.isComposed ? 4 : 32)) }
                 if let reason = type.validate(view) { throw .invalid(reason) }
                 return .view(view)
             }
@@ -134,7 +137,7 @@ extension Expression {
         case .vector(let elements, let type): return .bytes(try Self.vector(elements, type, bindings))
         case .set(let elements, let type):
             guard let values = try Self.required(elements, bindings) else { return .unset }
-            return .bytes(ValueCoding.collection(Self.sortedUnique(values, type)))
+            return .bytes(ValueCoding.collection(try Self.sortedUnique(values, type)))
         case .map(let entries, let keyType):
             return try Self.map(entries, keyType, bindings)
         case .tuple(let fields):
@@ -174,6 +177,7 @@ extension Expression {
         guard case .list(let element, _) = place.type, place.index < bindings.values.count,
             case .value(let list) = bindings.values[place.index]
         else { return nil }
+        try charge(list.count)
         var views: [ByteView?] = []
         do throws(MalformedBytes) {
             var reader = try ElementReader(collection: list)
@@ -198,6 +202,7 @@ extension Expression {
         _ bindings: borrowing Bindings,
         _ name: @autoclosure () -> String
     ) throws(CQLError) -> [UInt8]? {
+        try charge(8)
         let value = try evaluate(bindings)
         if value.isUnset { throw .invalid("Invalid unset value for \(name())") }
         return value.array
@@ -210,6 +215,7 @@ extension Expression {
         _ bindings: borrowing Bindings
     ) throws(CQLError) -> Evaluated {
         var values: [[UInt8]?] = []
+        try charge(8 * fields.count)
         for (place, field) in fields.enumerated() {
             let value = try field.evaluate(bindings)
             if value.isUnset, !areCells {
@@ -253,6 +259,7 @@ extension Expression {
         _ bindings: borrowing Bindings
     ) throws(CQLError) -> [[UInt8]]? {
         var values: [[UInt8]] = []
+        try charge(8 * elements.count)
         values.reserveCapacity(elements.count)
         for element in elements {
             let evaluated = try element.evaluate(bindings)
@@ -269,6 +276,7 @@ extension Expression {
         _ bindings: borrowing Bindings
     ) throws(CQLError) -> [UInt8] {
         var values: [[UInt8]] = []
+        try charge(8 * elements.count)
         values.reserveCapacity(elements.count)
         for element in elements {
             guard let value = try element.evaluate(bindings).array else { throw .nullInVector }
@@ -278,10 +286,11 @@ extension Expression {
         return vector
     }
 
-    static func sortedUnique(_ values: [[UInt8]], _ type: CQLType) -> [[UInt8]] {
-        let sorted = values.sorted { type.compare($0, $1) < 0 }
+    static func sortedUnique(_ values: [[UInt8]], _ type: CQLType) throws(CQLError) -> [[UInt8]] {
+        let sorted = try values.meteredSorted { (a, b) throws(CQLError) in try type.order(a, b) < 0 }
         var unique: [[UInt8]] = []
-        for value in sorted where unique.last.map({ type.compare($0, value) != 0 }) ?? true {
+        for value in sorted {
+            if let last = unique.last, try type.order(last, value) == 0 { continue }
             unique.append(value)
         }
         return unique
@@ -298,21 +307,18 @@ extension Expression {
         guard let values = try required(entries.map(\.value), bindings) else { return .unset }
         var sorted: [(key: [UInt8], value: [UInt8])] = []
         for (key, value) in zip(keys, values) { sorted.append((key, value)) }
-        return .bytes(ValueCoding.map(sortedUnique(sorted, keyType)))
+        return .bytes(ValueCoding.map(try sortedUnique(sorted, keyType)))
     }
 
     /// Entries in the keys' order; of a key that is given twice, the last counts.
     static func sortedUnique(
         _ entries: [(key: [UInt8], value: [UInt8])],
         _ type: CQLType
-    ) -> [(key: [UInt8], value: [UInt8])] {
-        let sorted = entries.enumerated().sorted { a, b in
-            let order = type.compare(a.element.key, b.element.key)
-            return order != 0 ? order < 0 : a.offset < b.offset
-        }
+    ) throws(CQLError) -> [(key: [UInt8], value: [UInt8])] {
+        let sorted = try entries.meteredSorted { (a, b) throws(CQLError) in try type.order(a.key, b.key) < 0 }
         var unique: [(key: [UInt8], value: [UInt8])] = []
-        for (_, entry) in sorted {
-            if let last = unique.last, type.compare(last.key, entry.key) == 0 { unique.removeLast() }
+        for entry in sorted {
+            if let last = unique.last, try type.order(last.key, entry.key) == 0 { unique.removeLast() }
             unique.append(entry)
         }
         return unique
@@ -349,11 +355,12 @@ extension CQLType {
 
     /// The value with its sets and maps in order, without doubles.
     func ordered(_ value: ByteView) throws(CQLError) -> [UInt8] {
+        try CQL.charge(8 + value.count / 32)
         switch self {
         case .set(let element, _):
             var values: [[UInt8]] = []
             for view in try CQLType.elements(of: value) { values.append(try element.ordered(view)) }
-            return ValueCoding.collection(Expression.sortedUnique(values, element))
+            return ValueCoding.collection(try Expression.sortedUnique(values, element))
         case .list(let element, _) where element.hasOrderedParts:
             var values: [[UInt8]] = []
             for view in try CQLType.elements(of: value) { values.append(try element.ordered(view)) }
@@ -367,7 +374,7 @@ extension CQLType {
             for entry in try CQLType.entries(of: value) {
                 entries.append((try keyType.ordered(entry.key), try valueType.ordered(entry.value)))
             }
-            return ValueCoding.map(Expression.sortedUnique(entries, keyType))
+            return ValueCoding.map(try Expression.sortedUnique(entries, keyType))
         case .tuple, .userDefined:
             guard hasOrderedParts, let types = fieldTypes else { return value.array }
             var fields: [[UInt8]?] = []
@@ -390,6 +397,7 @@ extension CQLType {
 
     /// The serialized values inside of a list or set.
     static func elements(of collection: ByteView) throws(CQLError) -> [ByteView] {
+        try CQL.charge(8 + collection.count / 4)
         do throws(MalformedBytes) {
             return try elements(left: ElementReader(collection: collection))
         } catch {
@@ -399,6 +407,7 @@ extension CQLType {
 
     /// The serialized values inside of a vector.
     static func elements(of vector: ByteView, _ type: CQLType, _ dimension: Int) throws(CQLError) -> [ByteView] {
+        try CQL.charge(8 + vector.count / 4)
         do throws(MalformedBytes) {
             return try elements(left: ElementReader(vector: vector, of: type, dimension: dimension))
         } catch {
@@ -420,6 +429,7 @@ extension CQLType {
 
     /// The serialized keys and values inside of a map.
     static func entries(of map: ByteView) throws(CQLError) -> [(key: ByteView, value: ByteView)] {
+        try CQL.charge(8 + map.count / 4)
         do throws(MalformedBytes) {
             var reader = try ElementReader(map: map)
             var entries: [(key: ByteView, value: ByteView)] = []

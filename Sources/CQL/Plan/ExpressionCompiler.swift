@@ -32,6 +32,7 @@ struct ExpressionCompiler {
         as type: CQLType,
         for name: String
     ) throws(CQLError) -> Expression {
+        try charge(32)
         switch term.form {
         case .null: return .null
         case .marker(let marker):
@@ -112,6 +113,8 @@ struct ExpressionCompiler {
                     + " for \"\(name)\" of type \(type)"
             )
         }
+        let size: Int = literal.text.utf8.count
+        try charge(type.isNumeric ? ValueWork.ofDigits(size) : size / (type == .text ? 16 : 2))
         switch (literal.kind, type) {
         case (.string, .text), (.string, .ascii):
             let bytes = [UInt8](literal.text.utf8)
@@ -242,6 +245,7 @@ struct ExpressionCompiler {
         guard case .userDefined(let definition, _) = type else {
             throw .invalid("\(term.position) Invalid user type literal for \(name) of type \(type)")
         }
+        try charge(definition.types.count)
         var fields = [Expression](repeating: .null, count: definition.types.count)
         for entry in entries {
             let place = try definition.place(ofEntry: entry)
@@ -442,6 +446,7 @@ extension CQLType {
 extension UserType {
     /// The place of the field that an entry of a literal names.
     func place(ofEntry entry: FieldEntry) throws(CQLError) -> Int {
+        try charge(types.count)
         if let place = place(of: entry.field.name) { return place }
         throw .invalid("\(entry.field.position) Unknown field '\(entry.field.name)' in value of user defined type \(name)")
     }

@@ -85,6 +85,7 @@ enum Planner {
         _ keyspace: String?
     ) throws(CQLError) -> (WritePlan, ExpressionCompiler) {
         let table = try schema.writable(write.table, keyspace)
+        try charge(256)
         var planner = WritePlanner(table: table, types: UserTypes(of: table.keyspace, in: schema))
         let plan: WritePlan
         switch write {
@@ -239,6 +240,7 @@ extension Schema {
 extension TableSchema {
     /// The column that a statement names.
     func resolve(_ name: Identifier) throws(CQLError) -> ColumnSchema {
+        try charge(32)
         guard let column = self.column(name.name) else {
             throw .invalid("\(name.position) Undefined column name \(name.name) in table"
                 + " \(keyspace).\(self.name)")

@@ -189,6 +189,7 @@ enum ScalarFunction: Hashable, Sendable {
 
     /// Calls the function; null for null.
     func call(_ arguments: [[UInt8]?], _ context: FunctionContext) throws(CQLError) -> [UInt8]? {
+        try charge(arguments.reduce(16) { $0 + ($1?.count ?? 0) / 16 })
         let milliseconds = context.microseconds / 1000
         switch self {
         case .uuid:
@@ -227,6 +228,7 @@ enum ScalarFunction: Hashable, Sendable {
         case .toUnixTimestamp(let type):
             return Self.milliseconds(argument, type).map { ValueCoding.int64($0) }
         case .fromBlob(let type):
+            try charge(argument.count / 2)
             if let reason = argument.withView({ type.validate($0) }) {
                 throw .invalid(
                     "In call to function system.\(title), value \(argument.withView { CQLType.blob.display($0) }) is not a"
@@ -234,7 +236,9 @@ enum ScalarFunction: Hashable, Sendable {
                 )
             }
             return argument
-        case .document(let function): return try argument.withView(function.call)
+        case .document(let function):
+            try charge(argument.count)
+            return try argument.withView(function.call)
         default: return argument
         }
     }

@@ -54,7 +54,10 @@ extension Array where Element: Bindable {
     /// The same with a request's values in the places of all bind markers.
     func bound(_ bindings: borrowing Bindings) throws(CQLError) -> [Element] {
         var bound: [Element] = []
-        for element in self { bound.append(try element.bound(bindings)) }
+        for element in self {
+            try charge(8)
+            bound.append(try element.bound(bindings))
+        }
         return bound
     }
 }
@@ -143,6 +146,9 @@ final class SelectPlan: Sendable {
     let nearest: NearestOrdering?
     /// Whether it names partitions whose reads have a rate limit.
     let limitsPartitions: Bool
+    /// As `computesRows(_:slotCount:)` and `decodesDecimals(_:)` say.
+    let computesRows: Bool
+    let decodesDecimals: Bool
 
     init(
         table: TableSchema,
@@ -183,6 +189,8 @@ final class SelectPlan: Sendable {
         self.perPartitionLimit = perPartitionLimit
         self.timeout = timeout
         self.nearest = nearest
+        computesRows = Self.computesRows(selectors + aggregates.compactMap(\.argument), slotCount: slots.count)
+        decodesDecimals = Self.decodesDecimals(slots)
         limitsPartitions = table.options.partitionRateLimit.reads > 0 && restrictions.namesPartitions
     }
 

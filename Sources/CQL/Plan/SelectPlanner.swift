@@ -126,6 +126,7 @@ struct SelectPlanner {
             if select.isJSON, table.collection != nil {
                 return (shown.regulars.map { selector(of: $0) }, [specification("[json]", .text)])
             }
+            try charge(32 * shown.columns.count)
             for column in shown.columns {
                 selectors.append(selector(of: column))
                 columns.append(specification(column.name, column.type))
@@ -155,6 +156,7 @@ struct SelectPlanner {
     }
 
     mutating func compile(_ term: Term) throws(CQLError) -> (Selector, CQLType) {
+        try charge(64)
         switch term.form {
         case .column(let name):
             let column = try (table.shownInCQL ?? table).resolve(name)

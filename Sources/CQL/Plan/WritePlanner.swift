@@ -83,6 +83,7 @@ struct WritePlanner {
         defaultUnset: Bool
     ) throws(CQLError) -> [(column: ColumnSchema, value: Expression)] {
         let text = try compiler.compile(term, as: .text, for: "[json]")
+        try charge(32 * table.columns.count)
         let names = Set(table.columns.map(\.name))
         var row: JSONRow?
         if case .constant(let bytes) = text { row = try JSONRow(bytes, columns: names) }

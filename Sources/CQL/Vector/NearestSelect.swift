@@ -16,6 +16,7 @@ final class NearestSelect: @unchecked Sendable {  // Immutable; the request has 
     private let ordering: NearestOrdering
     private let vector: [UInt8]
     private let level: Consistency
+    private let processor: QueryProcessor
     private let node: Node
     private let limits: QueryLimits
 
@@ -39,6 +40,7 @@ final class NearestSelect: @unchecked Sendable {  // Immutable; the request has 
         }
         vector = try ordering.bound(bindings)
         self.ordering = ordering
+        self.processor = processor
         node = processor.node
         limits = processor.limits
         try SelectExecution.requireSpace(node, limits)
@@ -54,19 +56,26 @@ final class NearestSelect: @unchecked Sendable {  // Immutable; the request has 
             search.makePredicate = { self.makePredicate() }
         }
         let answer: @Sendable (Result<NearestResult, ProxyError>) -> Void = { [self] found in
-            var outcome: StatementOutcome = StatementOutcome(
-                Result { () throws(CQLError) in .rows(try rows(of: found.mapError(error).get().matches)) },
-                kind: plan.restrictions.namesPartitions ? .read : .rangeRead
-            )
-            if case .success(let result) = found {
-                outcome.figures = result.usage?.figures
-                if result.matches.count > request.pageSize {
-                    outcome.warnings.append(
-                        "Top-K queries do not support paging; the page size \(request.pageSize) was raised to the LIMIT"
-                    )
+            // The origin's shard may not be the one that has the answer.
+            var origin: StatementOrigin = origin
+            origin.shard = nil
+            let kind: StatementKind = plan.restrictions.namesPartitions ? .read : .rangeRead
+            do throws(CQLError) {
+                let result: NearestResult = try found.mapError(error).get()
+                try processor.compute(origin, completion) { [self] (_) throws(CQLError) in
+                    try rows(of: result.matches)
+                } then: { [request] rows in
+                    var outcome: StatementOutcome = StatementOutcome(.success(.rows(rows)), kind: kind, figures: result.usage?.figures)
+                    if result.matches.count > request.pageSize {
+                        outcome.warnings.append(
+                            "Top-K queries do not support paging; the page size \(request.pageSize) was raised to the LIMIT"
+                        )
+                    }
+                    completion(outcome)
                 }
+            } catch {
+                completion(StatementOutcome(.failure(error), kind: kind))
             }
-            completion(outcome)
         }
         if request.pieces.isEmpty { answer(.success(NearestResult())) } else { node.proxy.findNearest(search, completion: answer) }
     }
@@ -120,6 +129,7 @@ final class NearestSelect: @unchecked Sendable {  // Immutable; the request has 
             SelectorEvaluator(decoder: decoder, functions: request.functions, now: request.now, answerMax: limits.answerBytesMax)
         var cells: ByteWriter = ByteWriter(capacity: 256)
         for match in matches {
+            try charge(64 + match.fragment.count / 8)
             // The decoder's values point into the row.
             try match.fragment.withView { (fragment) throws(CQLError) in
                 try match.key.withView { (key) throws(CQLError) in

@@ -75,6 +75,5 @@ extension QueryLimits {
         pageWorkMax = configuration.pageWorkMax
         pageTimeMax = configuration.rangeRequestTimeout.nanoseconds / 2
         tombstoneWarnThreshold = configuration.tombstoneWarnThreshold
-        yieldsToSockets = true
     }
 }

@@ -104,7 +104,7 @@ final class RequestHandler: CQLRequestHandler {
             )
         case .batch(let batch): processor.batch(batch, origin, complete)
         case .prepare(let text, let keyspace):
-            complete(StatementOutcome(processor.prepare(text, in: keyspace, origin).map { .prepared($0) }))
+            processor.prepare(text, in: keyspace, origin, complete)
         case .options, .startup, .register, .authResponse:
             responder(
                 .error(

@@ -33,24 +33,28 @@ struct BatchExecution: Sendable {
         try BatchPlan.checkCounters(request.kind, tables, hasTimestamp: false)
         let timestamp = request.defaultTimestamp ?? processor.clock.next()
         if writes.contains(where: { $0.0.needsRead }) {
-            return try startReading(writes, timestamp, request)
+            return try startReading(writes, timestamp, request, origin)
         }
-        // One builder for all: it keeps the order of list elements.
-        let builder = processor.builder(origin.shard)
-        var merged = MergedMutations()
-        for (statement, values) in writes {
-            guard case .write(let plan) = statement.plan else { continue }
-            let mutations = try processor.bind(
-                statement,
-                values,
-                timestamp: timestamp,
-                nowInSeconds: request.nowInSeconds
-            ) { (bindings) throws(CQLError) in
-                try ShardMutations.make(plan, bindings, processor, builder)
+        try processor.compute(listing: writes.first.map { ($0.0, consistency) }, origin, completion) { (origin) throws(CQLError) in
+            // One builder for all: it keeps the order of list elements.
+            let builder = processor.builder(origin.shard)
+            var merged = MergedMutations()
+            for (statement, values) in writes {
+                guard case .write(let plan) = statement.plan else { continue }
+                let mutations = try processor.bind(
+                    statement,
+                    values,
+                    timestamp: timestamp,
+                    nowInSeconds: request.nowInSeconds
+                ) { (bindings) throws(CQLError) in
+                    try ShardMutations.make(plan, bindings, processor, builder)
+                }
+                try merged.add(mutations, of: plan.table, processor)
             }
-            try merged.add(mutations, of: plan.table, processor)
+            return merged
+        } then: { (merged) throws(CQLError) in
+            try write(merged, request.kind, tables)
         }
-        try write(merged, request.kind, tables)
     }
 
     /// Executes a BATCH text.
@@ -60,28 +64,26 @@ struct BatchExecution: Sendable {
         _ parameters: QueryParameters,
         _ origin: StatementOrigin
     ) throws(CQLError) {
-        let timestamp = try processor.bind(statement, parameters) { (bindings) throws(CQLError) in
-            try batch.time(bindings)
-        }
-        if batch.writes.contains(where: \.needsRead) {
-            return try startReading(batch, timestamp, statement, parameters)
-        }
-        let builder = processor.builder(origin.shard)
-        let merged = try processor.bind(
-            statement,
-            parameters.values,
-            timestamp: timestamp,
-            nowInSeconds: parameters.nowInSeconds
-        ) { (bindings) throws(CQLError) in
-            var merged = MergedMutations()
-            for plan in batch.writes {
-                // Each has a moment of its own, as statements of a message have: what `now()` gives them is in their order.
-                let mutations = try ShardMutations.make(plan, bindings.at(processor.clock.next()), processor, builder)
-                try merged.add(mutations, of: plan.table, processor)
+        if batch.writes.contains(where: \.needsRead) { return try startReading(batch, statement, parameters, origin) }
+        try processor.compute(listing: (statement, consistency), origin, completion) { (origin) throws(CQLError) in
+            let builder = processor.builder(origin.shard)
+            return try processor.bind(
+                statement,
+                parameters.values,
+                timestamp: processor.bind(statement, parameters) { (bindings) throws(CQLError) in try batch.time(bindings) },
+                nowInSeconds: parameters.nowInSeconds
+            ) { (bindings) throws(CQLError) in
+                var merged = MergedMutations()
+                for plan in batch.writes {
+                    // Each has a moment of its own, as statements of a message have: what `now()` gives them is in their order.
+                    let mutations = try ShardMutations.make(plan, bindings.at(processor.clock.next()), processor, builder)
+                    try merged.add(mutations, of: plan.table, processor)
+                }
+                return merged
             }
-            return merged
+        } then: { (merged) throws(CQLError) in
+            try write(merged, batch.kind, batch.writes.map(\.table))
         }
-        try write(merged, batch.kind, batch.writes.map(\.table))
     }
 
     private func write(
@@ -152,25 +154,32 @@ struct BatchExecution: Sendable {
     private func startReading(
         _ writes: [(PreparedStatement, BoundValues)],
         _ timestamp: Int64,
-        _ request: BatchRequest
+        _ request: BatchRequest,
+        _ origin: StatementOrigin
     ) throws(CQLError) {
+        let parts = writes.compactMap { statement, values in
+            if case .write(let plan) = statement.plan { SpreadWrites.Part(plan: plan, statement: statement, values: values) } else { nil }
+        }
+        try processor.compute(listing: writes.first.map { ($0.0, consistency) }, origin, completion) { (_) throws(CQLError) in
+            var partitions: Set<[UInt8]> = []
+            for part in parts {
+                let own = try processor.bind(
+                    part.statement,
+                    part.values,
+                    timestamp: timestamp,
+                    nowInSeconds: request.nowInSeconds
+                ) { (bindings) throws(CQLError) in try part.plan.restrictions.partitions(part.plan.table, bindings) }
+                partitions.formUnion(own)
+            }
+            return try onlyPartition(partitions, parts.map(\.plan))
+        } then: { partition in
+            guard let partition else { return write(parts, timestamp, request.nowInSeconds, request.kind, origin) }
+            write(parts, to: partition, timestamp, request)
+        }
+    }
+
+    private func write(_ parts: [SpreadWrites.Part], to partition: OnePartition, _ timestamp: Int64, _ request: BatchRequest) {
         let nowInSeconds = request.nowInSeconds
-        var partitions: Set<[UInt8]> = []
-        var parts: [SpreadWrites.Part] = []
-        for (statement, values) in writes {
-            guard case .write(let plan) = statement.plan else { continue }
-            parts.append(SpreadWrites.Part(plan: plan, statement: statement, values: values))
-            let own = try processor.bind(
-                statement,
-                values,
-                timestamp: timestamp,
-                nowInSeconds: nowInSeconds
-            ) { (bindings) throws(CQLError) in try plan.restrictions.partitions(plan.table, bindings) }
-            partitions.formUnion(own)
-        }
-        guard let partition = try onlyPartition(partitions, parts.map(\.plan)) else {
-            return write(parts, timestamp, nowInSeconds, request.kind)
-        }
         let processor = processor
         let times = times(parts.count)
         let bound = { @Sendable [parts] (timestamp: Int64) in
@@ -178,7 +187,7 @@ struct BatchExecution: Sendable {
         }
         write(
             partition,
-            writes.contains { $0.0.isConditional },
+            parts.contains { $0.statement.isConditional },
             nowInSeconds,
             request.serialConsistency,
             keys: { () throws(CQLError) in try ConditionalWrite.keys(bound(timestamp), partition: partition.key, processor) },
@@ -190,23 +199,35 @@ struct BatchExecution: Sendable {
 
     private func startReading(
         _ batch: BatchPlan,
-        _ timestamp: Int64,
         _ statement: PreparedStatement,
-        _ parameters: QueryParameters
+        _ parameters: QueryParameters,
+        _ origin: StatementOrigin
     ) throws(CQLError) {
-        let partitions = try processor.bind(statement, parameters) { (bindings) throws(CQLError) in
-            var partitions: Set<[UInt8]> = []
-            for plan in batch.writes {
-                partitions.formUnion(try plan.restrictions.partitions(plan.table, bindings))
+        try processor.compute(listing: (statement, consistency), origin, completion) { (_) throws(CQLError) in
+            try processor.bind(statement, parameters) { (bindings) throws(CQLError) in
+                let timestamp = try batch.time(bindings)
+                var partitions: Set<[UInt8]> = []
+                for plan in batch.writes {
+                    partitions.formUnion(try plan.restrictions.partitions(plan.table, bindings))
+                }
+                return (timestamp: timestamp, partition: try onlyPartition(partitions, batch.writes))
             }
-            return partitions
-        }
-        guard let partition = try onlyPartition(partitions, batch.writes) else {
+        } then: { found in
+            if let partition = found.partition { return write(batch, to: partition, found.timestamp, statement, parameters) }
             let parts = batch.writes.map {
                 SpreadWrites.Part(plan: $0, statement: statement, values: parameters.values)
             }
-            return write(parts, areOfOneStatement: true, timestamp, parameters.nowInSeconds, batch.kind)
+            write(parts, areOfOneStatement: true, found.timestamp, parameters.nowInSeconds, batch.kind, origin)
         }
+    }
+
+    private func write(
+        _ batch: BatchPlan,
+        to partition: OnePartition,
+        _ timestamp: Int64,
+        _ statement: PreparedStatement,
+        _ parameters: QueryParameters
+    ) {
         let processor = processor
         let times = times(batch.writes.count)
         let bound = { @Sendable (bindings: borrowing Bindings) in
@@ -276,7 +297,8 @@ struct BatchExecution: Sendable {
         areOfOneStatement: Bool = false,
         _ timestamp: Int64,
         _ nowInSeconds: Int32?,
-        _ kind: BatchRequest.Kind
+        _ kind: BatchRequest.Kind,
+        _ origin: StatementOrigin
     ) {
         let meter: ReadMeter = ReadMeter()
         SpreadWrites(
@@ -287,8 +309,9 @@ struct BatchExecution: Sendable {
             timestamp: timestamp,
             nowInSeconds: nowInSeconds,
             completion: completion,
-            meter: meter
-        ).start { (merged) throws(CQLError) in
+            meter: meter,
+            deadline: processor.meter(origin)
+        ).start(origin) { (merged) throws(CQLError) in
             try BatchExecution(processor: processor, consistency: consistency, completion: meter.reporting(to: completion))
                 .write(merged, kind, parts.map(\.plan.table))
         }

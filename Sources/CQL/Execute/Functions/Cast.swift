@@ -27,6 +27,7 @@ enum Cast {
         if from == to { return value }
         // No bytes are an empty text, but no number.
         if value.isEmpty { return from == .ascii || from == .text ? value : nil }
+        try charge(from.isNumeric ? 32 + ValueWork.ofDigits(ValueWork.digits(inBytes: value.count)) : 32 + value.count / 8)
         switch (from, to) {
         case (_, .text), (_, .ascii): return ValueCoding.text(written(value, from))
         case (_, .date): return try ScalarFunction.toDate(from).convert(value)

@@ -14,12 +14,39 @@ extension GenericFunction {
         _ types: [CQLType],
         _ result: CQLType
     ) throws(CQLError) -> [UInt8]? {
+        try charge(work(on: arguments, types))
         let value = try compute(arguments, types, result)
         let size = value?.count ?? 0
         guard size <= Self.resultSizeMax else {
             throw .invalid("The result of \(title) has \(size) bytes; at most \(Self.resultSizeMax) are allowed")
         }
         return value
+    }
+
+    /// The units of `Work` for a function that takes long in one step. The others charge as they go.
+    private func work(on arguments: [[UInt8]?], _ types: [CQLType]) -> Int {
+        let size: Int = (arguments.first ?? nil)?.count ?? 0
+        switch self {
+        case .maskDefault: return 8 * types[0].maskedCount
+        case .maskInner, .maskOuter, .maskHash: return 64 + 2 * size
+        case .mapKeys, .mapValues, .similarity: return size / 2
+        case .floor: return 64
+        case .canonical: return 2 * (arguments[0]?.withView(types[0].work) ?? 0)
+        case .operation, .rounding, .exponential, .logarithm, .decimalLogarithm:
+            guard types.contains(where: { $0 == .decimal || $0 == .varint }) else { return 0 }
+            var digits: Int = 0
+            for case (let value?, let type) in zip(arguments, types) {
+                // The exponent of a `double` has up to 324 digits in it.
+                let stored: Int = ValueWork.digits(inBytes: value.count) + (type == .double ? 324 : 0)
+                digits += type == .decimal ? value.withView(ValueWork.expandedDigits) : stored
+            }
+            let arithmetic: Int = 128 + 2 * ValueWork.ofDigits(digits)
+            guard self == .exponential || self == .logarithm || self == .decimalLogarithm else { return arithmetic }
+            // A series has about as many terms as the result has digits.
+            let precision: Int = min(ValueWork.digits(inBytes: size), DecimalFunctions.precisionMax) + 72
+            return arithmetic + 4 * precision * (64 + ValueWork.ofDigits(precision))
+        default: return 0
+        }
     }
 
     private func compute(
@@ -73,13 +100,13 @@ extension GenericFunction {
             }
             return vector
         case .set(let element, _):
-            return ValueCoding.collection(Expression.sortedUnique(parts.compactMap { $0 }, element))
+            return ValueCoding.collection(try Expression.sortedUnique(parts.compactMap { $0 }, element))
         case .map(let keyType, _, _):
             var entries: [(key: [UInt8], value: [UInt8])] = []
             for index in stride(from: 0, to: parts.count - 1, by: 2) {
                 if let key = parts[index], let value = parts[index + 1] { entries.append((key, value)) }
             }
-            return ValueCoding.map(Expression.sortedUnique(entries, keyType))
+            return ValueCoding.map(try Expression.sortedUnique(entries, keyType))
         default: return ValueCoding.collection(parts)
         }
     }
@@ -101,7 +128,10 @@ extension GenericFunction {
             }
             guard let element = type.element else { return nil }
             var state = AggregateState(Aggregate(kind: kind, argument: nil, type: element))
-            for case let element? in elements { state.add(element) }
+            for case let element? in elements {
+                try charge(4)
+                try state.add(element)
+            }
             return try state.result()
         }
     }

@@ -30,6 +30,7 @@ enum JSONText {
     }
 
     private static func value(_ view: ByteView, _ type: CQLType) throws(CQLError) -> String {
+        try charge(32 + view.count / 2)
         switch type {
         case .text, .ascii: return quoted(String(cql: view))
         case .blob: return "\"\(type.display(view))\""
@@ -68,6 +69,7 @@ enum JSONText {
     private static func fields(_ view: ByteView, _ types: [CQLType]) throws(CQLError) -> [String] {
         var reader = ElementReader(tuple: view)
         var parts: [String] = []
+        try charge(16 * types.count)
         for type in types {
             var field: ByteView?
             do throws(MalformedBytes) {
@@ -109,6 +111,7 @@ enum JSONText {
 extension CQLType {
     /// The elements of a list or set. Computed lists, such as that of `ttl(m)`, may have nulls.
     static func nullableElements(of collection: ByteView) throws(CQLError) -> [ByteView?] {
+        try CQL.charge(8 + collection.count / 4)
         do throws(MalformedBytes) {
             var reader = try ElementReader(collection: collection)
             var elements: [ByteView?] = []

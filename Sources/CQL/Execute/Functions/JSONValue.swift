@@ -2,6 +2,7 @@
 
 internal import Bytes
 internal import CQLProtocol
+internal import Environment
 internal import Model
 
 /// A value of a JSON text.
@@ -26,6 +27,7 @@ extension JSONValue {
     static func parse(_ text: [UInt8]) throws(JSONProblem) -> JSONValue {
         try text.withView { (view) throws(JSONProblem) -> JSONValue in
             var scanner = JSONScanner(view)
+            guard Work.charge(view.count / 2) else { throw scanner.problem("reading was stopped") }
             var count = 0
             let value = try read(&scanner, depth: 0, &count)
             guard scanner.isAtEnd() else { throw scanner.problem("expected nothing after the value") }
@@ -42,6 +44,7 @@ extension JSONValue {
         try scanner.checkDepth(depth)
         count += 1
         guard count <= countMax else { throw scanner.problem("there are more than \(countMax) values") }
+        guard Work.charge(16) else { throw scanner.problem("reading was stopped") }
         guard let next = scanner.peek() else { throw scanner.problem("expected a JSON value") }
         switch next {
         case UInt8(ascii: "\""): return .string(try readString(&scanner))
@@ -122,6 +125,7 @@ extension JSONValue {
 
     /// The serialized value of type `type` that this stands for; nil for null.
     func value(of type: CQLType) throws(CQLError) -> [UInt8]? {
+        try charge(32)
         switch (self, type) {
         case (.null, _): return nil
         // Inside of strings, collections are JSON again.
@@ -146,13 +150,13 @@ extension JSONValue {
             return ValueCoding.collection(try Self.required(elements, element, "element in list"))
         case (.array(let elements), .set(let element, _)):
             let values = try Self.required(elements, element, "element in set")
-            return ValueCoding.collection(Expression.sortedUnique(values, element))
+            return ValueCoding.collection(try Expression.sortedUnique(values, element))
         case (.object(let entries), .map(let keyType, let valueType, _)):
             let keys = try Self.required(entries.map { .string($0.key) }, keyType, "key in map")
             let values = try Self.required(entries.map(\.value), valueType, "value in map")
             var pairs: [(key: [UInt8], value: [UInt8])] = []
             for (key, value) in zip(keys, values) { pairs.append((key, value)) }
-            return ValueCoding.map(Expression.sortedUnique(pairs, keyType))
+            return ValueCoding.map(try Expression.sortedUnique(pairs, keyType))
         case (.array(let fields), .tuple(let types)):
             guard fields.count == types.count else {
                 let problem = fields.count > types.count ? "contains extra" : "is missing"
@@ -178,8 +182,10 @@ extension JSONValue {
         _ entries: [(key: String, value: JSONValue)],
         of type: UserType
     ) throws(CQLError) -> [UInt8] {
+        try charge(type.types.count)
         var values = [[UInt8]?](repeating: nil, count: type.types.count)
         for entry in entries {
+            try charge(type.types.count)
             let name = JSONRow.name(ofKey: entry.key)
             guard let place = type.place(of: name) else {
                 throw .invalid("Unknown field '\(name)' in value of user defined type \(type.name)")
@@ -204,6 +210,7 @@ extension JSONValue {
     }
 
     private static func scalar(_ text: String, _ type: CQLType) throws(CQLError) -> [UInt8] {
+        try charge(type.isNumeric ? ValueWork.ofDigits(text.utf8.count) : text.utf8.count / 4)
         do throws(ValueParseError) {
             return try type.parse(text: text)
         } catch {

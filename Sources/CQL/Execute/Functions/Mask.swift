@@ -48,6 +48,12 @@ enum Mask {
 }
 
 extension CQLType {
+    /// How many values `masked` puts together.
+    var maskedCount: Int {
+        if case .vector(let element, let dimension) = self { return element.maskedCount + dimension }
+        return fieldTypes?.reduce(1) { $0 + $1.maskedCount } ?? 1
+    }
+
     /// What `mask_default` shows in place of each value of the type.
     var masked: [UInt8] {
         switch self {

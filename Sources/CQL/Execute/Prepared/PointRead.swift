@@ -52,14 +52,14 @@ final class PointReader: @unchecked Sendable {  // Owner: the shard's executor.
     }
 
     /// Whether a plan is of this kind: no static columns, which would make a second look-up, nothing that
-    /// depends on other rows, and no selector that waits for a request's values.
+    /// depends on other rows, and no selector that waits for a request's values or needs metering.
     static func isPossible(_ plan: SelectPlan) -> Bool {
         let restrictions = plan.restrictions
         return plan.table.statics.isEmpty && plan.aggregates.isEmpty && !plan.isDistinct
             && !plan.bindsSelectors && plan.limit == nil && plan.perPartitionLimit == nil && plan.timeout == nil
             && restrictions.token.isEmpty
             && restrictions.namesOneRow(of: plan.table) && restrictions.filters.isEmpty
-            && !SystemSchema.isVirtual(plan.table)
+            && !SystemSchema.isVirtual(plan.table) && !plan.computesRows && !plan.decodesDecimals
     }
 
     /// The row of a whole key, as a result of no or one row; nil if a block has to come from the disk.

@@ -45,7 +45,7 @@ final class PreparedSlice: Sendable {
         guard restrictions.namesOnePartition, restrictions.token.isEmpty, restrictions.filters.isEmpty, plan.indexed.isEmpty,
             plan.aggregates.isEmpty, !plan.isGrouped, !plan.isDistinct, !plan.isMerged, !plan.bindsSelectors,
             plan.nearest == nil, plan.perPartitionLimit == nil, plan.timeout == nil, !plan.limitsPartitions,
-            !SystemSchema.isVirtual(plan.table)
+            !SystemSchema.isVirtual(plan.table), !plan.decodesDecimals
         else { return nil }
         var partition: [KeyValue] = []
         for (choice, column) in zip(restrictions.partition, plan.table.partitionKey) {

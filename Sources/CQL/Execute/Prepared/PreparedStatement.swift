@@ -29,6 +29,8 @@ package final class PreparedStatement: Sendable {
     private let pointReaders: ShardReaders<PointReader>
     /// The short path of a read of a range of rows; nil for other statements.
     let slice: PreparedSlice?
+    /// The short paths are not metered, so they take only requests whose values have at most so many bytes.
+    let shortPathSizeMax: Int
     /// The most bytes of a row that they give.
     private let answerMax: Int
     private let otherResults = Atomic(false)
@@ -56,12 +58,16 @@ package final class PreparedStatement: Sendable {
         result = planned.result
         types = planned.types
         self.answerMax = answerMax
-        if case .select(let plan) = planned.plan, PointReader.isPossible(plan) {
+        let types = planned.bind.columns.columns.lazy.map(\.type)
+        shortPathSizeMax = types.contains(where: \.hasDecimal) ? 4 << 10 : types.contains(where: \.isComposed) ? 128 << 10 : .max
+        var short: SelectPlan?
+        if case .select(let plan) = planned.plan, text.utf8.count <= 64 << 10, plan.hasSimpleKeys { short = plan }
+        if let short, PointReader.isPossible(short) {
             pointReaders = ShardReaders(count: readerCount)
             slice = nil
         } else {
             pointReaders = ShardReaders(count: 0)
-            slice = if case .select(let plan) = planned.plan { PreparedSlice(plan, readerCount: readerCount) } else { nil }
+            slice = short.flatMap { PreparedSlice($0, readerCount: readerCount) }
         }
         id = PreparedStatement.id(text, parsed.statement.isQualified ? nil : keyspace)
     }
@@ -92,6 +98,10 @@ package final class PreparedStatement: Sendable {
             }
         if areSame { validEpoch.store(schema.epoch, ordering: .relaxed) }
         return areSame
+    }
+
+    func takesShortPath(_ values: BoundValues) -> Bool {
+        shortPathSizeMax == .max || values.storage.withView { values.view(over: $0).bytes.count <= shortPathSizeMax }
     }
 
     /// Whether it reads one row by its whole key.

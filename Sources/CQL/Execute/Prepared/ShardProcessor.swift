@@ -80,7 +80,9 @@ package final class ShardProcessor: @unchecked Sendable {  // Owner: the shard's
             }
         }
         do throws(CQLError) {
-            if let statement = statements.latest(request.id), statement.epoch == home.schema.epoch {
+            if let statement = statements.latest(request.id), statement.epoch == home.schema.epoch,
+                request.parameters.values.bytes.count <= statement.shortPathSizeMax
+            {
                 switch statement.plan {
                 case .write(let plan):
                     guard permissions.allows(caller, plan.neededPermissions, on: plan.table, home) else { break }

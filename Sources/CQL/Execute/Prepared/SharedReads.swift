@@ -7,6 +7,9 @@ import Synchronization
 
 /// What a read asks: two that ask the same at the same moment get the same answer.
 struct ReadQuestion: Hashable, Sendable {
+    /// Reads of more key ranges are not shared: the shard would take long to compare them.
+    static let piecesMax: Int = 1024
+
     let statement: StatementID
     /// The state of the schema.
     let epoch: UInt64

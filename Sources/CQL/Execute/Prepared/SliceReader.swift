@@ -22,6 +22,8 @@ final class SliceReader: @unchecked Sendable {  // Owner: the shard's executor.
     private let seed: UInt64
     private let isReversed: Bool
     private let hasStatics: Bool
+    /// Whether a page is left to `SelectExecution` when it has charged for about a millisecond.
+    private let isMetered: Bool
     /// Whether a partition with static cells and no rows gives a row.
     private let givesStaticRow: Bool
     /// Pages that reach one of these limits are left to `SelectExecution`, which counts their memory, ends them early and warns.
@@ -46,6 +48,7 @@ final class SliceReader: @unchecked Sendable {  // Owner: the shard's executor.
         seed = plan.pagingSeed
         isReversed = plan.isReversed
         hasStatics = !plan.table.statics.isEmpty
+        isMetered = plan.computesRows
         givesStaticRow = !plan.restrictions.restrictsClustering
         bytesMax = min(AnswerSpace.step, limits.pageBytesMax, limits.answerBytesMax) - 1
         workMax = min(SelectExecution.entriesPerStep, limits.pageWorkMax)
@@ -68,7 +71,10 @@ final class SliceReader: @unchecked Sendable {  // Owner: the shard's executor.
         let measured: MeasuredRequest? = store.beginRead(of: table)
         var usage: ReadUsage = ReadUsage()
         store.blocks.beginCount()
-        let isRead: Bool = (try? readPage(request, table, &evaluator)) == true
+        let isRead: Bool =
+            isMetered
+            ? (try? Work.limit(to: 100_000) { try readPage(request, table, &evaluator) }) == true
+            : (try? readPage(request, table, &evaluator)) == true
         store.blocks.endCount(into: &usage)
         guard isRead else {
             store.repeatRead(of: table)

@@ -137,6 +137,11 @@ final class StatementCache: Sendable {
         if let local, known != nil { keep(statement, in: local) }
     }
 
+    /// Lets a shard use a plan that is not its own, since planning takes too long for it. On the shard's executor.
+    func adopt(_ statement: PreparedStatement, on shard: Shard?) {
+        if let shard { keep(statement, in: locals[shard.index]) }
+    }
+
     private func keep(_ statement: PreparedStatement, in local: Local) {
         local.statements.put(statement)
         local.note(statement)

@@ -10,6 +10,8 @@ struct AggregateState {
     private var count: Int64 = 0
     private var extreme: [UInt8]?
     private var numbers: NumericAccumulator?
+    /// The most digits that a decimal of the sum had, written out.
+    private var digits: Int = 0
 
     init(_ aggregate: Aggregate) {
         self.aggregate = aggregate
@@ -25,24 +27,31 @@ struct AggregateState {
     /// Counts a row, whatever is in it.
     mutating func addRow() { count += 1 }
 
-    /// Adds the argument's value of a row.
-    mutating func add(_ value: ByteView?) {
+    /// Adds the argument's value of a row; if it throws, nothing was added.
+    mutating func add(_ value: ByteView?) throws(CQLError) {
         guard let value else { return }
         switch aggregate.kind {
         case .countRows: break
         case .count: count += 1
-        case .min: keep(value) { $0 < 0 }
-        case .max: keep(value) { $0 > 0 }
-        case .sum, .average: numbers?.add(value)
+        case .min: try keep(value) { $0 < 0 }
+        case .max: try keep(value) { $0 > 0 }
+        case .sum, .average:
+            if case .decimal = aggregate.type {
+                digits = max(digits, ValueWork.expandedDigits(of: value))
+                try charge(64 + 4 * ValueWork.ofDigits(digits))
+            }
+            if value.count > ValueWork.smallSize { try charge(value.count) }
+            numbers?.add(value)
         }
     }
 
-    private mutating func keep(_ value: ByteView, if wins: (Int) -> Bool) {
+    private mutating func keep(_ value: ByteView, if wins: (Int) -> Bool) throws(CQLError) {
+        if value.count > ValueWork.smallSize { try charge(value.count / 32) }
         guard let extreme else {
             self.extreme = value.array
             return
         }
-        if wins(extreme.withView { aggregate.type.compare(value, $0) }) {
+        if wins(try extreme.withView { (extreme) throws(CQLError) in try aggregate.type.order(value, extreme) }) {
             self.extreme = value.array
         }
     }

@@ -24,7 +24,7 @@ extension IndexCondition {
             ranges = [builder.range(comparison, value, of: key)]
         case .prefix(let value): ranges = [builder.range(prefix: value)]
         case .like(let patterns):
-            guard !patterns.isEmpty, patterns.allSatisfy({ builder.add($0, to: &self) }) else { return nil }
+            guard !patterns.isEmpty, patterns.allSatisfy({ builder.add($0.pattern, to: &self) }) else { return nil }
         default: return nil
         }
     }
@@ -53,6 +53,25 @@ extension IndexCondition {
             ]
         }
         return joined
+    }
+}
+
+extension RowFilter {
+    /// The units of `Work` for making its `IndexCondition`.
+    var termWork: Int {
+        let values: [[UInt8]?] =
+            switch test {
+            case .anyOf(let values): values
+            case .equal(let value), .compare(_, let value): [value]
+            case .contains(let value), .containsKey(let value), .prefix(let value): [value]
+            case .element(let key, _, let value): [key, value]
+            default: []
+            }
+        let hasDecimal: Bool = column.type.hasDecimal
+        return values.reduce(0) { units, value in
+            let size: Int = value?.count ?? 0
+            return units + 128 + size + (hasDecimal ? ValueWork.ofDigits(ValueWork.digits(inBytes: size)) : 0)
+        }
     }
 }
 

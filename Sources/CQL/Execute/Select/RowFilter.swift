@@ -18,7 +18,7 @@ struct RowFilter: Sendable {
         /// `LIKE 'prefix%'`.
         case prefix([UInt8])
         /// Any other `LIKE`: a token of the text matches one of the patterns, which are folded already.
-        case like([LikePattern])
+        case like([LikeMatcher])
     }
 
     let column: ColumnSchema
@@ -28,6 +28,8 @@ struct RowFilter: Sendable {
     private let analysis: TermAnalysis?
     /// The values of an IN in their order, if there are many: each row would be compared with all of them.
     private let sorted: [[UInt8]]?
+    /// As `findBounds` gives them; nil in a condition.
+    private(set) var bounds: ColumnBounds?
 
     /// Puts the values of a request into a filter.
     ///
@@ -37,6 +39,7 @@ struct RowFilter: Sendable {
         _ bindings: borrowing Bindings,
         allowsNull: Bool
     ) throws(CQLError) {
+        try charge(16)
         column = filter.column
         analysis = filter.analysis
         let name = column.name
@@ -80,8 +83,9 @@ struct RowFilter: Sendable {
             let values = try Self.elements(expression, name, bindings, allowsNull)
             given = .elementIn(key: key, values, isNegated: false)
         }
-        if let analysis = filter.analysis { test = given.folded(by: analysis) } else { test = given }
-        sorted = test.sortedValues(column.type)
+        if let analysis = filter.analysis { test = try given.folded(by: analysis) } else { test = given }
+        sorted = try test.sortedValues(column.type)
+        if !allowsNull { bounds = try findBounds() }
     }
 
     /// The values that came as one list.
@@ -123,6 +127,7 @@ struct RowFilter: Sendable {
     ) throws(CQLError) -> [[UInt8]?] {
         var values: [[UInt8]?] = []
         for expression in expressions {
+            try charge(16)
             // A marker that is left unset in the IN of a condition is no value at all.
             if allowsNull, try expression.evaluate(bindings).isUnset { continue }
             values.append(try value(expression, name, bindings, allowsNull))
@@ -173,60 +178,97 @@ struct RowFilter: Sendable {
         return value
     }
 
-    /// Whether an owned value passes.
-    func passes(_ value: [UInt8]?) throws(CQLError) -> Bool {
-        guard let value else { return try passes(nil as ByteView?) }
-        return try value.withView { (view) throws(CQLError) in try passes(view) }
+    /// The same for a value that may be tested many times.
+    func passes(_ value: ByteView?, _ index: inout CollectionIndex) throws(CQLError) -> Bool {
+        try charge(16)
+        index.testCount += 1
+        guard let value, index.testCount > CollectionIndex.scansMax else { return try passes(value) }
+        switch (test, column.type) {
+        case (.contains(let wanted), _): return try index.contains(wanted, in: value, column.type, analysis)
+        case (.containsKey(let key), .map(let keyType, _, _)): return try index.value(of: key, in: value, keyType: keyType, analysis) != nil
+        case (.element(let key, _, _), .map(let keyType, let type, _)), (.elementIn(let key, _, _), .map(let keyType, let type, _)):
+            return try passes(element: index.value(of: key, in: value, keyType: keyType, analysis), type)
+        case (.element(let key, _, _), .list(let type, _)), (.elementIn(let key, _, _), .list(let type, _)):
+            let elements: [[UInt8]] = try index.values(of: value, column.type)
+            return try passes(element: Self.listIndex(key).flatMap { $0 < elements.count ? elements[$0] : nil }, type)
+        default: return try passes(value)
+        }
     }
 
     /// Whether a column's value passes.
     func passes(_ value: ByteView?) throws(CQLError) -> Bool {
         let type = column.type
         switch test {
-        case .equal(let wanted): return equal(value, wanted, type)
-        case .notEqual(let unwanted): return !equal(value, unwanted, type)
+        case .equal(let wanted): return try equal(value, wanted, type)
+        case .notEqual(let unwanted): return try !equal(value, unwanted, type)
         case .compare(let comparison, let bound):
             guard let value, let bound else { return false }
-            return bound.withView { bound in
-                guard let analysis else { return comparison.holds(type.compare(value, bound)) }
-                return analysis.apply(value).withView { comparison.holds(type.compare($0, bound)) }
-            }
-        case .anyOf(let wanted): return isAny(value, of: wanted, type)
+            if let analysis { return comparison.holds(try type.order(analysis.fold(value), bound)) }
+            return try bound.withView { (bound) throws(CQLError) in comparison.holds(try type.order(value, bound)) }
+        case .anyOf(let wanted): return try isAny(value, of: wanted, type)
         case .noneOf(let unwanted):
-            return value != nil && !isAny(value, of: unwanted, type)
+            return value == nil ? false : try !isAny(value, of: unwanted, type)
         case .contains(let wanted):
             guard let value else { return false }
             switch type {
             case .list(let element, _), .set(let element, _):
-                return try CQLType.elements(of: value).contains { equal($0, wanted, element) }
+                for found in try CQLType.elements(of: value) where try equal(found, wanted, element) { return true }
             case .map(_, let element, _):
-                return try CQLType.entries(of: value).contains {
-                    equal($0.value, wanted, element)
-                }
-            default: return false
+                for entry in try CQLType.entries(of: value) where try equal(entry.value, wanted, element) { return true }
+            default: break
             }
-        case .containsKey(let wanted):
-            guard let value, case .map(let key, _, _) = type else { return false }
-            return try CQLType.entries(of: value).contains { equal($0.key, wanted, key) }
+            return false
+        case .containsKey(let wanted): return try element(wanted, of: value).found != nil
         case .prefix(let prefix):
             guard let value else { return false }
+            if prefix.count > ValueWork.smallSize { try charge(prefix.count / 32) }
             guard let analysis else { return prefix.withView { value.hasPrefix($0) } }
-            return analysis.apply(value).starts(with: prefix)
+            return try analysis.fold(value).starts(with: prefix)
         case .like(let patterns):
             guard let value else { return false }
-            guard let analysis else { return patterns.contains { $0.matches(value) } }
-            var isFound = false
-            analysis.forEachToken(of: value) { token in isFound = isFound || patterns.contains { $0.matches(token) } }
-            return isFound
-        case .element(let key, let comparison, let wanted):
+            return try matches(value, patterns)
+        case .element(let key, _, _), .elementIn(let key, _, _):
             let (element, type) = try self.element(key, of: value)
-            guard let comparison else { return equal(element, wanted, type) }
-            guard let found = element, let wanted else { return false }
-            return wanted.withView { comparison.holds(type.compare(found, $0)) }
-        case .elementIn(let key, let wanted, let isNegated):
-            let (element, type) = try self.element(key, of: value)
-            return wanted.contains { equal(element, $0, type) } != isNegated
+            return try passes(element: element, type)
         }
+    }
+
+    private func matches(_ text: ByteView, _ patterns: [LikeMatcher]) throws(CQLError) -> Bool {
+        func isMatch(_ token: ByteView) throws(CQLError) -> Bool {
+            if patterns.count > 1 { try charge(patterns.count) }
+            for pattern in patterns where try pattern.matches(token) { return true }
+            return false
+        }
+        guard let analysis else { return try isMatch(text) }
+        try charge(analysis.work(on: text))
+        var result: Result<Bool, CQLError> = .success(false)
+        analysis.forEachToken(of: text) { token in
+            if case .success(false) = result { result = Result { () throws(CQLError) in try isMatch(token) } }
+        }
+        return try result.get()
+    }
+
+    private func passes(element: [UInt8]?, _ type: CQLType) throws(CQLError) -> Bool {
+        guard let element else { return try passes(element: nil as ByteView?, type) }
+        return try element.withView { (view) throws(CQLError) in try passes(element: view, type) }
+    }
+
+    /// Whether the element that the test names passes.
+    private func passes(element: ByteView?, _ type: CQLType) throws(CQLError) -> Bool {
+        switch test {
+        case .element(_, nil, let wanted): return try equal(element, wanted, type)
+        case .element(_, let comparison?, let wanted):
+            guard let element, let wanted else { return false }
+            return try wanted.withView { (wanted) throws(CQLError) in comparison.holds(try type.order(element, wanted)) }
+        case .elementIn(_, let wanted, let isNegated): return try isAny(element, of: wanted, type) != isNegated
+        default: return false
+        }
+    }
+
+    private static func listIndex(_ key: [UInt8]) throws(CQLError) -> Int? {
+        guard let index = key.withView({ Int32(cql: $0) }) else { return nil }
+        if index < 0 { throw .invalid("Invalid negative list index \(index)") }
+        return Int(index)
     }
 
     /// The element of a map's key, a list's index or the path of a field's cell, and its type; nil if there is none.
@@ -237,15 +279,12 @@ struct RowFilter: Sendable {
         switch column.type {
         case .map(let keyType, let valueType, _):
             guard let value else { return (nil, valueType) }
-            let entry = try CQLType.entries(of: value).first { equal($0.key, key, keyType) }
-            return (entry?.value, valueType)
+            for entry in try CQLType.entries(of: value) where try equal(entry.key, key, keyType) { return (entry.value, valueType) }
+            return (nil, valueType)
         case .list(let element, _):
-            let index = key.withView { Int32(cql: $0) }
-            if let index, index < 0 { throw .invalid("Invalid negative list index \(index)") }
-            guard let value, let index else { return (nil, element) }
+            guard let index = try Self.listIndex(key), let value else { return (nil, element) }
             let elements = try CQLType.elements(of: value)
-            let isThere = index >= 0 && Int(index) < elements.count
-            return (isThere ? elements[Int(index)] : nil, element)
+            return (index < elements.count ? elements[index] : nil, element)
         case .userDefined(let type, _):
             guard let place = key.withView({ type.place(ofPath: $0) }) else { return (nil, .blob) }
             return (value?.field(place), type.types[place])
@@ -254,48 +293,49 @@ struct RowFilter: Sendable {
     }
 
     /// Whether a value is among those of an IN.
-    private func isAny(_ value: ByteView?, of wanted: [[UInt8]?], _ type: CQLType) -> Bool {
-        guard let sorted, let value else { return wanted.contains { equal(value, $0, type) } }
-        guard let analysis else { return Self.isAny(value, of: sorted, type) }
-        return analysis.apply(value).withView { Self.isAny($0, of: sorted, type) }
+    private func isAny(_ value: ByteView?, of wanted: [[UInt8]?], _ type: CQLType) throws(CQLError) -> Bool {
+        guard let sorted, value != nil || !type.isMultiCell else {
+            for one in wanted where try equal(value, one, type) { return true }
+            return false
+        }
+        guard let value else { return false }
+        guard let analysis else { return try Self.isAny(value, of: sorted, type) }
+        return try analysis.fold(value).withView { (value) throws(CQLError) in try Self.isAny(value, of: sorted, type) }
     }
 
-    private static func isAny(_ value: ByteView, of sorted: [[UInt8]], _ type: CQLType) -> Bool {
-        let place = sorted.prefixCount { $0.withView { type.compare($0, value) < 0 } }
-        return place < sorted.count && sorted[place].withView { type.compare($0, value) == 0 }
+    private static func isAny(_ value: ByteView, of sorted: [[UInt8]], _ type: CQLType) throws(CQLError) -> Bool {
+        try sorted.search { (one) throws(CQLError) in try one.withView { (one) throws(CQLError) in try type.order(one, value) } } != nil
     }
 
-    private func equal(_ value: ByteView?, _ wanted: [UInt8]?, _ type: CQLType) -> Bool {
+    private func equal(_ value: ByteView?, _ wanted: [UInt8]?, _ type: CQLType) throws(CQLError) -> Bool {
         guard let value, let wanted else {
             // An empty collection of cells is null.
             if type.isCollection, type.isMultiCell, value == nil, let wanted { return wanted == [0, 0, 0, 0] }
             return value == nil && wanted == nil
         }
-        return wanted.withView { wanted in
-            guard let analysis else { return type.compare(value, wanted) == 0 }
-            return analysis.apply(value).withView { $0.equals(wanted) }
-        }
+        if let analysis { return try analysis.fold(value) == wanted }
+        return try wanted.withView { (wanted) throws(CQLError) in try type.order(value, wanted) == 0 }
     }
 }
 
 extension RowFilter.Test {
     /// The same test of texts that an index folds.
-    fileprivate func folded(by analysis: TermAnalysis) -> RowFilter.Test {
-        func fold(_ value: [UInt8]) -> [UInt8] { value.withView { analysis.apply($0) } }
+    fileprivate func folded(by analysis: TermAnalysis) throws(CQLError) -> RowFilter.Test {
+        func fold(_ value: [UInt8]) throws(CQLError) -> [UInt8] { try value.withView(analysis.fold) }
         switch self {
-        case .equal(let value): return .equal(value.map(fold))
-        case .compare(let comparison, let value): return .compare(comparison, value.map(fold))
-        case .anyOf(let values): return .anyOf(values.map { $0.map(fold) })
-        case .contains(let value): return .contains(fold(value))
-        case .containsKey(let value): return .containsKey(fold(value))
-        case .prefix(let value): return .prefix(fold(value))
+        case .equal(let value): return .equal(try value.map(fold))
+        case .compare(let comparison, let value): return .compare(comparison, try value.map(fold))
+        case .anyOf(let values): return .anyOf(try values.map { (value) throws(CQLError) in try value.map(fold) })
+        case .contains(let value): return .contains(try fold(value))
+        case .containsKey(let value): return .containsKey(try fold(value))
+        case .prefix(let value): return .prefix(try fold(value))
         // Indexes that answer the others fold nothing.
         default: return self
         }
     }
 
     /// The values of an IN in the order of their type; nil if there are few, or null is among them.
-    fileprivate func sortedValues(_ type: CQLType) -> [[UInt8]]? {
+    fileprivate func sortedValues(_ type: CQLType) throws(CQLError) -> [[UInt8]]? {
         let values: [[UInt8]?]
         switch self {
         case .anyOf(let wanted), .noneOf(let wanted): values = wanted
@@ -303,16 +343,14 @@ extension RowFilter.Test {
         }
         let known = values.compactMap(\.self)
         guard values.count > 8, known.count == values.count else { return nil }
-        return known.sorted { left, right in
-            left.withView { left in right.withView { type.compare(left, $0) < 0 } }
-        }
+        return try known.meteredSorted { (left, right) throws(CQLError) in try type.order(left, right) < 0 }
     }
 }
 
 extension RowFilter {
     /// Between what a regular column's value lies in every row that passes; nil when nothing is known of
     /// it.
-    var bounds: ColumnBounds? {
+    private func findBounds() throws(CQLError) -> ColumnBounds? {
         // What nodes have counted says nothing of the sum, and bytes nothing of texts that are changed to be compared.
         if column.type == .counter || analysis != nil { return nil }
         switch test {
@@ -322,8 +360,9 @@ extension RowFilter {
         case .compare(.greater, let value?), .compare(.greaterOrEqual, let value?):
             return ColumnBounds(column, low: value, high: nil)
         case .anyOf(let values):
-            let known = values.compactMap(\.self).sorted { left, right in
-                left.withView { left in right.withView { column.type.compare(left, $0) < 0 } }
+            // Sorting what is in order already takes one pass.
+            let known = try (sorted ?? values.compactMap(\.self)).meteredSorted { (left, right) throws(CQLError) in
+                try column.type.order(left, right) < 0
             }
             guard let low = known.first, let high = known.last else { return nil }
             return ColumnBounds(column, low: low, high: high)

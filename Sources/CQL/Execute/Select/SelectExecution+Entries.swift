@@ -68,20 +68,25 @@ extension SelectExecution {
     /// Gives out the row of a partition that has only static columns, if that is still to be done.
     func leavePartition() throws(CQLError) -> Outcome? {
         guard staticIsPending else { return nil }
-        staticIsPending = false
         decoder.decodeStaticOnly()
-        rowsRead += 1
-        guard try passesFilters() else {
+        var outcome: Outcome?
+        if try passesFilters() {
+            let key = partition + [Key.staticRow]
+            outcome = try key.withView { (view) throws(CQLError) in try emit(view) }
+        } else {
             rowsFiltered += 1
-            return nil
         }
-        let key = partition + [Key.staticRow]
-        return try key.withView { (view) throws(CQLError) in try emit(view) }
+        // Only now, since the filters and the selectors may be stopped.
+        staticIsPending = false
+        rowsRead += 1
+        return outcome
     }
 
     // MARK: Entries
 
     /// Takes an entry; an outcome ends the reading for now.
+    ///
+    /// If `Work` stops it, it may be called again with the same entry.
     func take(_ entry: RowCursor.Entry) throws(CQLError) -> Outcome? {
         let key = entry.key
         if partition.isEmpty || !isInPartition(key) {
@@ -118,14 +123,20 @@ extension SelectExecution {
         }
         staticIsPending = false
         partitionHasRow = true
+        let passes = isWithinEndings(key, entry.partitionLength) ? try passesFilters() : false
         rowsRead += 1
-        guard isWithinEndings(key, entry.partitionLength), try passesFilters() else {
+        guard passes else {
             rowsFiltered += 1
             return nil
         }
         // A page may end with the last row that its partition may give.
         if !plan.isGrouped, inPartition >= perPartitionLimit { return skipPartition() }
-        if let outcome = try emit(key) { return outcome }
+        do throws(CQLError) {
+            if let outcome = try emit(key) { return outcome }
+        } catch {
+            rowsRead -= 1
+            throw error
+        }
         guard plan.isGrouped ? partitionIsFull : inPartition >= perPartitionLimit else {
             return nil
         }
@@ -157,8 +168,24 @@ extension SelectExecution {
 
     private func passesFilters() throws(CQLError) -> Bool {
         if filters.isEmpty { return true }
+        guard filters.count <= CollectionIndex.scansMax else { return try passesManyFilters() }
         for (slot, filter) in filters where try !filter.passes(decoder.values[slot]) {
             return false
+        }
+        return true
+    }
+
+    @inline(never)
+    private func passesManyFilters() throws(CQLError) -> Bool {
+        var indexes: [Int: CollectionIndex] = [:]
+        try charge(2 * filters.count)
+        for (slot, filter) in filters {
+            let value: ByteView? = decoder.values[slot]
+            // Small collections are scanned, so that rows allocate nothing for them.
+            let isLarge: Bool = (value?.count ?? 0) > 4 * ValueWork.smallSize && filter.column.type.isCollection
+            guard try isLarge ? filter.passes(value, &indexes[slot, default: CollectionIndex()]) : filter.passes(value) else {
+                return false
+            }
         }
         return true
     }
@@ -200,8 +227,14 @@ extension SelectExecution {
             rowsRead -= 1
             return .pageFull
         }
-        if plan.isMerged { merged.append((try orderedPart(of: key), cells.count)) }
-        try projection.append(&evaluator, to: &cells)
+        let start = cells.count
+        do throws(CQLError) {
+            try projection.append(&evaluator, to: &cells)
+        } catch {
+            cells.truncate(to: start)
+            throw error
+        }
+        if plan.isMerged { merged.append((try orderedPart(of: key), start)) }
         try countSpace()
         rowCount += 1
         inPartition += 1

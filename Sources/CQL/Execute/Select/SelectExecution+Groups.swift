@@ -36,35 +36,40 @@ extension SelectExecution {
     }
 
     func closeGroup() throws(CQLError) -> Outcome? {
-        groupIsOpen = false
-        if plan.isMerged { merged.append((groupOrder, cells.count)) }
+        let start = cells.count
         try writeAggregates()
+        groupIsOpen = false
+        if plan.isMerged { merged.append((groupOrder, start)) }
         try countSpace()
         remaining -= 1
         return remaining == 0 ? .limitReached : nil
     }
 
+    /// Adds the decoder's row. If `Work` stops it, the next call goes on with the same row.
     func aggregate() throws(CQLError) {
         var size = 0
-        for index in aggregates.indices {
-            guard let argument = aggregatePlans[index].argument else {
-                aggregates[index].addRow()
-                continue
-            }
-            if case .column(let slot) = argument {
-                aggregates[index].add(decoder.values[slot])
-            } else if let value = try evaluator.evaluate(argument) {
-                value.withView { aggregates[index].add($0) }
+        if aggregates.count > 8 { try charge(2 * aggregates.count) }
+        var index = aggregatedCount
+        defer { aggregatedCount = index }
+        while index < aggregates.count {
+            switch aggregatePlans[index].argument {
+            case nil: aggregates[index].addRow()
+            case .column(let slot): try aggregates[index].add(decoder.values[slot])
+            case let argument?:
+                try evaluator.evaluate(argument)?.withView { (value) throws(CQLError) in try aggregates[index].add(value) }
             }
             size += aggregates[index].extremeSize
             try evaluator.checkSize(size)
+            index += 1
         }
-        guard firstRow == nil else { return }
-        var row: [Selector] = []
-        for selector in selectors {
-            row.append(try selector.fixed { (part) throws(CQLError) in try evaluator.evaluate(part) })
+        if firstRow == nil {
+            var row: [Selector] = []
+            for selector in selectors {
+                row.append(try selector.fixed { (part) throws(CQLError) in try evaluator.evaluate(part) })
+            }
+            firstRow = row
         }
-        firstRow = row
+        index = 0
     }
 
     /// The row of an aggregation or of a group; other selectors beside aggregates show the first row's values.
@@ -72,8 +77,14 @@ extension SelectExecution {
         var results: [[UInt8]?] = []
         for state in aggregates { results.append(try state.result()) }
         evaluator.aggregates = results
-        for (index, selector) in selectors.enumerated() {
-            try evaluator.append(firstRow?[index] ?? selector.withoutRow, to: &cells)
+        let start = cells.count
+        do throws(CQLError) {
+            for (index, selector) in selectors.enumerated() {
+                try evaluator.append(firstRow?[index] ?? selector.withoutRow, to: &cells)
+            }
+        } catch {
+            cells.truncate(to: start)
+            throw error
         }
         rowCount += 1
     }

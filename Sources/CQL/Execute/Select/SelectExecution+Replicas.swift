@@ -268,7 +268,7 @@ extension SelectExecution {
                 stretchPiecesEnd = last + 1
             }
             cost.fragments += merged.work
-            follow(Result { () throws(CQLError) in try readPieces(nil) }, nil)
+            step(nil)
         }
     }
 }

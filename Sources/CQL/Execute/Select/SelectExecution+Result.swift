@@ -8,11 +8,8 @@ internal import Storage
 /// The page as it is answered.
 extension SelectExecution {
     func finish(hasMore: Bool) {
-        do throws(CQLError) {
-            if plan.isAggregate { try writeAggregates() }
-            if groupIsOpen { _ = try closeGroup() }
-        } catch {
-            return complete(StatementOutcome(.failure(error)))
+        guard isClosed || !(plan.isAggregate || groupIsOpen || plan.isMerged) else {
+            return compute({ [self] () throws(CQLError) in try close() }, then: { [self] in finish(hasMore: hasMore) })
         }
         // As in Cassandra, a page of an index that is full may be followed by an empty one: clients go on
         // until a page isn't full.
@@ -48,12 +45,20 @@ extension SelectExecution {
         complete(outcome)
     }
 
+    /// Writes the last aggregates and sorts merged rows. If `Work` stops it, it may be called again.
+    private func close() throws(CQLError) {
+        if plan.isAggregate, rowCount == 0 { try writeAggregates() }
+        if groupIsOpen { _ = try closeGroup() }
+        mergedOrder = try merged.indices.meteredSorted { (a, b) throws(CQLError) in
+            try charge(merged[a].ending.count / 16)
+            return merged[a].ending != merged[b].ending && merged[a].ending.lexicographicallyPrecedes(merged[b].ending) != plan.isReversed
+        }
+        isClosed = true
+    }
+
     /// The cells with the rows of all partitions in the clustering order, as many as the limit allows.
     private func mergedCells() -> [UInt8] {
-        let order = merged.indices.sorted { a, b in
-            if merged[a].ending == merged[b].ending { return a < b }
-            return merged[a].ending.lexicographicallyPrecedes(merged[b].ending) != plan.isReversed
-        }
+        let order = mergedOrder
         var sorted = ByteWriter(capacity: cells.count)
         rowCount = min(order.count, mergedLimit)
         for index in order.prefix(rowCount) {

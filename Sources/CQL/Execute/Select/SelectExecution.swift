@@ -17,10 +17,12 @@ internal import Storage
 /// bytes while the node lacks memory for answers (`AnswerSpace`).
 /// Only one shard works on it at a time. A step that needs a block from the disk ends, and another
 /// goes on behind its last key when the block is there (`ShardStore.read`).
+/// A step also ends with its time slice (`Work`), or when it has given out `bytesPerStep`.
 /// Where other nodes have the rows, a step gets a stretch of keys from the replicas and reads that.
 final class SelectExecution: @unchecked Sendable {  // Handed from one executor to the next.
     static let entriesPerStep = 4096
     private static let workPerStep = 16_384
+    private static let bytesPerStep = 1 << 20
     /// What beginning anew in another place costs, in entries.
     private static let entriesPerSeek = 16
 
@@ -50,7 +52,7 @@ final class SelectExecution: @unchecked Sendable {  // Handed from one executor 
     let limits: QueryLimits
     private let completion: QueryProcessor.Completion
     /// Set when its client may be gone.
-    private let abandoned: StopSignal?
+    let abandoned: StopSignal?
     /// Its deadline and cancellation.
     let running: RunningStatement?
     /// As `StatementOrigin` has it.
@@ -60,6 +62,9 @@ final class SelectExecution: @unchecked Sendable {  // Handed from one executor 
     /// What others may ask too; nil when they get no answer of this read.
     private let question: ReadQuestion?
     private let sharedReads: [SharedReads]
+    let slices: [MeteredStatement]
+    /// What a row counts for in `unchargedSize` beside its bytes.
+    private let rowOverhead: Int
     /// Those who get the same answer.
     private var followers: [QueryProcessor.Completion] = []
     /// Where others may join at the moment, until an entry is seen.
@@ -101,6 +106,13 @@ final class SelectExecution: @unchecked Sendable {  // Handed from one executor 
     /// The entries that the running step has taken, and the work that it has done in other pieces.
     private var stepEntries = 0
     private var stepWork = 0
+    /// The step ends when `cells` has so many bytes.
+    private var stepCellsEnd = 0
+    /// The bytes of the rows that `Work` has not been charged for.
+    var unchargedSize = 0
+    var postponed: Postponed?
+    /// When a time slice first did not suffice.
+    var computingSince: UInt64?
     var cost = ReadCost()
     /// The live rows that were examined, and those of them that a restriction rejected.
     var rowsRead: Int = 0
@@ -125,6 +137,12 @@ final class SelectExecution: @unchecked Sendable {  // Handed from one executor 
     var lastInPartition = 0
     var aggregates: [AggregateState]
     var firstRow: [Selector]?
+    /// How many of the aggregates have the current row: it may be stopped between two.
+    var aggregatedCount = 0
+    /// Whether the last aggregates are written and `mergedOrder` is known.
+    var isClosed = false
+    /// The places in `merged`, in the order of the answer.
+    var mergedOrder: [Int] = []
     /// The partition and the values of GROUP BY's columns of the group that is open.
     var groupKey = ByteWriter(capacity: 64)
     var nextGroupKey = ByteWriter(capacity: 64)
@@ -156,6 +174,8 @@ final class SelectExecution: @unchecked Sendable {  // Handed from one executor 
         node = processor.node
         limits = processor.limits
         sharedReads = processor.sharedReads
+        slices = processor.slices
+        rowOverhead = plan.decodesDecimals ? Self.chargeSize : 16 * plan.slots.count
         self.virtual = virtual
         self.completion = completion
         let isSerial = remote?.level.isSerial == true
@@ -221,12 +241,11 @@ final class SelectExecution: @unchecked Sendable {  // Handed from one executor 
         node.shards[pieces[pieceIndex].shard].run { [self] shard in step(shard) }
     }
 
-    private func step(_ shard: Shard?) {
+    func step(_ shard: Shard?) {
+        (stepEntries, stepWork, stepCellsEnd) = (0, 0, cells.count + Self.bytesPerStep)
         guard let shard else {
-            return follow(Result { () throws(CQLError) in try readPieces(nil) }, nil)
+            return follow(Result { () throws(CQLError) in try readSlice(nil) }, nil)
         }
-        stepEntries = 0
-        stepWork = 0
         let shared = sharedReads[shard.index]
         if !hasBegun, let question, !shared.isEmpty, shared.join(question, completion) { return }
         let measured = shard.store.beginRead(of: shard.store.table(storageID: plan.table.storageID))
@@ -234,7 +253,7 @@ final class SelectExecution: @unchecked Sendable {  // Handed from one executor 
             shard.store.blocks.beginCount()
             defer { shard.store.blocks.endCount(into: &usage) }
             do throws(CQLError) {
-                return try readPieces(shard)
+                return try readSlice(shard)
             } catch {
                 if !hasBegun, openAt == nil, let question {
                     shared.open(question)
@@ -278,33 +297,35 @@ final class SelectExecution: @unchecked Sendable {  // Handed from one executor 
         case otherShard
         /// The replicas have to be asked for more.
         case fetch
+        /// Run `postponed`.
+        case compute
     }
 
     func readPieces(_ shard: Shard?) throws(CQLError) -> Next {
         while pieceIndex < pieces.count {
             if let shard, pieces[pieceIndex].shard != shard.index { return .otherShard }
-            switch try read(pieces[pieceIndex], shard) {
-            case .pageFull: return .finish(hasMore: true)
-            case .limitReached: return .finish(hasMore: false)
-            case .workDone: return .finish(hasMore: true)
-            case .yield:
-                if shard != nil { return .yield }
-                (stepEntries, stepWork) = (0, 0)
-                if isBehindStretch { return .fetch }
-            case .reseek:
-                stepEntries += Self.entriesPerSeek
-                if isBehindStretch { return .fetch }
-            case .pieceDone:
-                stepEntries += Self.entriesPerSeek
-                pieceIndex += 1
-                resumeKey = nil
-                if remote != nil, pieceIndex < pieces.count, pieceIndex >= stretchPiecesEnd { return .fetch }
-            }
-            if shard != nil, stepEntries >= Self.entriesPerStep || stepWork >= Self.workPerStep {
-                return .yield
-            }
+            if let next = advance(after: try read(pieces[pieceIndex], shard)) { return next }
+            guard stepEntries < Self.entriesPerStep, stepWork < Self.workPerStep, cells.count < stepCellsEnd else { return .yield }
         }
         return .finish(hasMore: false)
+    }
+
+    /// Nil if the step may go on.
+    func advance(after outcome: Outcome) -> Next? {
+        switch outcome {
+        case .pageFull, .workDone: return .finish(hasMore: true)
+        case .limitReached: return .finish(hasMore: false)
+        case .postponed: return .compute
+        case .yield: return isBehindStretch ? .fetch : .yield
+        case .reseek:
+            stepEntries += Self.entriesPerSeek
+            return isBehindStretch ? .fetch : nil
+        case .pieceDone:
+            stepEntries += Self.entriesPerSeek
+            pieceIndex += 1
+            resumeKey = nil
+            return remote != nil && pieceIndex < pieces.count && pieceIndex >= stretchPiecesEnd ? .fetch : nil
+        }
     }
 
     func follow(_ result: Result<Next, CQLError>, _ shard: Shard?) {
@@ -314,30 +335,31 @@ final class SelectExecution: @unchecked Sendable {  // Handed from one executor 
         case .success where isForNobody:
             let text = "the read was cancelled because the client closed the connection"
             complete(StatementOutcome(.failure(CQLError(.server, text))))
+        case .success(.compute):
+            // The page cannot end before that row is taken.
+            noteComputing()
+            runPostponed(shard)
         case .success where isLate(): endLate()
         case .success(.otherShard): start()
         case .success(.fetch):
             // In a turn of its own. What this node has itself is there within the call that asks for it: one stretch after the
             // other would take more and more of the stack, and keep the shard from all others.
-            later(on: node.shards[pieces[pieceIndex].shard]) { [self] in start() }
-        case .success(.yield): if let shard { later(on: shard) { [self] in step(shard) } }
+            nextShard.executor.yield { [self] in start() }
+        case .success(.yield): (shard ?? nextShard).executor.yield { [self] in step(shard) }
         }
     }
 
-    /// Queues the next step. A server's executor polls its sockets between the jobs of tasks, but not between plain jobs.
-    private func later(on shard: Shard, _ job: @escaping @Sendable () -> Void) {
-        if limits.yieldsToSockets { Task(executorPreference: shard.executor) { job() } } else { shard.executor.execute(job) }
-    }
+    var hasFollowers: Bool { !followers.isEmpty }
 
     /// Whether it isn't worth to go on. Most pages end soon by themselves, and some clients close their side as soon as they have
     /// asked.
     private var isForNobody: Bool {
         if running?.isOver() == true, followers.isEmpty { return true }
         let endsSoon = endsEarly && (rowCount > 0 || cost.work < limits.pageWorkMax)
-        return !endsSoon && followers.isEmpty && abandoned?.isSet == true
+        return followers.isEmpty && abandoned?.isSet == true && (!endsSoon || hasComputedLong)
     }
 
-    enum Outcome { case pageFull, limitReached, pieceDone, reseek, yield, workDone }
+    enum Outcome { case pageFull, limitReached, pieceDone, reseek, yield, workDone, postponed }
 
     func read(_ piece: Piece, _ shard: Shard?) throws(CQLError) -> Outcome {
         let seen = shard?.store.blocks.seen ?? ReadCost()
@@ -346,7 +368,10 @@ final class SelectExecution: @unchecked Sendable {  // Handed from one executor 
         let workMax = max(min(Self.workPerStep, limits.pageWorkMax) - stepWork, 1)
         cursor.limitWork(workMax)
         defer { note(cursor.cost, shard, seen) }
-        if resumeKey != nil || piece.partition != nil { try reenter(piece, shard) }
+        if resumeKey != nil || piece.partition != nil {
+            // A static row that is looked up cannot be postponed.
+            try Work.unmetered { () throws(CQLError) in try reenter(piece, shard) }
+        }
         while true {
             let entry: RowCursor.Entry?
             do throws(StorageError) {
@@ -366,8 +391,14 @@ final class SelectExecution: @unchecked Sendable {  // Handed from one executor 
             }
             if !hasBegun { begin() }
             stepEntries += 1
-            if let outcome = try take(entry) { return outcome }
-            if stepEntries >= Self.entriesPerStep || entry.work >= workMax {
+            unchargedSize += entry.value.count + rowOverhead
+            do throws(CQLError) {
+                if unchargedSize >= Self.chargeSize { try chargeRows(before: entry) }
+                if let outcome = try take(entry) { return outcome }
+            } catch {
+                return try postpone(entry, after: error)
+            }
+            if stepEntries >= Self.entriesPerStep || entry.work >= workMax || cells.count >= stepCellsEnd {
                 let key = entry.key.array
                 resumeKey = key
                 return pause(behind: key, cursor.cost.work)
@@ -375,7 +406,11 @@ final class SelectExecution: @unchecked Sendable {  // Handed from one executor 
         }
         begin()
         if let horizon = cursor.horizon ?? pieceStretchEnd { return try suspend(behind: horizon) ?? .yield }
-        return try leavePartition() ?? .pieceDone
+        do throws(CQLError) {
+            return try leavePartition() ?? .pieceDone
+        } catch {
+            return try postpone(after: error) { [self] () throws(CQLError) in try leavePartition() ?? .pieceDone }
+        }
     }
 
     /// Notes that the next step goes on behind a key, up to which nothing is left to be given out; an
@@ -383,7 +418,15 @@ final class SelectExecution: @unchecked Sendable {  // Handed from one executor 
     private func suspend(behind key: [UInt8]) throws(CQLError) -> Outcome? {
         begin()
         let isSame = key.withView { isInPartition($0) }
-        if !isSame, let outcome = try leavePartition() { return outcome }
+        do throws(CQLError) {
+            if !isSame, let outcome = try leavePartition() { return outcome }
+        } catch {
+            return try postpone(after: error) { [self] () throws(CQLError) in
+                if let outcome = try leavePartition() { return outcome }
+                resumeKey = key
+                return .yield
+            }
+        }
         resumeKey = key
         return nil
     }

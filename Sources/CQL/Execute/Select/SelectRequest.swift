@@ -46,10 +46,10 @@ struct SelectRequest {
         functions = bindings.functions
         skipMetadata = parameters.skipMetadata
         var filters: [(slot: Int, filter: RowFilter)] = []
+        let slots: [UInt32: Int] =
+            plan.restrictions.filters.isEmpty ? [:] : Dictionary(zip(plan.slots.map(\.id), 0...)) { first, _ in first }
         for filter in plan.restrictions.filters {
-            guard let slot = plan.slots.firstIndex(where: { $0.id == filter.column.id }) else {
-                continue
-            }
+            guard let slot = slots[filter.column.id] else { continue }
             filters.append((slot, try RowFilter(filter, bindings, allowsNull: false)))
         }
         self.filters = filters
@@ -91,6 +91,9 @@ struct SelectRequest {
         }
     }
 
+    /// More restrictions than this are only tested on the rows: each would cost a walk through an index.
+    private static let conditionsMax = 32
+
     /// What indexes are asked, or replicas have to test.
     private static func conditions(
         _ plan: SelectPlan,
@@ -98,12 +101,13 @@ struct SelectRequest {
         areForReplicas: Bool
     ) throws(CQLError) -> [(IndexSchema, IndexCondition)] {
         var conditions: [(IndexSchema, IndexCondition)] = []
-        for indexed in areForReplicas ? plan.testable : plan.indexed {
+        for indexed in (areForReplicas ? plan.testable : plan.indexed).prefix(conditionsMax) {
             // Clustering columns may be compared with null (`scanEndings`), of which there is no term: unless the table has an
             // index for that, which is an error.
             let isAsked = plan.indexed.contains { $0.index.id == indexed.index.id }
             if !isAsked, try indexed.filter.comparesWithNull(bindings) { continue }
             let filter = try RowFilter(indexed.filter, bindings, allowsNull: false)
+            try charge(filter.termWork)
             if let condition = IndexCondition(indexed.index, filter, plan.table) {
                 conditions.append((indexed.index, condition))
             }
@@ -162,7 +166,9 @@ struct SelectRequest {
         var size = CombinationSize()
         try size.multiply(by: partitions.count, bytes: 2 * partitionBytes, "partitions")
         try size.multiply(by: endings.count, bytes: endingBytes, "rows", countMax: piecesMax)
+        try charge(size.work)
         for partition in partitions {
+            try charge(32 + 16 * endings.count)
             let shard = partition.withView { shardMap.shard(of: Key.token(of: $0)) }
             let bounds: [KeyBounds]
             if plan.restrictions.restrictsClustering {

@@ -23,6 +23,7 @@ struct SelectorEvaluator {
     /// times.
     mutating func append(_ selector: Selector, to writer: inout ByteWriter) throws(CQLError) {
         if case .column(let slot) = selector {
+            try charge(2 + (decoder.values[slot]?.count ?? 0) / 32)
             decoder.appendValue(ofSlot: slot, to: &writer)
         } else {
             writer.appendBytes(try evaluate(selector))
@@ -37,6 +38,7 @@ struct SelectorEvaluator {
 
     /// The selector's value, copied.
     mutating func evaluate(_ selector: Selector) throws(CQLError) -> [UInt8]? {
+        try charge(8)
         switch selector {
         case .column(let slot): return try take(slot)?.array
         case .writeTime(let slot):
@@ -91,6 +93,7 @@ struct SelectorEvaluator {
     /// The row's value in a slot, of which something is made: counted, whether it is copied or only looked through.
     private mutating func take(_ slot: Int) throws(CQLError) -> ByteView? {
         guard let value = decoder.values[slot] else { return nil }
+        try charge(value.count / 32 + 4 * decoder.elementTimes[slot].count)
         takenBytes += value.count
         try checkSize(takenBytes)
         return value

@@ -69,6 +69,7 @@ struct ConditionRefusal: Sendable {
 
     private static func columns(_ plans: [WritePlan], _ table: TableSchema, isBatch: Bool) -> [ColumnSchema] {
         var asked: [ColumnSchema] = []
+        var seen: Set<UInt32> = []
         for plan in plans {
             switch plan.condition {
             case .none: break
@@ -77,7 +78,7 @@ struct ConditionRefusal: Sendable {
                 let columns = filters.map(\.column)
                 // Static columns come last, as in Cassandra.
                 let inOrder = columns.filter { $0.kind != .static } + columns.filter { $0.kind == .static }
-                for column in inOrder where !asked.contains(column) { asked.append(column) }
+                for column in inOrder where seen.insert(column.id).inserted { asked.append(column) }
             }
         }
         return isBatch ? table.partitionKey + table.clustering + asked : asked
@@ -86,10 +87,11 @@ struct ConditionRefusal: Sendable {
     /// All static columns if a conditional write changes one of them, else those that are asked about.
     private static func shownStatics(_ plans: [WritePlan], _ table: TableSchema) -> [ColumnSchema] {
         var asked: [ColumnSchema] = []
+        var seen: Set<UInt32> = []
         for plan in plans where plan.condition.isConditional {
             guard plan.statics.isEmpty else { return table.statics }
             guard case .filters(let filters) = plan.condition else { continue }
-            for filter in filters where filter.column.kind == .static && !asked.contains(filter.column) {
+            for filter in filters where filter.column.kind == .static && seen.insert(filter.column.id).inserted {
                 asked.append(filter.column)
             }
         }

@@ -18,6 +18,18 @@ struct ConditionalWrite {
     /// A refusal whose answer still lacks the partition's first row.
     var unanswered: ConditionRefusal?
 
+    /// The units of `Work` that one evaluation may take. It cannot yield, since nothing may come between its read and its write.
+    private static let workMax = 1 << 25
+
+    /// Refuses an evaluation that would hold its shard for too long.
+    static func limited<Output>(_ body: () throws(CQLError) -> Output) throws(CQLError) -> Output {
+        if let output = try Work.limit(to: workMax, body) { return output }
+        throw .invalid(
+            "a write with conditions or with changes of list elements may take at most \(workMax) steps for one partition, and"
+                + " this one takes more; split it, or compute its values in the client"
+        )
+    }
+
     /// The keys of the rows that `evaluate` may look at.
     static func keys(
         _ writes: BoundWrites,
@@ -30,6 +42,7 @@ struct ConditionalWrite {
             if !plan.table.statics.isEmpty { keys.append(partition + [Key.staticRow]) }
             guard plan.needsRead, !isOfStaticsOnly(plan) else { return }
             for ending in try builder.endings(plan, bindings) {
+                try charge(64 + (partition.count + ending.count) / 8)
                 keys.append(partition + [Key.clustered] + ending)
             }
         }
@@ -57,7 +70,7 @@ struct ConditionalWrite {
             guard plan.condition.isConditional else { return }
             now = bindings.now
             for image in try conditionImages(plan, bindings, &images, builder) {
-                if try !holds(plan.condition, image, bindings) { isApplied = false }
+                if try !holds(plan.condition, image, &images, bindings) { isApplied = false }
                 tested.append((plan, image))
             }
         }
@@ -193,6 +206,27 @@ struct ConditionalWrite {
         private let rows: RowLookup
         private let partition: [UInt8]
         private var decoded: [[UInt8]?: RowImage] = [:]
+        /// The values that conditions have tested, by ending and column: each is put together once.
+        private var tested: [[UInt8]?: [UInt32: TestedValue]] = [:]
+
+        private struct TestedValue {
+            let value: [UInt8]?
+            var index = CollectionIndex()
+
+            mutating func passes(_ filter: RowFilter) throws(CQLError) -> Bool {
+                guard let value else { return try filter.passes(nil) }
+                return try value.withView { (view) throws(CQLError) in try filter.passes(view, &index) }
+            }
+        }
+
+        mutating func passes(_ filter: RowFilter, _ image: ConditionImage) throws(CQLError) -> Bool {
+            let column = filter.column
+            let (ending, row) = column.kind == .static ? (nil, image.statics) : (image.ending, image.row)
+            if tested[ending]?[column.id] == nil, column.type.pathType?.hasDecimal == true {
+                try charge(row.elements(of: column).reduce(0) { $0 + ValueWork.ofDigits(2 * $1.path.count) })
+            }
+            return try tested[ending, default: [:]][column.id, default: TestedValue(value: row.value(of: column))].passes(filter)
+        }
 
         init(_ rows: RowLookup, partition: [UInt8]) {
             self.rows = rows
@@ -212,6 +246,7 @@ struct ConditionalWrite {
     private static func holds(
         _ condition: WritePlan.Condition,
         _ image: ConditionImage,
+        _ images: inout RowImages,
         _ bindings: borrowing Bindings
     ) throws(CQLError) -> Bool {
         let exists = image.ending == nil ? image.statics.exists : image.row.exists
@@ -221,9 +256,7 @@ struct ConditionalWrite {
         case .notExists: return !exists
         case .filters(let filters):
             for filter in filters {
-                let source = filter.column.kind == .static ? image.statics : image.row
-                let test = try RowFilter(filter, bindings, allowsNull: true)
-                guard try test.passes(source.value(for: test)) else { return false }
+                guard try images.passes(RowFilter(filter, bindings, allowsNull: true), image) else { return false }
             }
             return true
         }

@@ -30,6 +30,7 @@ struct MergedMutations {
         for mutation in mutations {
             size += mutation.bytes.count
             try processor.check(writeSize: size)
+            try charge(16 + mutation.bytes.count / 32)
             notePartitions(of: mutation.bytes)
             byTarget[mutation.target, default: []] += mutation.bytes
         }

@@ -65,7 +65,7 @@ struct PartitionWrite: Sendable {
     let type: CQLError.WriteType
     var completion: QueryProcessor.Completion
     /// The keys of all rows that the evaluation may look at.
-    let keys: @Sendable () throws(CQLError) -> [[UInt8]]
+    var keys: @Sendable () throws(CQLError) -> [[UInt8]]
     /// Looks at the rows and makes the mutation, with a timestamp if one is given: always for conditions.
     var evaluate: @Sendable (RowLookup, Int64?) throws(CQLError) -> ConditionalWrite
 
@@ -76,12 +76,15 @@ struct PartitionWrite: Sendable {
         write.begin()
     }
 
-    /// The same write, which adds what it reads to a meter.
+    /// The same write, which adds what it reads to a meter, and whose work is limited.
     func measured(by meter: ReadMeter) -> PartitionWrite {
         var write: PartitionWrite = self
         write.evaluate = { [evaluate] (rows, time) throws(CQLError) in
-            try meter.measure(rows) { () throws(CQLError) in try evaluate(rows, time) }
+            try meter.measure(rows) { () throws(CQLError) in
+                try ConditionalWrite.limited { () throws(CQLError) in try evaluate(rows, time) }
+            }
         }
+        write.keys = { [keys] () throws(CQLError) in try ConditionalWrite.limited(keys) }
         return write
     }
 
@@ -108,7 +111,7 @@ struct PartitionWrite: Sendable {
     func gather(_ done: @escaping @Sendable (ConditionalWrite) -> Void) {
         let shard = processor.node.shard(of: partition.withView { Key.token(of: $0) })
         // In a turn of its own: there may be many, one after the other.
-        shard.executor.execute {
+        shard.executor.yield {
             guard let source = processor.replicas(of: table.keyspace, consistency) else {
                 return shard.store.read { () throws(CQLError) -> ConditionalWrite in
                     try evaluate(.shard(shard), nil)
@@ -277,7 +280,7 @@ struct PartitionWrite: Sendable {
                 }
                 // What this node has itself is there within the call that asks for it. An IN may name thousands of rows: one
                 // after the other, they would take more than the whole stack.
-                shard.executor.execute { next(reads.dropFirst(), answered, level, source, shard, done) }
+                shard.executor.yield { next(reads.dropFirst(), answered, level, source, shard, done) }
             }
         }
     }

@@ -74,13 +74,15 @@ struct CellAppender {
     /// The timestamp that the fragment's header fixed.
     let base: Int64
 
-    /// Appends the cells of `change`; `row` is what the row holds now, for list elements.
+    /// Appends the cells of `change`. `row` and `list` are what the row and the column hold now, if the change needs to read.
     func append(
         _ change: CellChange,
         _ bindings: borrowing Bindings,
         existing row: RowImage?,
+        list: inout ListContents?,
         to writer: inout ByteWriter
     ) throws(CQLError) {
+        try charge(8)
         let column = change.column
         switch change.action {
         case .set(let expression):
@@ -96,7 +98,7 @@ struct CellAppender {
             }
         case .remove(let expression):
             try expression.evaluate(bindings).withView { (view) throws(CQLError) in
-                if let view { try appendRemoval(view, column, row, to: &writer) }
+                if let view { try appendRemoval(view, column, &list, to: &writer) }
             }
         case .increase(let expression):
             let added = try expression.evaluate(bindings)
@@ -105,9 +107,9 @@ struct CellAppender {
         case .increment(let expression, let isNegative):
             try appendIncrement(try expression.evaluate(bindings), isNegative, column, to: &writer)
         case .setElement(let key, let value):
-            try appendElement(key, value, column, bindings, row, to: &writer)
+            try appendElement(key, value, column, bindings, list, to: &writer)
         case .deleteElement(let key):
-            try appendElement(key, nil, column, bindings, row, to: &writer)
+            try appendElement(key, nil, column, bindings, list, to: &writer)
         }
     }
 
@@ -130,7 +132,11 @@ struct CellAppender {
         guard let addend = added.array else {
             throw .invalid("Invalid null value for an addition to column \(column.name)")
         }
+        try charge(value.count / 16)
         guard var sum = NumericAccumulator(column.type) else { return value + addend }
+        if column.type == .decimal {
+            try charge(4 * ValueWork.ofDigits(value.withView(ValueWork.expandedDigits) + addend.withView(ValueWork.expandedDigits)))
+        }
         value.withView { sum.add($0) }
         addend.withView { sum.add($0) }
         do throws(NumericOverflow) {
@@ -200,18 +206,21 @@ struct CellAppender {
             for entry in try CollectionCells.sorted(CQLType.entries(of: collection), key) {
                 if let reason = value.validate(entry.value) { throw .invalid(reason) }
                 path.removeAll()
+                try charge(12 + key.work(on: entry.key))
                 OrderedEncoding.appendPath(entry.key, type: key, to: &path)
                 put(time.cell(column.id, path: path.view, entry.value), key: entry.key, key, to: &writer)
             }
         case .set(let element, _):
             let values = try CQLType.elements(of: collection)
-            for entry in CollectionCells.sorted(values.map { ($0, $0) }, element) {
+            for entry in try CollectionCells.sorted(values.map { ($0, $0) }, element) {
                 path.removeAll()
+                try charge(12 + element.work(on: entry.key))
                 OrderedEncoding.appendPath(entry.key, type: element, to: &path)
                 put(time.cell(column.id, path: path.view, .empty), key: entry.key, element, to: &writer)
             }
         case .list:
             let values = try CQLType.elements(of: collection)
+            try charge(4 * values.count)
             let list = isPrepended
                 ? ListPath(prependedAt: time.arrival, sequence: sequence)
                 : ListPath(appendedAt: time.arrival, sequence: sequence)
@@ -236,22 +245,22 @@ struct CellAppender {
     private func appendRemoval(
         _ collection: ByteView,
         _ column: ColumnSchema,
-        _ row: RowImage?,
+        _ list: inout ListContents?,
         to writer: inout ByteWriter
     ) throws(CQLError) {
         var path = ByteWriter(capacity: 32)
         switch column.type {
         case .map(let type, _, _), .set(let type, _):
             let values = try CQLType.elements(of: collection)
-            for entry in CollectionCells.sorted(values.map { ($0, $0) }, type) {
+            for entry in try CollectionCells.sorted(values.map { ($0, $0) }, type) {
                 path.removeAll()
+                try charge(12 + type.work(on: entry.key))
                 OrderedEncoding.appendPath(entry.key, type: type, to: &path)
                 put(time.tombstone(column.id, path: path.view), to: &writer)
             }
         case .list:
-            let removed = Set(try CQLType.elements(of: collection).map(\.array))
-            for element in row?.elements(of: column) ?? [] where removed.contains(element.value) {
-                element.path.withView { put(time.tombstone(column.id, path: $0), to: &writer) }
+            for removed in try list?.pathsToRemove(CQLType.elements(of: collection)) ?? [] {
+                removed.withView { put(time.tombstone(column.id, path: $0), to: &writer) }
             }
         default: break
         }
@@ -262,7 +271,7 @@ struct CellAppender {
         _ value: Expression?,
         _ column: ColumnSchema,
         _ bindings: borrowing Bindings,
-        _ row: RowImage?,
+        _ list: ListContents?,
         to writer: inout ByteWriter
     ) throws(CQLError) {
         let evaluatedKey = try key.evaluate(bindings)
@@ -275,19 +284,21 @@ struct CellAppender {
         var path = ByteWriter(capacity: 32)
         switch column.type {
         case .map(let type, _, _), .set(let type, _):
-            keyBytes.withView { OrderedEncoding.appendPath($0, type: type, to: &path) }
+            try keyBytes.withView { (key) throws(CQLError) in
+                try type.charge(for: key)
+                OrderedEncoding.appendPath(key, type: type, to: &path)
+            }
         case .userDefined: path.append(keyBytes)
         default:
             guard let index = keyBytes.withView({ Int32(cql: $0) }) else { return }
-            let elements = row?.elements(of: column) ?? []
-            guard !elements.isEmpty else {
+            guard let list, list.count > 0 else {
                 let change = value == nil ? "delete an element from" : "set an element on"
                 throw .invalid("Attempted to \(change) a list which is null")
             }
-            guard index >= 0, Int(index) < elements.count else {
-                throw .invalid("List index \(index) out of bound, list has size \(elements.count)")
+            guard let found = list.path(at: Int(index)) else {
+                throw .invalid("List index \(index) out of bound, list has size \(list.count)")
             }
-            path.append(elements[Int(index)].path)
+            path.append(found)
         }
         guard let value else { return put(time.tombstone(column.id, path: path.view), to: &writer) }
         let evaluated = try value.evaluate(bindings)
@@ -320,20 +331,17 @@ enum CollectionCells {
     static func sorted(
         _ entries: [(key: ByteView, value: ByteView)],
         _ type: CQLType
-    ) -> [(key: ByteView, value: ByteView)] {
+    ) throws(CQLError) -> [(key: ByteView, value: ByteView)] {
         var isSorted = true
         for index in entries.indices.dropFirst()
-        where type.compare(entries[index - 1].key, entries[index].key) >= 0 {
+        where try type.order(entries[index - 1].key, entries[index].key) >= 0 {
             isSorted = false
         }
         if isSorted { return entries }
-        let ordered = entries.enumerated().sorted {
-            let order = type.compare($0.element.key, $1.element.key)
-            return order != 0 ? order < 0 : $0.offset < $1.offset
-        }
+        let ordered = try entries.meteredSorted { (a, b) throws(CQLError) in try type.order(a.key, b.key) < 0 }
         var unique: [(key: ByteView, value: ByteView)] = []
-        for (_, entry) in ordered {
-            if let last = unique.last, type.compare(last.key, entry.key) == 0 {
+        for entry in ordered {
+            if let last = unique.last, try type.order(last.key, entry.key) == 0 {
                 unique.removeLast()
             }
             unique.append(entry)

@@ -2,6 +2,7 @@
 
 internal import Bytes
 internal import CQLProtocol
+internal import Environment
 internal import Model
 
 /// What a row's cells hold at one moment: the values of columns by id, collections put together.
@@ -49,49 +50,10 @@ struct RowImage {
     /// The elements of a collection in their order.
     func elements(of column: ColumnSchema) -> [Element] { collections[column.id] ?? [] }
 
-    /// Puts the cells of a change over what a collection holds.
-    mutating func put(_ cells: [Cell], of column: ColumnSchema) {
-        for cell in cells {
-            if cell.flags.contains(.collectionDeletion) {
-                collections[column.id] = nil
-            } else {
-                Self.put(cell, in: &collections[column.id, default: []])
-            }
-        }
-    }
-
-    private static func put(_ cell: Cell, in elements: inout [Element]) {
-        let path = cell.path.array
-        let place = elements.prefixCount { $0.path.lexicographicallyPrecedes(path) }
-        let isThere = place < elements.count && elements[place].path == path
-        if cell.flags.hasValue {
-            let element = Element(path: path, value: cell.value.array)
-            elements.replaceSubrange(place..<(isThere ? place + 1 : place), with: CollectionOfOne(element))
-        } else if isThere {
-            elements.remove(at: place)
-        }
-    }
-
     /// The serialized value of a column; nil for null.
     func value(of column: ColumnSchema) -> [UInt8]? {
         guard column.type.isMultiCell else { return cells[column.id] }
         return Self.assemble(elements(of: column)[...], of: column)
-    }
-
-    /// As much of a column's value as `filter` looks at: of a map or set that it asks for one key, only that element.
-    ///
-    /// A batch may have a condition on each of thousands of elements.
-    func value(for filter: RowFilter) -> [UInt8]? {
-        var path = ByteWriter(capacity: 0)
-        switch (filter.column.type, filter.test) {
-        case (.map(let type, _, false), .element(let key, _, _)), (.map(let type, _, false), .elementIn(let key, _, _)),
-            (.map(let type, _, false), .containsKey(let key)), (.set(let type, false), .contains(let key)):
-            key.withView { OrderedEncoding.appendPath($0, type: type, to: &path) }
-        default: return value(of: filter.column)
-        }
-        let (all, wanted) = (elements(of: filter.column), path.array)
-        let place = all.prefixCount { $0.path.lexicographicallyPrecedes(wanted) }
-        return Self.assemble(all[place...].prefix(1), of: filter.column)
     }
 
     private static func assemble(_ elements: ArraySlice<Element>, of column: ColumnSchema) -> [UInt8]? {
@@ -131,7 +93,12 @@ struct CollectionAssembler {
 
     /// Adds the element that `row` has just returned.
     mutating func add(_ cell: Cell, of row: RowFragment, to writer: inout ByteWriter) throws(MalformedBytes) {
-        if hasDecimalKeys, let key = try row.originalKey(of: cell) { return add(key: key, value: cell.value, to: &writer) }
+        if hasDecimalKeys {
+            if let key = try row.originalKey(of: cell) { return add(key: key, value: cell.value, to: &writer) }
+            guard Work.charge(32 + ValueWork.ofDigits(2 * cell.path.count)) else {
+                throw MalformedBytes(offset: 0, expected: "time to decode a decimal")
+            }
+        }
         add(path: cell.path, value: cell.value, to: &writer)
     }
 

@@ -17,7 +17,7 @@ struct SpreadWrites: Sendable {
     }
 
     /// A partition that one of them reads.
-    private struct Read {
+    private struct Read: Sendable {
         let part: Part
         let partition: [UInt8]
         /// When the statement's turn came, in microseconds since 1970.
@@ -39,32 +39,42 @@ struct SpreadWrites: Sendable {
     /// Hears of what went wrong before there was something to write.
     let completion: QueryProcessor.Completion
     let meter: ReadMeter
+    /// Asked after each partition that is read.
+    let deadline: MeteredStatement
 
     /// Gives `write` what there is to write.
-    func start(_ write: @escaping @Sendable (MergedMutations) throws(CQLError) -> Void) {
+    func start(_ origin: StatementOrigin, _ write: @escaping @Sendable (MergedMutations) throws(CQLError) -> Void) {
         do throws(CQLError) {
-            let builder = WriteBuilder(processor.node)
-            let gathered = Gathered()
-            var reads: [Read] = []
-            // What statements append to one list is in their order, also where some of them read first.
-            if areOfOneStatement, let first = parts.first {
-                // Bound once: there may be thousands of parts, and as many values.
-                try bind(first, processor.clock.next()) { (bindings) throws(CQLError) in
-                    for part in parts {
-                        reads += try take(part, bindings.at(processor.clock.next()), builder, gathered)
-                    }
-                }
-            } else {
-                for part in parts {
-                    reads += try bind(part, processor.clock.next()) { (bindings) throws(CQLError) in
-                        try take(part, bindings, builder, gathered)
-                    }
-                }
+            try processor.compute(listing: parts.first.map { ($0.statement, consistency) }, origin, completion) { (_) throws(CQLError) in
+                try takeAll()
+            } then: { taken in
+                next(taken.reads[...], taken.gathered, write)
             }
-            next(reads[...], gathered, write)
         } catch {
             completion(StatementOutcome(.failure(error)))
         }
+    }
+
+    private func takeAll() throws(CQLError) -> (reads: [Read], gathered: Gathered) {
+        let builder = WriteBuilder(processor.node)
+        let gathered = Gathered()
+        var reads: [Read] = []
+        // What statements append to one list is in their order, also where some of them read first.
+        if areOfOneStatement, let first = parts.first {
+            // Bound once: there may be thousands of parts, and as many values.
+            try bind(first, processor.clock.next()) { (bindings) throws(CQLError) in
+                for part in parts {
+                    reads += try take(part, bindings.at(processor.clock.next()), builder, gathered)
+                }
+            }
+        } else {
+            for part in parts {
+                reads += try bind(part, processor.clock.next()) { (bindings) throws(CQLError) in
+                    try take(part, bindings, builder, gathered)
+                }
+            }
+        }
+        return (reads, gathered)
     }
 
     /// Gathers what a statement writes; if that depends on lists, gives what has to be read first.
@@ -125,6 +135,7 @@ struct SpreadWrites: Sendable {
             completion: completion
         ).measured(by: meter).gather { made in
             do throws(CQLError) {
+                try deadline.checkDeadline()
                 try gathered.merged.add(mutations(made, part.plan.table, partition), of: part.plan.table, processor)
             } catch {
                 return completion(StatementOutcome(.failure(error)))

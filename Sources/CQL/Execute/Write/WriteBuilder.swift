@@ -29,6 +29,8 @@ final class WriteBuilder: @unchecked Sendable {  // Owner: a shard's executor, o
     var isConditional = false
     /// The mutation that is being built.
     var mutation = MutationWriter(capacity: 512)
+    /// The lists that writes have read, by row key and column. A builder for such writes lives as long as its rows' images.
+    private var lists: [[UInt8]: [UInt32: ListContents]] = [:]
     /// Counts the fragments, from a random start: the order of list elements of one timestamp.
     private var sequence: UInt32
     /// The most bytes of a mutation that a shard takes.
@@ -139,6 +141,7 @@ final class WriteBuilder: @unchecked Sendable {  // Owner: a shard's executor, o
         _ bindings: borrowing Bindings
     ) throws(CQLError) -> Model.Token {
         if let markers = plan.plainKey, let changes = plan.plainRegular {
+            try charge(bindings.work(on: changes) + markers.work(bindings))
             return try addPlain(changes, at: markers, plan, bindings)
         }
         partition.removeAll()
@@ -207,6 +210,7 @@ final class WriteBuilder: @unchecked Sendable {  // Owner: a shard's executor, o
         _ bindings: borrowing Bindings,
         image: (_ ending: [UInt8]?) throws(CQLError) -> RowImage?
     ) throws(CQLError) {
+        try charge(32 + plan.regular.count + partition.count / 32)
         let time = try time(of: plan, bindings)
         mutation.begin(table: plan.storageID)
         try addEntries(plan, partition, bindings, time, image)
@@ -243,6 +247,7 @@ final class WriteBuilder: @unchecked Sendable {  // Owner: a shard's executor, o
             key.append(partition)
             key.append(Key.clustered)
             try plan.restrictions.appendEnding(bindings, to: &key)
+            try charge(bindings.work(on: changes))
             try encode(changes, liveness: liveness, bindings, time)
             if !plan.table.indexes.isEmpty { try checkIndexed(plan.table) }
             if value.count > 0 { mutation.add(key: key.view, value: value.view) }
@@ -280,6 +285,7 @@ final class WriteBuilder: @unchecked Sendable {  // Owner: a shard's executor, o
         _ clustering: WrittenClustering? = nil
     ) throws(CQLError) {
         try encode(changes, liveness: liveness, bindings, time, existing)
+        try charge(32 + (key.count + value.count) / 32)
         if !table.indexes.isEmpty { try checkIndexed(table) }
         guard value.count > 0 else { return }
         clustering?.add(to: &value, key: key.view, timestamp: time.timestamp)
@@ -336,16 +342,26 @@ final class WriteBuilder: @unchecked Sendable {  // Owner: a shard's executor, o
             var next = first + 1
             while next < changes.count, changes[next].column.id == column { next += 1 }
             if next == first + 1 {
-                try appender.append(changes[first], bindings, existing: existing, to: &value)
+                var list = self.list(for: changes[first..<next], in: existing)
+                try appender.append(changes[first], bindings, existing: existing, list: &list, to: &value)
             } else if case .increment = changes[first].action {
                 // The node that counts adds them up.
-                for index in first..<next { try appender.append(changes[index], bindings, existing: nil, to: &value) }
+                var list: ListContents?
+                for index in first..<next { try appender.append(changes[index], bindings, existing: nil, list: &list, to: &value) }
             } else {
                 try appendInOrder(changes[first..<next], appender, bindings, existing)
             }
             first = next
         }
         if liveness == nil, value.count == headerCount { value.removeAll() }
+    }
+
+    /// The list that changes of one column read in the row whose key is in `key`; nil if they read none.
+    private func list(for changes: ArraySlice<CellChange>, in row: RowImage?) -> ListContents? {
+        guard let row, let column = changes.first?.column, column.type.isMultiCell, changes.contains(where: \.needsRead) else { return nil }
+        let list = lists[key.array]?[column.id] ?? ListContents(row.elements(of: column))
+        lists[key.array, default: [:]][column.id] = list
+        return list
     }
 
     /// Appends the changes of several elements of one collection, whose cells have to be in order.
@@ -361,17 +377,17 @@ final class WriteBuilder: @unchecked Sendable {  // Owner: a shard's executor, o
         RowEncoder.begin(liveness: nil, base: appender.base, to: &elements)
         let headerCount = elements.count
         // As in Cassandra, each change finds a list as those before it have left it.
-        var row = existing
-        let readsList = changes.contains(where: \.needsRead)
+        var list = list(for: changes, in: existing)
         for change in changes {
             // What is added twice to a list is there twice.
             sequence &+= 1
             let own = CellAppender(time: appender.time, sequence: sequence, base: appender.base)
             let cellsCount = elements.count - headerCount
-            try own.append(change, bindings, existing: row, to: &elements)
-            if readsList { try row?.put(elementCells(after: cellsCount), of: change.column) }
+            try own.append(change, bindings, existing: existing, list: &list, to: &elements)
+            try list?.put(elementCells(after: cellsCount))
         }
         var cells = try elementCells(after: 0)
+        try charge(32 * cells.count)
         // Without those that the collection's own deletion hides: a replica that gets the write twice merges it with itself, and
         // would differ from the others.
         RowMerge.mergeCells(&cells, base: appender.base, into: &value)
@@ -437,6 +453,7 @@ final class WriteBuilder: @unchecked Sendable {  // Owner: a shard's executor, o
         let prefixCount = key.count
         let isWhole = plan.restrictions.clusteringPrefixCount == plan.table.clustering.count
         for range in try plan.restrictions.endings(plan.table, bindings) {
+            try charge(16 + (prefixCount + range.lower.count) / 16)
             key.truncate(to: prefixCount)
             value.removeAll()
             key.append(range.lower)
@@ -461,5 +478,17 @@ final class WriteBuilder: @unchecked Sendable {  // Owner: a shard's executor, o
     private static func marker(_ upper: [UInt8]) -> [UInt8] {
         guard upper.last == Key.endAfter + 1 else { return upper }
         return upper.dropLast() + [Key.endAfter]
+    }
+}
+
+extension Bindings {
+    /// The units of `Work` for checking and copying the values of plain changes.
+    fileprivate func work(on changes: [PlainChange]) -> Int {
+        var units = 16
+        for index in changes.indices {
+            guard case .value(let view) = values[changes[index].marker], view.count > ValueWork.smallSize else { continue }
+            units += view.count / (changes[index].type?.isComposed == true ? 4 : 32)
+        }
+        return units + 2 * changes.count
     }
 }

@@ -39,15 +39,25 @@ struct WriteExecution: Sendable {
             )
         }
         if plan.needsRead {
-            return try startReading(plan, statement, parameters)
+            return try startReading(plan, statement, parameters, origin)
         }
         if plan.restrictions.namesOnePartition {
             return try writeOnePartition(plan, statement, parameters, origin)
         }
-        let mutations = try processor.bind(statement, parameters) { (bindings) throws(CQLError) in
-            try ShardMutations.make(plan, bindings, processor, processor.builder(origin.shard))
+        try processor.compute(listing: (statement, consistency), origin, completion, encoder(plan, statement, parameters)) { write($0) }
+    }
+
+    /// What makes the mutations of a write that reads nothing.
+    private func encoder(
+        _ plan: WritePlan,
+        _ statement: PreparedStatement,
+        _ parameters: QueryParameters
+    ) -> @Sendable (StatementOrigin) throws(CQLError) -> [ShardMutation] {
+        { [processor] (origin) throws(CQLError) in
+            try processor.bind(statement, parameters) { (bindings) throws(CQLError) in
+                try ShardMutations.make(plan, bindings, processor, processor.builder(origin.shard))
+            }
         }
-        write(mutations)
     }
 
     private var isCounter: Bool {
@@ -64,13 +74,19 @@ struct WriteExecution: Sendable {
     ) throws(CQLError) {
         let builder = processor.builder(origin.shard)
         builder.mutation.removeAll()
-        let token: Model.Token
-        if plan.plainKey != nil, let plain = try addPlain(plan, statement, parameters, to: builder) {
-            token = plain
-        } else {
-            token = try processor.bind(statement, parameters, scratch: builder) {
+        let token = try processor.attempt(origin) { () throws(CQLError) -> Model.Token in
+            if plan.plainKey != nil, statement.takesShortPath(parameters.values),
+                let plain = try addPlain(plan, statement, parameters, to: builder)
+            {
+                return plain
+            }
+            return try processor.bind(statement, parameters, scratch: builder) {
                 (bindings) throws(CQLError) in try builder.addOne(plan, bindings)
             }
+        }
+        guard let token else {
+            let encoder = encoder(plan, statement, parameters)
+            return try processor.computeOffShard(listing: (statement, consistency), origin, completion, encoder) { write($0) }
         }
         guard !builder.mutation.isEmpty else {
             return completion(StatementOutcome(.success(.void), kind: .write))
@@ -196,11 +212,25 @@ struct WriteExecution: Sendable {
     private func startReading(
         _ plan: WritePlan,
         _ statement: PreparedStatement,
-        _ parameters: QueryParameters
+        _ parameters: QueryParameters,
+        _ origin: StatementOrigin
     ) throws(CQLError) {
-        let partitions = try processor.bind(statement, parameters) { (bindings) throws(CQLError) in
-            try plan.restrictions.partitions(plan.table, bindings)
+        try processor.compute(listing: (statement, consistency), origin, completion) { (_) throws(CQLError) in
+            try processor.bind(statement, parameters) { (bindings) throws(CQLError) in
+                try plan.restrictions.partitions(plan.table, bindings)
+            }
+        } then: { partitions in
+            startReading(partitions, plan, statement, parameters, origin)
         }
+    }
+
+    private func startReading(
+        _ partitions: [[UInt8]],
+        _ plan: WritePlan,
+        _ statement: PreparedStatement,
+        _ parameters: QueryParameters,
+        _ origin: StatementOrigin
+    ) {
         let part = SpreadWrites.Part(plan: plan, statement: statement, values: parameters.values)
         guard partitions.count == 1, let partition = partitions.first else {
             let meter: ReadMeter = ReadMeter()
@@ -211,8 +241,9 @@ struct WriteExecution: Sendable {
                 timestamp: parameters.defaultTimestamp ?? processor.clock.next(),
                 nowInSeconds: parameters.nowInSeconds,
                 completion: completion,
-                meter: meter
-            ).start { merged in completing(with: meter.reporting(to: completion)).write(ShardMutations.inOrder(merged.byTarget)) }
+                meter: meter,
+                deadline: processor.meter(origin)
+            ).start(origin) { merged in completing(with: meter.reporting(to: completion)).write(ShardMutations.inOrder(merged.byTarget)) }
         }
         PartitionWrite(
             part,

@@ -68,11 +68,8 @@ struct IndexPlanner {
             guard let index = index(for: filter) else { return false }
             return index.isAttached || (count == 1 && filter.test.isEquality)
         }
-        let answered = asked.filter { filter in
-            if answers(filter) { return true }
-            return filter.column.type.isMultiCell
-                && asked.contains { $0.column.id == filter.column.id && answers($0) }
-        }
+        let collections = Set(asked.filter { $0.column.type.isMultiCell && answers($0) }.map(\.column.id))
+        let answered = asked.filter { collections.contains($0.column.id) || answers($0) }
         return answered.count < count
     }
 

@@ -48,6 +48,15 @@ final class KeyMarkers: Sendable {
         self.clustering = clustering
     }
 
+    /// The units of `Work` for encoding the clustering columns.
+    func work(_ bindings: borrowing Bindings) -> Int {
+        var units = 0
+        for index in clustering.indices {
+            if case .value(let view) = bindings.values[clustering[index].marker] { units += clustering[index].type.work(on: view) }
+        }
+        return units
+    }
+
     /// What the marker of a part stands for. Not a method of the part, which would copy it with all that it holds.
     private static func value(
         _ parts: [Part],

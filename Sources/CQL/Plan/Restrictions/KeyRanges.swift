@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import Bytes
+internal import CQLProtocol
 internal import Model
 
 /// A half-open run of key endings within a partition: what follows the kind byte.
@@ -35,7 +36,11 @@ struct EndingRange: Hashable, Sendable {
 
     /// The ranges in order, without doubles; overlapping ones are joined.
     static func sorted(_ ranges: [EndingRange]) -> [EndingRange] {
-        let ordered = ranges.sorted { $0.lower.lexicographicallyPrecedes($1.lower) }
+        joined(ranges.sorted { $0.lower.lexicographicallyPrecedes($1.lower) })
+    }
+
+    /// The same for ranges that are in the order of their lower bounds.
+    static func joined(_ ordered: [EndingRange]) -> [EndingRange] {
         var joined: [EndingRange] = []
         for range in ordered {
             if let last = joined.last, range.lower.lexicographicallyPrecedes(last.upper) {
@@ -60,6 +65,11 @@ enum ClusteringEncoding {
             descending: column.isDescending,
             to: &writer
         )
+    }
+
+    /// Charges for encoding values of these columns.
+    static func charge(for values: [[UInt8]], _ columns: [ColumnSchema]) throws(CQLError) {
+        for (value, column) in zip(values, columns) { try CQL.charge(16 + value.withView(column.type.work)) }
     }
 
     /// The components of values for the first columns.

@@ -1,8 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import Bytes
-
-/// A parsed pattern of `LIKE`, matched against UTF-8 text.
+/// A parsed pattern of `LIKE`.
 struct LikePattern: Sendable {
     enum Syntax: Sendable {
         /// Cassandra's, for indexed columns: only a leading and a trailing `%` are wildcards.
@@ -14,11 +12,11 @@ struct LikePattern: Sendable {
     /// What a pattern with one run of plain text asks for, which is what an index can find.
     enum Shape: Equatable, Sendable { case whole, prefix, suffix, substring }
 
-    private enum Element: Equatable, Sendable { case byte(UInt8), anyCharacter, anyText }
+    enum Element: Equatable, Sendable { case byte(UInt8), anyCharacter, anyText }
 
     static let percent: UInt8 = UInt8(ascii: "%")
 
-    private var elements: [Element] = []
+    private(set) var elements: [Element] = []
 
     init(_ pattern: [UInt8], _ syntax: Syntax) {
         var isEscaped: Bool = false
@@ -53,33 +51,6 @@ struct LikePattern: Sendable {
         return (isOpenAtStart ? (isOpenAtEnd ? .substring : .suffix) : (isOpenAtEnd ? .prefix : .whole), text)
     }
 
-    /// The most comparisons that `matches` makes for each byte of a text.
+    /// In bytes, with a wildcard as one.
     var length: Int { elements.count }
-
-    func matches(_ text: ByteView) -> Bool {
-        var (next, offset) = (0, 0)
-        // A mismatch only needs to go back to the latest `%`, which then takes one more character.
-        var retry: (next: Int, offset: Int)?
-        while offset < text.count {
-            switch next < elements.count ? elements[next] : nil {
-            case .anyText?:
-                next += 1
-                if next == elements.count { return true }
-                retry = (next, offset)
-            case .anyCharacter?: (next, offset) = (next + 1, Self.end(ofCharacterAt: offset, in: text))
-            case .byte(let byte)? where byte == text[offset]: (next, offset) = (next + 1, offset + 1)
-            case .byte?, nil:
-                guard let last = retry else { return false }
-                (next, offset) = (last.next, Self.end(ofCharacterAt: last.offset, in: text))
-                retry = (next, offset)
-            }
-        }
-        return next == elements.count || next == elements.count - 1 && elements[next] == .anyText
-    }
-
-    private static func end(ofCharacterAt offset: Int, in text: ByteView) -> Int {
-        var end: Int = offset + 1
-        while end < text.count, UTF8.isContinuation(text[end]) { end += 1 }
-        return end
-    }
 }

@@ -22,6 +22,7 @@ extension Restrictions {
                         throw .invalid("Invalid null value in condition for column \(column.name)")
                     }
                     size += view.count
+                    try column.type.charge(for: view)
                     ClusteringEncoding.append(view, column, to: &writer)
                 }
             }
@@ -70,13 +71,14 @@ extension Restrictions {
         for (choice, column) in zip(partition, table.partitionKey) {
             let values = try choice.values([column], bindings)
             try size.multiply(by: values, "partitions")
+            try charge(size.work)
             combinations = combinations.flatMap { start in values.map { start + $0 } }
         }
         if combinations.count > 1 {
             // In the values' order, as Cassandra answers them.
-            combinations.sort { a, b in
+            combinations = try combinations.meteredSorted { (a, b) throws(CQLError) in
                 for (index, column) in table.partitionKey.enumerated() {
-                    let order = column.type.compare(a[index], b[index])
+                    let order = try column.type.order(a[index], b[index])
                     if order != 0 { return order < 0 }
                 }
                 return false
@@ -87,6 +89,7 @@ extension Restrictions {
         var writer = ByteWriter(capacity: 64)
         for values in combinations {
             let key = try PartitionKeyEncoding.key(values, table)
+            try charge(32 + key.count / 4)
             guard seen.insert(key).inserted else { continue }
             writer.removeAll()
             key.withView { Key.appendPartition($0, to: &writer) }
@@ -113,13 +116,18 @@ extension Restrictions {
             longest += values.map { $0.reduce(0) { $0 + $1.count } }.max() ?? 0
             try PartitionKeyEncoding.checkClustering(longest)
             try size.multiply(by: values, "rows")
-            prefixes = prefixes.flatMap { start in
-                values.map { start + ClusteringEncoding.prefix($0, choice.columns) }
+            try charge(size.work)
+            var encoded: [[UInt8]] = []
+            for value in values {
+                try ClusteringEncoding.charge(for: value, choice.columns)
+                encoded.append(ClusteringEncoding.prefix(value, choice.columns))
             }
+            prefixes = prefixes.flatMap { start in encoded.map { start + $0 } }
         }
         let isWhole = clusteringPrefixCount == table.clustering.count
         var ranges: [EndingRange] = []
         for prefix in prefixes {
+            try charge(32 + prefix.count / 8)
             var within = [ClusteringEncoding.range(prefix: prefix, isWhole: isWhole)]
             for slice in slices {
                 if isRead, let column = slice.columns.first, slice.columns.count == 1,
@@ -133,6 +141,7 @@ extension Restrictions {
                     values.append(try expression.required(column.name, bindings))
                 }
                 try PartitionKeyEncoding.checkClustering(values.reduce(0) { $0 + $1.count })
+                try ClusteringEncoding.charge(for: values, slice.columns)
                 within = EndingRange.intersection(
                     within,
                     ClusteringEncoding.slices(
@@ -145,7 +154,13 @@ extension Restrictions {
             }
             ranges += within
         }
-        return EndingRange.sorted(ranges)
+        guard ranges.count > 1 else { return ranges }
+        return EndingRange.joined(
+            try ranges.meteredSorted { (a, b) throws(CQLError) in
+                try charge(min(a.lower.count, b.lower.count) / 8)
+                return a.lower.lexicographicallyPrecedes(b.lower)
+            }
+        )
     }
 
     /// The tokens that are meant; nil when there are none.
@@ -190,6 +205,9 @@ struct CombinationSize {
 
     private var count = 1
     private var bytes = 0
+
+    /// The units of `Work` for making all combinations.
+    var work: Int { 16 * count + bytes / 16 }
 
     /// Adds a restriction to these values, each one for each of its columns; `what` is named by all.
     mutating func multiply(by values: [[[UInt8]]], _ what: String) throws(CQLError) {
@@ -250,6 +268,7 @@ extension ValueChoice {
             return [value]
         case .many(let choices):
             var values: [[[UInt8]]] = []
+            try charge(16 * choices.count)
             for choice in choices { values.append(try Self.tuple(choice, columns, bindings)) }
             return values
         case .list(let expression):

@@ -6,7 +6,7 @@ internal import Model
 
 /// How `LIKE` searches a column, which depends on the column's index.
 struct TextSearch: Sendable {
-    /// Matching takes time proportional to the lengths of both pattern and text, and a shard cannot yield within a row.
+    /// With wildcards inside a pattern, each byte of a text takes one step for every 64 bytes of the pattern.
     static let patternLengthMax: Int = 1024
 
     private let column: ColumnSchema
@@ -35,8 +35,9 @@ struct TextSearch: Sendable {
     ///
     /// With a delimiter, a row matches if any of its tokens matches any token of the pattern.
     func test(_ bytes: [UInt8]) throws(CQLError) -> RowFilter.Test {
+        try charge(64 + 2 * bytes.count)
         let pattern: LikePattern = LikePattern(bytes, index == nil ? .sql : .ends)
-        guard let index, let (shape, text) = pattern.plain else { return .like([try checked(pattern)]) }
+        guard let index, let (shape, text) = pattern.plain else { return .like([LikeMatcher(try checked(pattern))]) }
         if bytes.allSatisfy({ $0 == LikePattern.percent }) { throw .invalid("LIKE value can't be empty.") }
         if text.contains(LikePattern.percent), !SASIOptions.isClass(index.implementation) {
             throw .invalid("LIKE on the indexed column \(column.name) takes % only at the start and the end of the pattern")
@@ -48,10 +49,10 @@ struct TextSearch: Sendable {
             )
         }
         if analysis?.delimiter == nil, shape == .whole || shape == .prefix { return shape == .whole ? .equal(text) : .prefix(text) }
+        _ = try checked(pattern)
         var tokens: [[UInt8]] = analysis == nil ? [text] : []
         text.withView { analysis?.forEachToken(of: $0) { tokens.append($0.array) } }
-        _ = try checked(pattern)
-        return .like(tokens.map { LikePattern(shape, $0) })
+        return .like(tokens.map { LikeMatcher(LikePattern(shape, $0)) })
     }
 
     private func checked(_ pattern: LikePattern) throws(CQLError) -> LikePattern {

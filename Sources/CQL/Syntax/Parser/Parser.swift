@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import Bytes
+internal import Environment
 
 /// Reads a statement by recursive descent, one token ahead.
 ///
@@ -18,6 +19,8 @@ struct Parser {
     var depth = 0
     /// How many terms the tallest one that was read joins one above the other, as in chains of operators.
     var height = 0
+    /// Up to where the text has been charged for.
+    private var chargedEnd = 256
     let limits: SyntaxLimits
 
     /// A parser at the start of `text`.
@@ -36,6 +39,15 @@ struct Parser {
     @inline(__always)
     mutating func advance() throws(SyntaxError) {
         token = try lexer.next()
+        if token.end > chargedEnd { try chargeText() }
+    }
+
+    /// Charges for the next stretch of the text.
+    @inline(never)
+    private mutating func chargeText() throws(SyntaxError) {
+        chargedEnd = token.end + 256
+        let digits: Int = token.kind == .integer || token.kind == .float ? token.end - token.start : 0
+        guard Work.charge(1024 + ValueWork.ofDigits(digits)) else { throw SyntaxError("parsing was stopped", at: token.position) }
     }
 
     /// The token after the next.
