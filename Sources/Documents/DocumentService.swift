@@ -27,6 +27,9 @@ package struct DocumentSettings: Sendable {
 ///
 /// One for each node; safe to use from any thread.
 package final class DocumentService: Sendable {
+    /// A command of more bytes runs off the shards from its start.
+    private static let largeSize: Int = 1 << 20
+
     package let node: Node
     package let settings: DocumentSettings
     package let activity: Activity
@@ -72,6 +75,14 @@ package final class DocumentService: Sendable {
     ///
     /// Call it in a task that prefers a shard's executor: work for that shard then needs no thread hop.
     package func run(_ request: CommandRequest, connection: ConnectionState) async -> Document {
+        let size: Int = request.sequences.reduce(0) { $1.documents.reduce($0) { $0 + $1.size + 64 } }
+        guard request.body.size > Self.largeSize || size > 4 * Self.largeSize else { return await execute(request, connection) }
+        // Even checking, describing and freeing such a command takes longer than a time slice.
+        return await withTaskExecutorPreference(node.environment.computing) { await execute(request, connection) }
+    }
+
+    @inline(__always)
+    private func execute(_ request: CommandRequest, _ connection: ConnectionState) async -> Document {
         var invocation: Invocation?
         do throws(DocumentError) {
             try await admission.admit(request, on: connection)

@@ -2,6 +2,7 @@
 
 internal import BSON
 internal import DocumentQuery
+internal import Environment
 internal import Model
 
 /// Runs the statements of one write command on one collection.
@@ -156,12 +157,21 @@ struct StatementRunner {
         let matches = QueryStream(statement.selection, on: .collection(writer.collection), operation)
         // An update may move a document ahead of the scan of an index.
         var seen: Set<[UInt8]> = []
-        var total = WriteResult()
+        let memory: MemoryReservation = MemoryReservation(operation.pool.memory, .stages)
+        var (total, seenSize) = (WriteResult(), 0)
         while let documents = try await matches.next(wanted: .max) {
             // Others get their turn for large documents between two pages.
             defer { if operation.hasTurn { operation.releaseMemory() } }
             var ids = documents.map(DocumentRow.id)
-            if matches.mayRevisit { ids = ids.filter { seen.insert($0).inserted } }
+            if matches.mayRevisit, !statement.isDeletion {
+                seenSize += ids.reduce(0) { $0 + $1.count + 64 }
+                // Part of the statement may be applied, so the error is not one on which drivers retry.
+                guard seenSize < 1 << 20 || memory.resize(to: seenSize) else {
+                    let shortage: MemoryShortage = memory.budget.shortage(of: seenSize, for: .stages)
+                    throw DocumentError(.exceededMemoryLimit, "after \(total.count) documents, \(shortage); hint the index _id_")
+                }
+                ids = ids.filter { seen.insert($0).inserted }
+            }
             for outcome in try await writer.apply(ids.map { statement.change($0, in: namespace) }, isOrdered: true) {
                 let result = try outcome.result.get()
                 total.count += result.count

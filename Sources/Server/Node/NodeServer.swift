@@ -207,7 +207,8 @@ package final class NodeServer: Sendable {
             ),
             ThreadPoolExecutor(threads: max(8, shardCount * 4), name: "reading"),
             ThreadPoolExecutor(threads: max(1, shardCount / 2), name: "flush", priority: .low),
-            ThreadPoolExecutor(threads: 1, threadsMax: ComputePool.threadCount, name: "compute", priority: .lowest),
+            // The spare threads run the short steps of large commands.
+            ThreadPoolExecutor(threads: 1, threadsMax: ComputePool.threadCount + 8, name: "compute", priority: .lowest),
         ]
         let environment = Environment(
             fileSystem: POSIXFileSystem(closing: pools[2], readableFilesMax: descriptors.readableFiles),
