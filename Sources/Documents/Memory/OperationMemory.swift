@@ -9,7 +9,7 @@ internal import Synchronization
 
 /// What an operation holds in memory. It allocates nothing as long as its documents and replies are small.
 struct OperationMemory: ~Copyable, Sendable {
-    fileprivate struct Reserved {
+    struct Reserved {
         var share: DocumentMemory.Share?
         var reply: MemoryReservation?
     }
