@@ -30,6 +30,10 @@ package struct QueryContext: Sendable {
     package var allowsDiskUse = true
     /// How many pipelines enclose the one being parsed.
     var pipelineDepth = 0
+    /// How many stages run at once with the one being parsed.
+    ///
+    /// The more there are, the less each buffers.
+    var stageCount: Int = 0
 
     package init(now: Int64 = 0, random: @escaping @Sendable () -> UInt64 = { 0 }) {
         self.now = now

@@ -15,6 +15,18 @@ OTHERS = {name: {f"${name}": "$_id"} for name in ["last", "min", "avg", "addToSe
 OTHERS |= {name: {f"${name}": {"n": 2, "input": "$_id"}} for name in ["firstN", "lastN", "maxN"]}
 OTHERS |= {name: {f"${name}": {"n": 2, "sortBy": {"text": 1}, "output": "$_id"}} for name in ["topN", "bottomN"]}
 OTHERS |= {"merged": {"$mergeObjects": {"id": "$_id"}}, "flat": {"$concatArrays": {"$range": [0, 2]}}, "d": {"$stdDevPop": "$_id"}}
+WINDOWS = {
+    "count": {"$count": {}},
+    "sum": {"$sum": "$key", "window": {"documents": [-700, 700]}},
+    "mean": {"$avg": "$key", "window": {"range": [-30, 5]}},
+    "greatest": {"$max": "$text", "window": {"documents": [0, 400]}},
+    "last": {"$last": "$text", "window": {"documents": ["current", "unbounded"]}},
+    "later": {"$shift": {"output": "$key", "by": 900}},
+    "area": {"$integral": {"input": "$key"}, "window": {"documents": [-2, 0]}},
+    "rank": {"$rank": {}},
+}
+WHOLE = [{"$setWindowFields": {"sortBy": {"_id": 1}, "output": WINDOWS}}]
+ONE_GROUP = {"all": {"$push": "$text"}, "set": {"$addToSet": "$text"}, "sum": {"$sum": "$key"}}
 
 
 def documents():
@@ -54,6 +66,11 @@ def in_memory(client):
         [{"$group": {"_id": "$key"} | OTHERS}, {"$set": {"d": {"$round": ["$d", 6]}}}, {"$sort": {"_id": 1}}],
         [{"$bucketAuto": {"groupBy": "$key", "buckets": 7}}],
         [{"$setWindowFields": {"partitionBy": "$key", "sortBy": {"text": 1}, "output": {"rank": {"$rank": {}}}}}],
+        WHOLE,
+        [{"$group": {"_id": None} | ONE_GROUP}],
+        [{"$set": {"a": 1}}, {"$group": {"_id": None, "most": {"$maxN": {"n": 900, "input": "$text"}}, "all": {"$push": "$_id"}}}],
+        [{"$bucketAuto": {"groupBy": "$key", "buckets": 2, "output": ONE_GROUP}}],
+        [{"$densify": {"field": "key", "range": {"step": 0.25, "bounds": "full"}}}],
     ],
 )
 def test_spilling_changes_no_result(small, in_memory, pipeline):
@@ -79,8 +96,8 @@ def test_what_cannot_spill_is_refused(small):
     node, db = small
     assert refusal(lambda: db.c.find(allow_disk_use=False).sort("key")) == 292
     assert refusal(lambda: db.c.aggregate(GROUP, allowDiskUse=False)) == 292
-    assert refusal(lambda: db.c.aggregate([{"$group": {"_id": None, "all": {"$push": "$text"}}}])) == 146
-    assert refusal(lambda: db.c.aggregate([{"$setWindowFields": {"output": {"n": {"$count": {}}}}}])) == 292
+    assert refusal(lambda: db.c.aggregate([{"$group": {"_id": None} | ONE_GROUP}], allowDiskUse=False)) == 292
+    assert refusal(lambda: db.c.aggregate(WHOLE, allowDiskUse=False)) == 292
     assert refusal(lambda: db.c.aggregate([{"$set": {"copy": ["$text"] * 6}}, *SORT])) == 14031
     assert len(list(db.c.find(allow_disk_use=False).sort("key").limit(20))) == 20
     wait_for(lambda: not files(node), "the files to be removed")

@@ -4,7 +4,7 @@ internal import BSON
 
 /// Folds the values of one group or window.
 protocol Accumulator: AnyObject {
-    /// Nil is a missing value.
+    /// Nil is a missing value. If `Work` stops it, it is called again with the same value.
     func add(_ value: Value?) throws
 
     /// More values may be added afterwards.
@@ -14,6 +14,8 @@ protocol Accumulator: AnyObject {
     var size: Int { get }
 
     /// What it has seen, in a form that can be spilled or sent.
+    ///
+    /// Unless `size` is 0, it may be split after any even number of elements and merged piece by piece.
     func state() throws -> [Value]
 
     /// Continues with the `state` of an accumulator of the same kind that saw later values. By default, adds each element.
@@ -27,6 +29,15 @@ extension Accumulator {
     func merge(_ state: [Value]) throws { for value in state { try add(value) } }
 
     var retention: PositionedAccumulator.Retention? { nil }
+}
+
+/// An accumulator whose result depends only on the values with the least keys, so that a sliding window need not add the others.
+protocol SelectingAccumulator: Accumulator {
+    /// How many values it keeps. Of equal keys the earlier ones count.
+    var keptCount: Int { get }
+
+    /// Nil for a value that it ignores.
+    func key(of value: Value?, at position: Int) throws -> [UInt8]?
 }
 
 /// A parsed accumulator such as `{$sum: "$price"}`.
@@ -97,7 +108,7 @@ struct AccumulatorDefinition: Sendable {
     ) throws -> @Sendable (Value) throws -> Int {
         let node = try parser.parse(given ?? .int32(1))
         let count: @Sendable (Value) throws -> Int = { key in
-            let value = try node.evaluate(key.asDocument ?? Document())
+            let value = try node.finalValue(in: key.asDocument ?? Document())
             guard let count = value?.asClampedInt64, count > 0 else {
                 throw DocumentError(node.isConstant ? 7_548_606 : 7_548_607, name, needs: "a positive number as n", got: value)
             }

@@ -67,7 +67,8 @@ final class PercentileAccumulator: Accumulator {
     /// From 0 to 1; nil for the median.
     private let ranks: [Double]?
     private var numbers: [Double] = []
-    var size: Int { numbers.count * MemoryLayout<Double>.stride }
+    /// With room for the array's growth, and for its `state`.
+    var size: Int { numbers.count * 3 * MemoryLayout<Double>.stride }
 
     init(_ ranks: [Double]?) { self.ranks = ranks }
 
@@ -108,10 +109,16 @@ final class PercentileAccumulator: Accumulator {
 
     func state() -> [Value] { numbers.map(Value.double) }
 
-    func result() -> Value {
-        numbers.sort()
-        let values = (ranks ?? [0.5]).map { rank in
-            numbers.isEmpty ? Value.null : .double(numbers[max(0, Int((rank * Double(numbers.count)).rounded(.up)) - 1)])
+    func result() throws -> Value {
+        try numbers.interruptibleSort(by: <)
+        return try result(count: numbers.count) { .double(numbers[$0]) }
+    }
+
+    /// The result for `count` numbers, which `number` gives by their place in ascending order.
+    func result(count: Int, _ number: (Int) throws -> Value) throws -> Value {
+        try charge(4 * (ranks?.count ?? 1))
+        let values = try (ranks ?? [0.5]).map {
+            count == 0 ? .null : try number(max(0, Int(($0 * Double(count)).rounded(.up)) - 1))
         }
         return ranks == nil ? values[0] : .array(values)
     }

@@ -12,17 +12,19 @@ final class PositionedAccumulator: Accumulator {
         case distinct
     }
 
+    /// The bytes of an entry beside its position and its value.
+    private static let overhead: Int = 48
+
     private let kept: Retention
-    private let inner: any Accumulator
     private var entries: [(position: [UInt8], value: Value)] = []
     private var seen: ValueSet?
     private(set) var size: Int = 0
+    /// What the accumulator's own limit counts.
+    private var valueSize: Int = 0
 
-    /// `inner` must be new.
-    init(_ retention: Retention, _ inner: any Accumulator, _ context: QueryContext) {
+    init(_ retention: Retention, _ collator: (any Collator)?) {
         kept = retention
-        self.inner = inner
-        seen = retention == .distinct ? ValueSet(collator: context.collator) : nil
+        seen = retention == .distinct ? ValueSet(collator: collator) : nil
     }
 
     /// The value is computed only if it may be kept.
@@ -30,7 +32,7 @@ final class PositionedAccumulator: Accumulator {
         if kept == .first || kept == .last {
             if let order = entries.first?.position.withView(position.compare), (order < 0) != (kept == .first) { return }
             entries = [(position.array, try value()?.detached ?? .null)]
-            size = try Self.size(of: entries[0])
+            size = try Self.overhead + position.count + ValueLimits.size(of: entries[0].value)
             return
         }
         guard let value = try value()?.detached else { return }
@@ -39,7 +41,10 @@ final class PositionedAccumulator: Accumulator {
             return
         }
         entries.append((position.array, value))
-        size += try Self.size(of: entries[entries.count - 1]) * (seen == nil ? 1 : 2)
+        let added: Int = try ValueLimits.size(of: value, depth: 1)
+        valueSize += added
+        size += (Self.overhead + position.count + added) * (seen == nil ? 1 : 2)
+        try ValueLimits.checkTotalSize(valueSize)
     }
 
     func add(_ value: Value?) { invariantFailure("a value without a position") }
@@ -53,14 +58,11 @@ final class PositionedAccumulator: Accumulator {
         }
     }
 
-    /// Call it once.
+    /// No values may be added afterwards.
     func result() throws -> Value {
-        entries.sort { a, b in a.position.withView { a in b.position.withView(a.compare) } < 0 }
-        for entry in entries { try inner.add(entry.value) }
-        return try inner.result()
-    }
-
-    private static func size(of entry: (position: [UInt8], value: Value)) throws -> Int {
-        48 + entry.position.count + (try ValueLimits.size(of: entry.value))
+        if kept == .first || kept == .last { return entries.first?.value ?? .null }
+        try entries.interruptibleSort { a, b in a.position.withView { a in b.position.withView(a.compare) } < 0 }
+        try allocate(entries.count * MemoryLayout<Value>.stride)
+        return .array(entries.map(\.value))
     }
 }

@@ -8,7 +8,7 @@ internal import Bytes
 struct TopK<Element> {
     private typealias Entry = (key: [UInt8], element: Element, size: Int)
 
-    private let count: Int
+    let count: Int
     /// Up to twice `count`, so that sorting costs O(log count) for each element.
     private var entries: [Entry] = []
     /// No key from this one on can be among the least.
@@ -22,24 +22,25 @@ struct TopK<Element> {
 
     func admits(_ key: [UInt8]) -> Bool { bound.map { Self.precedes(key, $0) } ?? true }
 
-    mutating func insert(_ element: Element, key: [UInt8], size elementSize: Int) {
-        let entrySize = MemoryLayout<Entry>.stride + key.count + elementSize
+    mutating func insert(_ element: Element, key: [UInt8], size elementSize: Int) throws {
+        // First, so that a stop leaves the element out.
+        if entries.count / 2 >= count { try trim() }
+        let entrySize = 2 * MemoryLayout<Entry>.stride + key.count + elementSize
         entries.append((key, element, entrySize))
         size += entrySize
-        if entries.count / 2 >= count { trim() }
     }
 
     /// Drops the elements that are known not to be among the least.
-    mutating func trim() {
-        entries.sort { Self.precedes($0.key, $1.key) }
+    mutating func trim() throws {
+        try entries.interruptibleSort { Self.precedes($0.key, $1.key) }
         while entries.count > count { size -= entries.removeLast().size }
         if entries.count == count { bound = entries.last?.key }
     }
 
-    mutating func sorted() -> [Element] { sortedWithKeys().map(\.element) }
+    mutating func sorted() throws -> [Element] { try sortedWithKeys().map(\.element) }
 
-    mutating func sortedWithKeys() -> [(key: [UInt8], element: Element)] {
-        trim()
+    mutating func sortedWithKeys() throws -> [(key: [UInt8], element: Element)] {
+        try trim()
         return entries.map { ($0.key, $0.element) }
     }
 }

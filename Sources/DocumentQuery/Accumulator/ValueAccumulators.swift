@@ -15,7 +15,7 @@ extension Value {
 }
 
 /// `$min` and `$max`, which ignore null.
-final class ExtremeAccumulator: Accumulator {
+final class ExtremeAccumulator: SelectingAccumulator {
     private let sign: Int
     private let collator: (any Collator)?
     private var best: Value?
@@ -35,6 +35,15 @@ final class ExtremeAccumulator: Accumulator {
         }
         best = value.detached
         size = try ValueLimits.size(of: value)
+    }
+
+    var keptCount: Int { 1 }
+
+    func key(of value: Value?, at _: Int) throws -> [UInt8]? {
+        guard let value = value.nonNull else { return nil }
+        var key: [UInt8] = []
+        try OrderedKey.meteredAppend(value, descending: sign > 0, collator: collator, to: &key)
+        return key
     }
 
     func state() -> [Value] { [result()] }
@@ -71,8 +80,9 @@ final class ListAccumulator: Accumulator {
     /// The name of an accumulator that takes arrays and collects their elements.
     private let flattens: String?
     private var distinct: ValueSet?
-    private var list = BoundedArray()
-    var size: Int { distinct == nil ? list.size : 3 * list.size }
+    private var elements: [Value] = []
+    private var valueSize = 0
+    var size: Int { (valueSize + 32 * elements.count) * (distinct == nil ? 1 : 2) }
 
     private init(flattens: String? = nil, distinctIn context: QueryContext? = nil) {
         self.flattens = flattens
@@ -92,21 +102,24 @@ final class ListAccumulator: Accumulator {
     }
 
     private func append(_ value: Value) throws {
-        if distinct?.insert(value).isNew != false { try list.append(value) }
+        guard distinct?.insert(value).isNew != false else { return }
+        valueSize += try ValueLimits.size(of: value, depth: 1)
+        try ValueLimits.checkTotalSize(valueSize)
+        elements.append(value)
     }
 
     var retention: PositionedAccumulator.Retention? { flattens != nil ? nil : distinct == nil ? .all : .distinct }
 
-    func state() -> [Value] { flattens == nil ? list.elements : [list.value] }
+    func state() -> [Value] { flattens == nil ? elements : elements.map { [$0] } }
 
-    func result() -> Value { list.value }
+    func result() -> Value { .array(elements) }
 }
 
 /// `$mergeObjects`.
 final class MergeAccumulator: Accumulator {
     private let notDocument: ErrorCode
     private var merged = MergedDocument()
-    var size: Int { merged.size }
+    var size: Int { 2 * merged.size }
 
     private init(notDocument: ErrorCode) { self.notDocument = notDocument }
 
@@ -127,7 +140,7 @@ final class MergeAccumulator: Accumulator {
 }
 
 /// `$firstN`, `$lastN`, `$minN` and `$maxN`.
-final class SelectionAccumulator: Accumulator {
+final class SelectionAccumulator: SelectingAccumulator {
     enum Kind {
         case first, last, least, greatest
 
@@ -149,29 +162,32 @@ final class SelectionAccumulator: Accumulator {
         selected = TopK(count: count)
     }
 
-    func add(_ value: Value?) throws {
-        let isPositional = kind == .first || kind == .last
-        guard let value = isPositional ? value ?? .null : value.nonNull else { return }
-        added += 1
+    var keptCount: Int { selected.count }
+
+    func key(of value: Value?, at position: Int) throws -> [UInt8]? {
+        guard let ranked = kind == .first || kind == .last ? .integer(position) : value.nonNull else { return nil }
         var key: [UInt8] = []
-        OrderedKey.append(
-            isPositional ? .integer(added) : value,
-            descending: kind == .last || kind == .greatest,
-            collator: collator,
-            to: &key
-        )
-        if selected.admits(key) { selected.insert(value.detached, key: key, size: try ValueLimits.size(of: value)) }
+        // Not metered for memory, since merging states must not be stopped for that.
+        try charge(ordering: 64 + ValueLimits.shallowSize(of: ranked), collator: collator)
+        OrderedKey.append(ranked, descending: kind == .last || kind == .greatest, collator: collator, to: &key)
+        return key
     }
 
-    func state() -> [Value] { kind == .last ? selected.sorted().reversed() : selected.sorted() }
+    func add(_ value: Value?) throws {
+        added += 1
+        guard let key = try key(of: value, at: added), selected.admits(key) else { return }
+        try selected.insert(value?.detached ?? .null, key: key, size: ValueLimits.size(of: value))
+    }
 
-    func result() -> Value { .array(state()) }
+    func state() throws -> [Value] { kind == .last ? try selected.sorted().reversed() : try selected.sorted() }
+
+    func result() throws -> Value { .array(try state()) }
 }
 
 /// `$top`, `$topN`, `$bottom` and `$bottomN`.
 ///
 /// Each value is a pair of a sort key and an output.
-final class RankingAccumulator: Accumulator {
+final class RankingAccumulator: SelectingAccumulator {
     enum End { case top, bottom }
 
     private let end: End
@@ -185,18 +201,25 @@ final class RankingAccumulator: Accumulator {
         selected = TopK(count: count ?? 1)
     }
 
-    func add(_ value: Value?) throws {
-        guard let pair = value?.asArray, case .binary(_, var key) = pair[0] else { return }
+    var keptCount: Int { selected.count }
+
+    func key(of value: Value?, at _: Int) -> [UInt8]? {
+        guard case .binary(_, var key)? = value?.asArray?.first else { return nil }
         if end == .bottom { OrderedKey.invert(&key, from: 0) }
-        if selected.admits(key) { selected.insert(pair[1].detached, key: key, size: try ValueLimits.size(of: pair[1])) }
+        return key
     }
 
-    func state() -> [Value] {
-        selected.sortedWithKeys().map { [.binary(subtype: 0, end == .bottom ? $0.key.map(~) : $0.key), $0.element] }
+    func add(_ value: Value?) throws {
+        guard let key = key(of: value, at: 0), selected.admits(key), let output = value?.asArray?.last else { return }
+        try selected.insert(output.detached, key: key, size: ValueLimits.size(of: output))
     }
 
-    func result() -> Value {
-        let outputs = end == .top ? selected.sorted() : selected.sorted().reversed()
+    func state() throws -> [Value] {
+        try selected.sortedWithKeys().map { [.binary(subtype: 0, end == .bottom ? $0.key.map(~) : $0.key), $0.element] }
+    }
+
+    func result() throws -> Value {
+        let outputs = end == .top ? try selected.sorted() : try selected.sorted().reversed()
         return givesArray ? .array(outputs) : outputs.first ?? .null
     }
 }

@@ -12,10 +12,13 @@ enum MatchPushdown {
                 result.append(stage)
                 continue
             }
-            let conditions = conjuncts(of: match.filter.source).map { (condition: $0, position: position(of: $0, in: result)) }
+            let conditions = try conjuncts(of: match.filter.source).map {
+                (condition: $0, position: try position(of: $0, in: result))
+            }
             let positions = Set(conditions.map(\.position)).sorted(by: >)
             if positions.count == 1 { result.insert(match, at: positions[0]) }
             for position in positions where positions.count > 1 {
+                try charge(conditions.count)
                 let moved = conditions.filter { $0.position == position }.map { Value.document($0.condition) }
                 result.insert(try MatchStage(["$and": .array(moved)], context), at: position)
             }
@@ -34,22 +37,30 @@ enum MatchPushdown {
     /// The earliest place for a condition.
     ///
     /// It stays behind earlier filters, which may guard it.
-    private static func position(of condition: Document, in stages: [any Stage]) -> Int {
+    private static func position(of condition: Document, in stages: [any Stage]) throws -> Int {
         let tested = fields(of: condition)
+        try charge(64 + 16 * stages.count)
         var position = stages.count
         for (index, stage) in stages.enumerated().reversed() where tested == nil || !(stage is MatchStage) {
-            guard isUnaffected(tested, by: stage) else { break }
+            guard try isUnaffected(tested, by: stage) else { break }
             position = index
         }
         return position
     }
 
-    private static func isUnaffected(_ tested: [String]?, by stage: any Stage) -> Bool {
+    private static func isUnaffected(_ tested: [String]?, by stage: any Stage) throws -> Bool {
         if let kept = (stage as? TransformStage)?.keptFields {
-            return tested?.allSatisfy { name in kept.contains { $0.hasSameBytes(as: name) } } == true
+            return try tested?.allSatisfy { name in
+                try charge(kept.count)
+                return kept.contains { $0.hasSameBytes(as: name) }
+            } == true
         }
         guard let changed = stage.changedFields else { return false }
-        return changed.isEmpty || tested?.allSatisfy { !changed.contains($0) } == true
+        return try changed.isEmpty
+            || tested?.allSatisfy { name in
+                try charge(changed.count)
+                return !changed.contains(name)
+            } == true
     }
 
     /// The top-level fields that a filter tests; nil if it may look at any.

@@ -27,6 +27,7 @@ package struct Pipeline: Sendable {
         guard outer.pipelineDepth <= Self.depthMax else { throw DocumentError(232, "pipelines nest at most \(Self.depthMax) deep") }
         var context = outer
         context.pipelineDepth += 1
+        context.stageCount += specifications.count
         self.context = context
         let fields = try specifications.map(StageTable.field)
         if let early = fields.dropLast().first(where: { $0.name == "$out" || $0.name == "$merge" }) {
@@ -36,6 +37,7 @@ package struct Pipeline: Sendable {
         let parsed = try MetadataFlow.stages(fields.dropFirst(source == nil ? 0 : 1), context, carried: source?.carries)
         stages = try MatchPushdown.apply(to: parsed, context)
         limitSorts()
+        try planUnwinds()
         if source == nil { try takeLeadingStages() }
     }
 
@@ -48,6 +50,9 @@ package struct Pipeline: Sendable {
     package var needsOrder: Bool { stages.lazy.map(\.ordering).first { $0 != .passes } != .hides }
 
     var laterStages: ArraySlice<any Stage> { stages[leadingCount...] }
+
+    /// The fields of its input that it reads.
+    var fieldsRead: FieldUse { stages.reversed().reduce(into: .all) { $1.addFieldsRead(to: &$0) } }
 
     /// Runs the stages after the leading ones.
     package func stream(over input: any DocumentStream, access: any CollectionAccess) -> any DocumentStream {
@@ -91,6 +96,24 @@ package struct Pipeline: Sendable {
                 stages[index] = sort
             default: needed = nil
             }
+        }
+    }
+
+    /// Tells each `$unwind` which fields later stages read, and lets a `$lookup` before it do its work.
+    private mutating func planUnwinds() throws {
+        guard let first = stages.firstIndex(where: { $0 is UnwindStage }) else { return }
+        var use = FieldUse.all
+        for index in stages.indices[first...].reversed() {
+            try charge(256)
+            stages[index].addFieldsRead(to: &use)
+            guard var unwind = stages[index] as? UnwindStage else { continue }
+            unwind.kept = use
+            if index > 0, var lookup = stages[index - 1] as? LookupStage, unwind.path.text.hasSameBytes(as: lookup.output.text) {
+                lookup.unwind = unwind
+                stages[index - 1] = lookup
+                unwind.isAbsorbed = true
+            }
+            stages[index] = unwind
         }
     }
 

@@ -13,11 +13,16 @@ protocol Stage: Sendable {
     /// The top-level fields that it changes, if a filter on other fields may as well come before it.
     var changedFields: [String]? { get }
 
+    /// Turns the fields that are read of its output into those that are read of its input. By default, all are.
+    func addFieldsRead(to use: inout FieldUse)
+
     func stream(over input: any DocumentStream, access: any CollectionAccess) -> any DocumentStream
 }
 
 extension Stage {
     var changedFields: [String]? { nil }
+
+    func addFieldsRead(to use: inout FieldUse) { use = .all }
 }
 
 /// What the order of a stage's input does to its output.
@@ -90,6 +95,7 @@ enum StageTable {
     }
 
     static func parse(_ field: Field, _ context: QueryContext) throws -> [any Stage] {
+        try charge(256 + field.bytes.count / 4)
         if let code = unsupported[field.name] { throw DocumentError(code, "the stage \(field.name) is not supported") }
         if SourceStage.parsers[field.name] != nil { throw DocumentError(40602, "\(field.name) must be the first stage") }
         guard let parse = parsers[field.name] else { throw DocumentError(40324, "unknown pipeline stage \(field.name.excerpt)") }

@@ -2,38 +2,28 @@
 
 package import BSON
 
-/// A batch ends once it has this many bytes.
-private let batchSizeMax = 4 << 20
-
 /// Turns each document into none, one or many, and gives them in batches of bounded size.
 final class FlatMapStream<Results: IteratorProtocol<Document>>: DocumentStream {
-    private let input: any DocumentStream
+    private let input: BufferedInput
     private let context: QueryContext
     private let transform: (Document) throws -> Results
-    private var pending: ArraySlice<Document> = []
-    private var kept: PendingBatch
     private var results: Results?
 
     init(_ input: any DocumentStream, _ context: QueryContext, _ transform: @escaping (Document) throws -> Results) {
-        self.input = input
+        self.input = BufferedInput(input, context)
         self.context = context
         self.transform = transform
-        kept = PendingBatch(context)
     }
 
     func next(wanted: Int) async throws(DocumentError) -> [Document]? {
-        // An iterator of many results still holds its document.
-        defer { if pending.isEmpty, results == nil || Results.self == OptionalDocument.self { pending = kept.keep([]) } }
-        if pending.isEmpty, results == nil {
-            guard let batch = try await input.next(wanted: wanted) else { return nil }
-            pending = kept.keep(batch)
-        }
-        var (batch, size) = ([Document](), 0)
+        if input.pending.isEmpty, results == nil, try await !input.read(wanted: wanted) { return nil }
+        var batch = Batch(wanted: wanted, context)
+        var pending = input.pending
         try await context.compute {
-            while batch.count < max(wanted, 1), size < batchSizeMax {
+            while !batch.isFull {
                 if let result = results?.next() {
                     batch.append(result)
-                    size += result.size + 64
+                    if Results.self == OptionalDocument.self { results = nil }
                     try charge(document: result)
                 } else {
                     results = nil
@@ -43,39 +33,34 @@ final class FlatMapStream<Results: IteratorProtocol<Document>>: DocumentStream {
                 }
             }
         }
-        return batch
+        if pending.isEmpty, results == nil { input.release() } else { input.pending = pending }
+        return batch.documents
     }
 }
 
 /// Turns each document into another by a function that may read collections.
 final class AsyncMapStream: DocumentStream {
     /// `upcoming` are the documents that follow, for which the function may read ahead.
+    ///
+    /// It must compute under `context.compute`.
     typealias Transform = (Document, _ upcoming: ArraySlice<Document>) async throws -> Document
 
-    private let input: any DocumentStream
+    private let input: BufferedInput
     private let context: QueryContext
     private let transform: Transform
-    private var pending: ArraySlice<Document> = []
-    private var kept: PendingBatch
 
     init(_ input: any DocumentStream, _ context: QueryContext, _ transform: @escaping Transform) {
-        kept = PendingBatch(context)
-        (self.input, self.context, self.transform) = (input, context, transform)
+        (self.input, self.context, self.transform) = (BufferedInput(input, context), context, transform)
     }
 
     func next(wanted: Int) async throws(DocumentError) -> [Document]? {
-        defer { if pending.isEmpty { pending = kept.keep([]) } }
-        if pending.isEmpty {
-            guard let batch = try await input.next(wanted: wanted) else { return nil }
-            pending = kept.keep(batch)
+        if input.pending.isEmpty, try await !input.read(wanted: wanted) { return nil }
+        var batch = Batch(wanted: wanted, context)
+        while !batch.isFull, let document = input.pending.popFirst() {
+            do { batch.append(try await transform(document, input.pending)) } catch { throw DocumentError(wrapping: error) }
         }
-        var (batch, size) = ([Document](), 0)
-        while batch.count < max(wanted, 1), size < batchSizeMax, let document = pending.popFirst() {
-            try context.checkDeadline()
-            do { batch.append(try await transform(document, pending)) } catch { throw DocumentError(wrapping: error) }
-            size += batch[batch.count - 1].size
-        }
-        return batch
+        if input.pending.isEmpty { input.release() }
+        return batch.documents
     }
 }
 

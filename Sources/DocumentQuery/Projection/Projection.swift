@@ -27,6 +27,9 @@ package struct Projection: Sendable {
         (root, selections) = (parser.root, parser.selections)
     }
 
+    /// Whether it drops the fields that it does not name.
+    var isInclusion: Bool { mode == .inclusion }
+
     package func apply(to document: Document) throws(DocumentError) -> Document {
         try withDocumentError {
             var builder = DocumentBuilder()

@@ -197,20 +197,11 @@ extension DocumentBuilder {
 extension Operation: Workspace {
     var canSpill: Bool { service.workspace.canSpill }
 
-    func reserve(_ count: Int, isEssential: Bool) -> Bool {
-        guard service.workspace.reserve(count, isEssential: isEssential) else { return false }
-        memory.stageSize.add(count, ordering: .relaxed)
-        return true
-    }
-
-    func release(_ count: Int) {
-        memory.stageSize.subtract(count, ordering: .relaxed)
-        service.workspace.release(count)
-    }
+    func noteReserved(_ count: Int) { memory.stageSize.add(count, ordering: .relaxed) }
 
     func notePending(_ count: Int) { memory.pendingSize.add(count, ordering: .relaxed) }
 
     func makeFile() throws(DocumentError) -> any SpillFile { try service.workspace.makeFile() }
 
-    func offload(_ job: @escaping @Sendable () -> Void) { service.workspace.offload(job) }
+    func cleanUp(_ job: @escaping @Sendable () -> Void) { service.workspace.cleanUp(job) }
 }

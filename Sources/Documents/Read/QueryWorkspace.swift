@@ -8,29 +8,23 @@ internal import Node
 internal import Storage
 internal import Synchronization
 
-/// The node's memory for blocking stages, and their temporary files in `DATA/spill`.
-final class QueryWorkspace: Workspace {
+/// The temporary files of a node's blocking stages, in `DATA/spill`.
+final class QueryWorkspace: Sendable {
     /// The most bytes of one stage.
     let stageMemory: Int
     private let environment: Environment
     private let folder: String
-    private let memory: MemoryBudget
     private let diskLimit: Int
     /// Spilling leaves this much free, so that the node never refuses writes because of a query.
     private let diskReserve: Int
     private let usedDisk: Atomic<Int> = Atomic(0)
-    /// The other reading threads stay free for the blocks that reads wait for.
-    private let threadsMax: Int
-    private let jobs: Mutex<(running: Int, waiting: [@Sendable () -> Void])> = Mutex((0, []))
     private let fileCount: Atomic<Int> = Atomic(0)
 
     /// Removes the files that a crash has left.
     init(_ node: Node, _ settings: DocumentSettings) {
         environment = node.environment
         folder = node.options.dataDirectory + "/spill"
-        memory = node.memory
-        stageMemory = min(settings.stageMemory, memory.limit(of: .stages) / 2)
-        threadsMax = max(node.shards.count, 2)
+        stageMemory = min(settings.stageMemory, node.memory.limit(of: .stages) / 2)
         diskLimit = settings.spillLimit
         diskReserve = node.options.store.diskReserve * 3 / 2
         let files: any FileSystem = environment.fileSystem
@@ -40,32 +34,7 @@ final class QueryWorkspace: Workspace {
 
     var canSpill: Bool { diskLimit > 0 }
 
-    func reserve(_ count: Int, isEssential: Bool) -> Bool {
-        (isEssential || memory.available(for: .stages) - count >= memory.limit(of: .stages) / 4)
-            && memory.reserve(count, for: .stages)
-    }
-
-    func release(_ count: Int) { memory.release(count, for: .stages) }
-
-    func offload(_ job: @escaping @Sendable () -> Void) {
-        let starts: Bool = jobs.withLock { jobs in
-            guard jobs.running < threadsMax else { jobs.waiting.append(job); return false }
-            jobs.running += 1
-            return true
-        }
-        if starts { run(job) }
-    }
-
-    private func run(_ job: @escaping @Sendable () -> Void) {
-        environment.reading.execute { [self] in
-            job()
-            let next: (@Sendable () -> Void)? = jobs.withLock { jobs in
-                if jobs.waiting.isEmpty { jobs.running -= 1 }
-                return jobs.waiting.isEmpty ? nil : jobs.waiting.removeFirst()
-            }
-            if let next { run(next) }
-        }
-    }
+    func cleanUp(_ job: @escaping @Sendable () -> Void) { environment.computing.execute(job) }
 
     func makeFile() throws(DocumentError) -> any SpillFile {
         let path: String = "\(folder)/\(fileCount.add(1, ordering: .relaxed).newValue).run"
@@ -101,7 +70,7 @@ final class QueryWorkspace: Workspace {
 
         deinit {
             // Removing a large file takes a while, and this may be a shard's thread.
-            workspace.offload { [workspace, path, output] in
+            workspace.cleanUp { [workspace, path, output] in
                 output?.close()
                 try? workspace.environment.fileSystem.remove(path)
             }
@@ -113,7 +82,7 @@ final class QueryWorkspace: Workspace {
             guard workspace.usedDisk.add(bytes.count, ordering: .relaxed).newValue <= workspace.diskLimit else {
                 throw DocumentError(
                     .outOfDiskSpace,
-                    "sorts and groups need more than \(workspace.diskLimit) bytes of temporary files on this node; add an index or a "
+                    "blocking stages need more than \(workspace.diskLimit) bytes of temporary files on this node; add an index or a "
                         + "limit, or raise document_spill_limit"
                 )
             }

@@ -56,7 +56,7 @@ enum SummaryOperators {
         ExpressionOperator(kind.parameters) { call in
             let accumulator = SelectionAccumulator(kind, count: try count(call[1], of: call.name), collator: call.collator)
             try add(call.array(call[0], else: 5_788_200), to: accumulator)
-            return accumulator.result()
+            return try accumulator.result()
         }
     }
 

@@ -4,27 +4,25 @@ internal import BSON
 internal import Environment
 
 /// The state of a stage that must see all its input before it gives a result.
+///
+/// Its methods run within `QueryContext.resumable`. One that throws is called again with the same argument, so it must not lose or
+/// repeat work. A collector spills by itself, after `leaveShard`.
 protocol Collector: AnyObject {
-    /// If `Work` stops it, it is called again with the same document.
-    ///
-    /// - Returns: false if the collector is full now, and must `spill`.
-    func add(_ document: Document) throws -> Bool
-    func spill() throws
-    /// After the last document: the next results, possibly none; nil at the end.
-    func nextBatch() throws -> [Document]?
+    func add(_ document: Document) throws
+    /// After the last document: the next result; nil at the end, and from then on.
+    func next() throws -> Document?
 
     /// The bytes in memory.
     var size: Int { get }
-    /// What was spilled; nil if nothing was.
-    var runs: SortedRuns? { get }
+    var spills: SpillCounts { get }
 }
 
 /// Feeds a collector, and then gives its results.
-///
-/// Work on files or on much data runs off the shard.
 final class BlockingStream: DocumentStream {
-    /// A collector with more bytes takes too long to sort on a shard.
-    private static let inlineSizeMax: Int = 1 << 20
+    /// A collector with more bytes takes too long to free on a shard.
+    private static let inlineSizeMax: Int = 2 << 20
+    /// Shorter batches are not worth a trip off the shard.
+    private static let batchCountMin: Int = 256
 
     private var input: (any DocumentStream)?
     private let context: QueryContext
@@ -37,85 +35,73 @@ final class BlockingStream: DocumentStream {
         self.collector = collector
     }
 
+    deinit { discardCollector() }
+
     func next(wanted: Int) async throws(DocumentError) -> [Document]? {
-        guard let collector else { return nil }
-        do {
-            try context.checkDeadline()
-            guard let batch = try await input?.next(wanted: .max) else { return try await results(of: collector) }
-            var rest: ArraySlice<Document> = batch[...]
-            while try await !context.compute({ try Self.add(&rest, to: collector) }) {
-                try await offload { try collector.spill() }
+        var isOver: Bool = true
+        defer { if isOver { discardCollector() } }
+        guard collector != nil else { return nil }
+        if var rest = try await input?.next(wanted: .max)?[...] {
+            try await context.resumable { [collector] in
+                while let document = rest.first {
+                    try charge(document: document)
+                    try collector?.add(document)
+                    rest.removeFirst()
+                    Work.hold(0)
+                }
             }
+            isOver = false
             return []
-        } catch {
-            self.collector = nil
-            throw DocumentError(wrapping: error)
         }
-    }
-
-    /// Returns false if the collector is full.
-    private static func add(_ documents: inout ArraySlice<Document>, to collector: any Collector) throws -> Bool {
-        while let document = documents.first {
-            let held: Int = Work.held
-            try charge(document: document)
-            let hasRoom: Bool = try collector.add(document)
-            Work.hold(held)
-            documents.removeFirst()
-            guard hasRoom else { return false }
-        }
-        return true
-    }
-
-    private func results(of collector: any Collector) async throws -> [Document]? {
         input = nil
-        let isHeavy: Bool = collector.runs != nil || collector.size > Self.inlineSizeMax
-        let batch: [Document]? = isHeavy ? try await offload { try collector.nextBatch() } : try collector.nextBatch()
-        if let runs = collector.runs { spills = runs.counts }
-        if batch == nil { self.collector = nil }
-        return batch
+        var batch: Batch = Batch(wanted: max(wanted, Self.batchCountMin), context)
+        try await context.resumable { [collector] in
+            while !batch.isFull, let result = try collector?.next() {
+                batch.append(result)
+                Work.hold(0)
+                try charge(document: result)
+            }
+        }
+        (spills, isOver) = (collector?.spills, !batch.isFull)
+        return batch.documents.isEmpty ? nil : batch.documents
     }
 
-    private func offload<Output: Sendable>(_ work: @escaping () throws -> Output) async throws -> Output {
-        guard let workspace = context.workspace else { return try work() }
-        // The task is suspended until the work is done, so only one thread uses the collector.
-        nonisolated(unsafe) let work: () throws -> Output = work
-        return try await withUnsafeThrowingContinuation { continuation in
-            workspace.offload { continuation.resume(with: Result { try work() }) }
+    private func discardCollector() {
+        guard let workspace = context.workspace, collector?.size ?? 0 > Self.inlineSizeMax else { return collector = nil }
+        let discarded: Discarded = Discarded(collector.take())
+        workspace.cleanUp { discarded.collector = nil }
+    }
+
+    private final class Discarded: @unchecked Sendable {  // Owner: the job that empties it.
+        var collector: (any Collector)?
+
+        init(_ collector: consuming (any Collector)?) { self.collector = collector }
+    }
+}
+
+/// Call it before waiting for the disk.
+func leaveShard() throws(DocumentError) {
+    if Work.isOnShard, !Work.leaveShard() { throw .stopped }
+}
+
+extension Array {
+    /// A stable sort that `Work` may stop; equal elements keep their order then too.
+    mutating func interruptibleSort(by precedes: (Element, Element) -> Bool) throws {
+        try charge(16 * count)
+        var comparisons: Int = 0
+        try sort { first, second in
+            comparisons += 1
+            if comparisons & 255 == 0 { try charge(256) }
+            return precedes(first, second)
         }
     }
 }
 
-extension QueryContext {
-    /// A blocking stage ends a batch of results at this many bytes.
-    var batchSizeMax: Int { min(memoryMax / 8, 1 << 20) + 1 }
-}
-
-/// Makes results from the output of a sort, without holding all of it.
-protocol SortedConsumer: AnyObject {
-    func take(_ document: Document, results: inout [Document]) throws
-    func finish(results: inout [Document]) throws
-}
-
-/// The results of a `SortedConsumer`.
-final class ConsumingStream: DocumentStream {
-    private let sorted: BlockingStream
-    private var consumer: (any SortedConsumer)?
-    var spills: SpillCounts? { sorted.spills }
-
-    init(_ input: any DocumentStream, _ context: QueryContext, _ sorter: Sorter, _ consumer: some SortedConsumer) {
-        sorted = BlockingStream(input, context, sorter)
-        self.consumer = consumer
-    }
-
-    func next(wanted: Int) async throws(DocumentError) -> [Document]? {
-        guard let consumer else { return nil }
-        let batch: [Document]? = try await sorted.next(wanted: .max)
-        var results: [Document] = []
-        try withDocumentError {
-            for document in batch ?? [] { try consumer.take(document, results: &results) }
-            if batch == nil { try consumer.finish(results: &results) }
-        }
-        if batch == nil { self.consumer = nil }
-        return results
+extension ExpressionNode {
+    /// `evaluate`, for a caller that is about to change its state: throws if `Work` has stopped, even if an operator caught that.
+    func finalValue(in document: Document) throws -> Value? {
+        let value: Value? = try evaluate(document)
+        try charge(4 + ValueLimits.shallowSize(of: value) / 8)
+        return value
     }
 }

@@ -2,6 +2,7 @@
 
 internal import BSON
 internal import Bytes
+internal import Environment
 
 /// The groups of a `$group` that are in memory.
 ///
@@ -28,6 +29,7 @@ final class GroupTable {
     }
 
     private let stage: GroupStage
+    private let collator: (any Collator)?
     private let columns: [Column]
     private let keyPaths: [FieldPath]
     private let idPath: FieldPath = FieldPath([Array("_id".utf8)])
@@ -50,11 +52,12 @@ final class GroupTable {
     private var key: ByteWriter = ByteWriter(capacity: 64)
     private var position: ByteWriter = ByteWriter(capacity: 32)
     private var scratch: [UInt8] = []
-    /// The accumulators before this one already have the document whose `add` was stopped.
-    private var nextColumn: Int = 0
+    /// After an `add` was stopped: its group's key, and the first accumulator that lacks its document.
+    private var stopped: (key: Value, column: Int)?
 
     init(_ stage: GroupStage, isPositioned: Bool) {
         self.stage = stage
+        collator = stage.context.collator
         self.isPositioned = isPositioned
         columns = stage.fields.definitions.map { Column($0, isPositioned: isPositioned) }
         keyPaths = stage.keyParts.compactMap(\.plainPath)
@@ -75,47 +78,68 @@ final class GroupTable {
     /// If `Work` stops it, call it again with the same document.
     func add(_ document: Document) throws {
         defer { extendLifetime(document) }
-        let value: Value? = try encodeKey(of: document)
+        if columns.count > 16 { try charge(columns.count * (4 + document.size / 64)) }
+        // The key is not computed again, since it may be random.
+        let value: Value? = try stopped?.key ?? encodeKey(of: document)
         position.removeAll()
         if isPositioned, !OrderedKey.append(idPath.value(in: document.bytes), to: &position) {
             position.append(OrderedKey.encode(document["_id"] ?? .null))
         }
-        let group: Int = try find { try value ?? stage.key.evaluate(document) ?? .null }
-        for index in nextColumn..<columns.count {
-            let (column, accumulator): (Column, any Accumulator) = (columns[index], accumulators[group * columns.count + index])
-            if let number = column.constant ?? column.path?.value(in: document.bytes),
-                unsafeDowncast(accumulator, to: SumAccumulator.self).summation.add(borrowed: number)
-            {
-                continue
+        let group: Int = try find { try value ?? stage.key.finalValue(in: document) ?? .null }
+        var index: Int = stopped?.column ?? 0
+        do {
+            while index < columns.count {
+                let growth: Int = try add(document, to: accumulators[group * columns.count + index], columns[index])
+                index += 1
+                // The caller counts the table only between documents.
+                if growth > 1024 { try allocate(growth) }
             }
-            nextColumn = index
-            let argument: Value? = try column.argument.evaluate(document)
-            valueBytes -= accumulator.size
-            if column.retention == nil {
-                try accumulator.add(argument)
-            } else {
-                try unsafeDowncast(accumulator, to: PositionedAccumulator.self).add(argument, at: position.view)
-            }
-            valueBytes += accumulator.size
+        } catch {
+            stopped = (keys[group], index)
+            throw error
         }
-        nextColumn = 0
+        stopped = nil
+    }
+
+    /// Returns by how many bytes the accumulator has grown.
+    @inline(__always)
+    private func add(_ document: Document, to accumulator: any Accumulator, _ column: Column) throws -> Int {
+        if let number = column.constant ?? column.path?.value(in: document.bytes),
+            unsafeDowncast(accumulator, to: SumAccumulator.self).summation.add(borrowed: number)
+        {
+            return 0
+        }
+        let argument: Value? = try column.argument.finalValue(in: document)
+        if collator != nil { try charge(ordering: ValueLimits.shallowSize(of: argument), collator: collator) }
+        let before: Int = accumulator.size
+        // Also after a stop, since some accumulators keep what they had added.
+        defer { valueBytes += accumulator.size - before }
+        if column.retention == nil {
+            try accumulator.add(argument)
+        } else {
+            try unsafeDowncast(accumulator, to: PositionedAccumulator.self).add(argument, at: position.view)
+        }
+        return accumulator.size - before
     }
 
     /// Adds the result of another table's `partial`.
     ///
-    /// Unless the table is positioned, partials must come in the order of their input.
+    /// Unless the table is positioned, partials must come in the order of their input. `Work` stops it only before any
+    /// change, or, for accumulators that shards do not run, at the deadline.
     func merge(_ partial: Document) throws {
         var fields: Document.Iterator = partial.makeIterator()
         guard let value = fields.next()?.value, case .binary(_, let first)? = fields.next()?.value else {
             throw DocumentError.malformedPartial
         }
+        if collator != nil { try charge(ordering: partial.size, collator: collator) }
         key.removeAll()
-        append(value)
+        try append(value)
         position.removeAll()
         position.append(first)
         let group: Int = try find { value }
         for accumulator in accumulators[group * columns.count..<(group + 1) * columns.count] {
             guard let state = fields.next()?.value.asArray else { throw DocumentError.malformedPartial }
+            if state.isEmpty { continue }
             valueBytes -= accumulator.size
             try accumulator.merge(state)
             valueBytes += accumulator.size
@@ -123,46 +147,89 @@ final class GroupTable {
     }
 
     /// A group's key, its position and the states of its accumulators, as fields without names.
-    func partial(_ group: Int) throws -> Document {
+    func partial(_ group: Int) throws -> Document { partial(group, states: try accumulators(of: group).map { try $0.state() }) }
+
+    /// The same in small partials, so that merging a large group needs little memory beside the group itself.
+    func forEachPiece(of group: Int, _ body: (Document) throws -> Void) throws {
+        // The key is repeated in each piece.
+        let sizeMax: Int = max(min(stage.context.memoryMax / 16, 64 << 10), 4 * keyBytes(group).count, 64 * columns.count)
+        var states: [[Value]] = Array(repeating: [], count: columns.count)
+        var size: Int = 0
+        for (column, accumulator) in accumulators(of: group).enumerated() {
+            let state: [Value] = try accumulator.state()
+            // A state is a short tuple, or a list of values or of pairs.
+            let step: Int = accumulator.size == 0 ? max(state.count, 1) : 2
+            for start in stride(from: 0, to: state.count, by: step) {
+                if size > sizeMax {
+                    try body(partial(group, states: states))
+                    (states, size) = (Array(repeating: [], count: columns.count), 0)
+                }
+                for value in state[start..<min(start + step, state.count)] {
+                    states[column].append(value)
+                    size += try ValueLimits.size(of: value)
+                }
+            }
+        }
+        try body(partial(group, states: states))
+    }
+
+    private func partial(_ group: Int, states: [[Value]]) -> Document {
         var builder: DocumentBuilder = DocumentBuilder()
         builder.append("", keys[group])
         builder.append("", .binary(subtype: 0, isPositioned ? positions[group] : []))
-        for index in columns.indices { builder.append("", .array(try accumulators[group * columns.count + index].state())) }
+        for state in states { builder.append("", .array(state)) }
         return builder.finish()
     }
 
-    func result(_ group: Int) throws -> Document {
-        try stage.fields.document(key: keys[group], accumulators: accumulators[group * columns.count..<(group + 1) * columns.count])
+    private func accumulators(of group: Int) -> ArraySlice<any Accumulator> {
+        accumulators[group * columns.count..<(group + 1) * columns.count]
+    }
+
+    /// The fields of a group's result, with `key` as its `_id` if that is given.
+    func result(_ group: Int, key: Value? = nil) throws -> DocumentBuilder {
+        try stage.fields.document(key: key ?? keys[group], accumulators: accumulators(of: group))
     }
 
     func keyBytes(_ group: Int) -> ByteView { records.key(group) }
 
     /// The groups in the order of their first documents.
     var inInputOrder: [Int] {
-        guard isPositioned else { return Array(keys.indices) }
-        return keys.indices.sorted { a, b in positions[a].withView { a in positions[b].withView(a.compare) } < 0 }
+        get throws {
+            var groups: [Int] = Array(keys.indices)
+            if isPositioned {
+                try groups.interruptibleSort { a, b in positions[a].withView { positions[b].withView($0.compare) } < 0 }
+            }
+            return groups
+        }
     }
 
-    var inKeyOrder: [Int] { keys.indices.sorted { records.key($0).compare(records.key($1)) < 0 } }
+    var inKeyOrder: [Int] {
+        get throws {
+            var groups: [Int] = Array(keys.indices)
+            try groups.interruptibleSort { records.key($0).compare(records.key($1)) < 0 }
+            return groups
+        }
+    }
 
     /// Fills `key`, and returns the key's value if it had to be computed for that.
     private func encodeKey(of document: Document) throws -> Value? {
         key.removeAll()
         guard !keyPaths.isEmpty else {
-            let value: Value = try stage.key.evaluate(document) ?? .null
-            append(value)
+            let value: Value = try stage.key.finalValue(in: document) ?? .null
+            try append(value)
             return value
         }
         for index in keyPaths.indices {
+            if index >= 4 { try chargeKeyPart(of: document) }
             let part: BorrowedValue = keyPaths[index].value(in: document.bytes)
             switch part {
             case .missing where keyPaths.count > 1: break
-            case .string where stage.context.collator != nil: break
+            case .string where collator != nil: break
             default: if OrderedKey.append(part, to: &key) { continue }
             }
             // In a key of several fields, a missing one differs from null.
-            if let value = try stage.keyParts[index].evaluate(document) ?? (keyPaths.count > 1 ? nil : .null) {
-                append(value)
+            if let value = try stage.keyParts[index].finalValue(in: document) ?? (keyPaths.count > 1 ? nil : .null) {
+                try append(value)
             } else {
                 key.append(0)
             }
@@ -170,9 +237,16 @@ final class GroupTable {
         return nil
     }
 
-    private func append(_ value: Value) {
+    /// A key may name a large field many times.
+    private func chargeKeyPart(of document: Document) throws {
+        try charge(document: document)
+        try ValueLimits.checkTotalSize(key.count)
+        if key.count > Work.held { try allocate(key.count) }
+    }
+
+    private func append(_ value: Value) throws {
         scratch.removeAll(keepingCapacity: true)
-        OrderedKey.append(value, collator: stage.context.collator, to: &scratch)
+        try OrderedKey.meteredAppend(value, collator: collator, to: &scratch)
         key.append(scratch)
     }
 
@@ -199,15 +273,19 @@ final class GroupTable {
     }
 
     private func addGroup(_ value: Value) throws {
+        let valueSize: Int = try ValueLimits.size(of: value)
+        try charge(16 * columns.count + valueSize / 16 + (count * 2 >= slots.count ? slots.count : 0))
+        if columns.count > 16 { try allocate(144 * columns.count) }
+        // Drops those of an attempt that was stopped.
+        accumulators.removeLast(accumulators.count - count * columns.count)
         for column in columns {
-            let accumulator: any Accumulator = try column.definition.make(value)
-            accumulators.append(column.retention.map { PositionedAccumulator($0, accumulator, stage.context) } ?? accumulator)
+            accumulators.append(try column.retention.map { PositionedAccumulator($0, collator) } ?? column.definition.make(value))
         }
         records.append(key: key.view, value: .empty)
         keys.append(value)
         if isPositioned { positions.append(position.array) }
         // The arrays may be twice as large as their content.
-        valueBytes += 2 * (try ValueLimits.size(of: value)) + (isPositioned ? 64 + position.count : 0) + 144 * columns.count
+        valueBytes += 2 * valueSize + (isPositioned ? 64 + position.count : 0) + 144 * columns.count
     }
 
     private func grow() {

@@ -5,17 +5,19 @@ internal import Bytes
 
 /// Runs a `$group`.
 ///
-/// When its table is full, it spills the partial groups in key order, and merges them in the end.
+/// When its table is full, it spills the partial groups in key order, and merges them in the end. A single group that is merged
+/// may exceed the stage's limit, as in MongoDB.
 ///
 /// Groups come in the order of their first documents, or of their keys after a spill.
 final class Grouper: Collector {
     private let table: GroupTable
     private let takesPartials: Bool
-    private let batchSizeMax: Int
-    private let memoryMax: Int
+    private let context: QueryContext
     private let lease: MemoryLease
-    private(set) var runs: SortedRuns?
+    private var runs: SortedRuns?
     private var merge: RunMerge?
+    /// The key of the group that is being merged.
+    private var mergedKey: [UInt8]?
     /// The groups that are still to be given out, if nothing was spilled.
     private var pending: ArraySlice<Int>?
 
@@ -25,64 +27,73 @@ final class Grouper: Collector {
     init(_ stage: GroupStage, takesPartials: Bool) {
         table = GroupTable(stage, isPositioned: takesPartials)
         self.takesPartials = takesPartials
-        batchSizeMax = stage.context.batchSizeMax
-        memoryMax = stage.context.memoryMax
+        context = stage.context
         lease = MemoryLease("$group", stage.context)
     }
 
     var size: Int { table.size }
+    var spills: SpillCounts { runs?.counts ?? SpillCounts() }
 
-    func add(_ document: Document) throws -> Bool {
+    func add(_ document: Document) throws {
+        if !lease.allows(size) {
+            if let workspace = try lease.spillSpace(for: size) {
+                runs = runs ?? SortedRuns(workspace, memory: size, context)
+                try spill()
+            }
+            try lease.hold(size)
+        }
         try takesPartials ? table.merge(document) : table.add(document)
-        return lease.allows(size)
     }
 
-    func spill() throws {
-        let runs: SortedRuns = try self.runs ?? SortedRuns(lease.spillSpace(for: size), memory: size)
-        self.runs = runs
-        try runs.write { writer in
-            for group in table.inKeyOrder {
-                let partial: Document = try table.partial(group)
-                try writer.add(key: table.keyBytes(group), value: partial.bytes)
-                extendLifetime(partial)
+    private func spill() throws {
+        try leaveShard()
+        try runs?.write { writer in
+            for group in try table.inKeyOrder {
+                try table.forEachPiece(of: group) { piece in
+                    try writer.add(key: table.keyBytes(group), value: piece.bytes)
+                    extendLifetime(piece)
+                }
             }
         }
         table.removeAll()
         lease.release()
     }
 
-    func nextBatch() throws -> [Document]? {
-        if let runs, merge == nil {
-            if table.count > 0 { try spill() }
-            merge = try runs.prepare()
-            guard merge != nil else { return [] }
-            _ = lease.allows(runs.mergeSize)
-        } else if runs == nil, pending == nil {
-            pending = table.inInputOrder[...]
+    func next() throws -> Document? {
+        if let runs {
+            try leaveShard()
+            if merge == nil {
+                if table.count > 0 { try spill() }
+                merge = try runs.merge()
+            }
+            return try merge.flatMap(mergeNextGroup)
         }
-        var (batch, size): ([Document], Int) = ([], 0)
-        while size < batchSizeMax, let result = try merge.map(mergeNextGroup) ?? pending?.popFirst().map(table.result) {
-            batch.append(result)
-            size += result.size + 64
+        if pending == nil {
+            // The last document may have filled the table.
+            if !lease.allows(size) { _ = try lease.spillSpace(for: size) }
+            try lease.hold(size)
+            pending = try table.inInputOrder[...]
         }
-        return batch.isEmpty ? nil : batch
+        guard let group = pending?.first else { return nil }
+        let result: Document = try ValueLimits.checked(table.result(group).finish())
+        pending?.removeFirst()
+        return result
     }
 
     private func mergeNextGroup(_ merge: RunMerge) throws -> Document? {
-        guard let key = merge.current?.key.array else { return nil }
-        defer { table.removeAll() }
+        guard let key = mergedKey ?? merge.current?.key.array else { return nil }
+        mergedKey = key
         while let record = merge.current, key.withView(record.key.equals) {
+            try charge(16 + record.value.count / 16)
+            try lease.hold(size + record.value.count)
             try table.merge(Document(borrowing: record.value))
-            guard size <= memoryMax else {
-                throw DocumentError(
-                    .exceededMemoryLimit,
-                    "a single group of $group needs more than \(memoryMax) bytes (document_stage_memory) and cannot spill; "
-                        + "collect fewer or smaller values in it"
-                )
-            }
-            try lease.require(size)
             try merge.advance()
         }
-        return try table.result(0)
+        let result: DocumentBuilder = try table.result(0)
+        // Finishing copies the result, into the memory that the table gives up.
+        table.removeAll()
+        mergedKey = nil
+        defer { lease.release() }
+        return try ValueLimits.checked(result.finish())
     }
 }

@@ -49,7 +49,10 @@ final class RecordBuffer {
     }
 
     /// Sorts by key; equal keys keep their order.
-    func sort() { entries.sort { $0.word == $1.word ? $0.key.compare($1.key) < 0 : $0.word < $1.word } }
+    func sort() throws {
+        try charge(chunkBytes / 64)
+        try entries.interruptibleSort { $0.word == $1.word ? $0.key.compare($1.key) < 0 : $0.word < $1.word }
+    }
 
     /// A copy of the first records.
     func prefix(_ count: Int) -> RecordBuffer {

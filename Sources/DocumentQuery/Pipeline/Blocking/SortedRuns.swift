@@ -8,25 +8,24 @@ internal import Bytes
 /// Records with equal keys come in the order of their runs. All calls may wait for the disk.
 final class SortedRuns {
     private static let fanInMax: Int = 128
-    /// `prepare` copies about this many bytes in one call.
-    private static let stepSize: Int = 8 << 20
 
     private let workspace: any Workspace
     private let memory: Int
     private var runs: [SpillRun] = []
-    /// A merge of some runs into one, which takes their place.
-    private var pass: (merge: RunMerge, writer: RunWriter, replaced: Range<Int>)?
+    /// For the blocks that a merge reads.
+    private let lease: MemoryLease
     private var passStart: Int = 0
     private(set) var counts: SpillCounts = SpillCounts()
 
-    /// - Parameter memory: the bytes that a merge may hold.
-    init(_ workspace: any Workspace, memory: Int) {
+    /// - Parameters:
+    ///   - workspace: has the files.
+    ///   - memory: the bytes that a merge should hold at most.
+    ///   - context: has the budget.
+    init(_ workspace: any Workspace, memory: Int, _ context: QueryContext) {
         self.workspace = workspace
         self.memory = memory
+        lease = MemoryLease("merging temporary files", context)
     }
-
-    /// About the bytes that the last merge holds.
-    var mergeSize: Int { min(runs.reduce(0) { $0 + $1.largestBlock }, memory) }
 
     /// Adds a run; `body` writes its records in ascending order.
     func write(_ body: (RunWriter) throws -> Void) throws {
@@ -37,35 +36,31 @@ final class SortedRuns {
         counts.bytes += runs[runs.count - 1].size
     }
 
-    /// The merge of all runs; nil if there are too many to read at once.
+    /// The merge of all runs.
     ///
-    /// Each call then merges a little, so call it again.
-    func prepare() throws -> RunMerge? {
-        if pass == nil {
+    /// If there are too many to read at once, it first merges some of them into longer ones.
+    func merge() throws -> RunMerge {
+        while true {
             let fanIn: Int = min(max(memory * 3 / 4 / max(runs.map(\.largestBlock).max() ?? 1, 1), 2), Self.fanInMax)
-            guard runs.count > fanIn else { return try RunMerge(runs) }
+            guard runs.count > fanIn else { return try open(runs.indices) }
             let count: Int = min(fanIn, runs.count - fanIn + 1)
             if passStart + count > runs.count { passStart = 0 }
-            pass = (try RunMerge(Array(runs[passStart..<passStart + count])), try makeWriter(), passStart..<passStart + count)
+            let (merge, writer): (RunMerge, RunWriter) = try (open(passStart..<passStart + count), makeWriter())
+            while let record = merge.current {
+                try writer.add(key: record.key, value: record.value)
+                try merge.advance()
+            }
+            runs.replaceSubrange(passStart..<passStart + count, with: [try writer.finish()])
             passStart += 1
         }
-        guard let (merge, writer, replaced) = pass else { return nil }
-        var size: Int = 0
-        while size < Self.stepSize, let record = merge.current {
-            try writer.add(key: record.key, value: record.value)
-            size += record.key.count + record.value.count
-            try merge.advance()
-        }
-        if merge.current == nil {
-            runs.replaceSubrange(replaced, with: [try writer.finish()])
-            pass = nil
-        }
-        return nil
     }
 
-    private func makeWriter() throws -> RunWriter {
-        RunWriter(try workspace.makeFile(), blockSize: min(max(memory / 32, 1024), 64 << 10))
+    private func open(_ range: Range<Int>) throws -> RunMerge {
+        try lease.hold(runs[range].reduce(0) { $0 + $1.largestBlock })
+        return try RunMerge(Array(runs[range]))
     }
+
+    private func makeWriter() throws -> RunWriter { RunWriter(try workspace.makeFile(), memory: memory) }
 }
 
 /// A file of sorted records.
@@ -79,6 +74,20 @@ struct SpillRun {
     let file: any SpillFile
     var size: Int = 0
     var largestBlock: Int = 0
+
+    /// Replaces the content of `block` by the records of the block at `offset`, and returns the offset of the next one.
+    func readBlock(at offset: Int, into block: inout ByteWriter) throws -> Int {
+        block.removeAll()
+        try file.read(at: offset, count: Self.headerSize, into: &block)
+        let length: Int = Int(block.view.loadLittleEndian(0, as: UInt32.self))
+        let checksum: UInt64 = block.view.loadLittleEndian(4, as: UInt64.self)
+        block.removeAll()
+        if length < largestBlock { try file.read(at: offset + Self.headerSize, count: length, into: &block) }
+        guard Checksum.xxh3(block.view) == checksum else {
+            throw DocumentError(.internalError, "a temporary file of the query is damaged; check the disk")
+        }
+        return offset + Self.headerSize + length
+    }
 }
 
 final class RunWriter {
@@ -86,13 +95,18 @@ final class RunWriter {
     private let blockSize: Int
     private var block: ByteWriter
 
-    init(_ file: any SpillFile, blockSize: Int) {
+    /// Where the block of the next record begins.
+    var blockOffset: Int { run.size }
+
+    /// Its blocks are a small part of `memory`.
+    init(_ file: any SpillFile, memory: Int) {
         run = SpillRun(file: file)
-        self.blockSize = blockSize
+        blockSize = min(max(memory / 32, 1024), 64 << 10)
         block = ByteWriter(capacity: blockSize + 1024)
     }
 
     func add(key: ByteView, value: ByteView) throws {
+        try charge(8 + (key.count + value.count) / 16)
         if block.count == 0 {
             block.appendLittleEndian(UInt32(0))
             block.appendLittleEndian(UInt64(0))
@@ -102,7 +116,7 @@ final class RunWriter {
         if block.count >= blockSize { try flush() }
     }
 
-    fileprivate func finish() throws -> SpillRun {
+    func finish() throws -> SpillRun {
         if block.count > 0 { try flush() }
         try run.file.finishWriting()
         return run
@@ -139,26 +153,13 @@ final class RunMerge {
         func advance() throws -> Bool {
             if rest.isEmpty {
                 guard offset < run.size else { return false }
-                try readBlock()
+                offset = try run.readBlock(at: offset, into: &block)
+                rest = block.view
             }
             var reader: ByteReader = ByteReader(rest)
             (key, value) = (try reader.readLengthPrefixed(), try reader.readLengthPrefixed())
             rest = rest.dropFirst(reader.offset)
             return true
-        }
-
-        private func readBlock() throws {
-            block.removeAll()
-            try run.file.read(at: offset, count: SpillRun.headerSize, into: &block)
-            let length: Int = Int(block.view.loadLittleEndian(0, as: UInt32.self))
-            let checksum: UInt64 = block.view.loadLittleEndian(4, as: UInt64.self)
-            block.removeAll()
-            if length < run.largestBlock { try run.file.read(at: offset + SpillRun.headerSize, count: length, into: &block) }
-            guard Checksum.xxh3(block.view) == checksum else {
-                throw DocumentError(.internalError, "a temporary file of the query is damaged; check the disk")
-            }
-            rest = block.view
-            offset += SpillRun.headerSize + length
         }
     }
 

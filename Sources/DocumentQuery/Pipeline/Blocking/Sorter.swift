@@ -8,14 +8,17 @@ internal import Bytes
 /// Equal keys keep their order.
 final class Sorter: Collector {
     private let limit: Int
-    private let batchSizeMax: Int
+    private let context: QueryContext
     private let key: (Document) throws -> [UInt8]
     private let lease: MemoryLease
     private var buffer: RecordBuffer = RecordBuffer()
     /// No key from this one on can be among the first `limit`.
     private var bound: [UInt8]?
-    private(set) var runs: SortedRuns?
+    private var runs: SortedRuns?
     private var merge: RunMerge?
+    private var isSorted: Bool = false
+    /// The document at `position`, once it is read.
+    private var head: Document?
     /// How many documents were added, and how many were given out.
     private(set) var count: Int = 0
     private var position: Int = 0
@@ -27,64 +30,80 @@ final class Sorter: Collector {
     ///   - key: bytes that sort as a document does.
     init(_ name: String = "the sort", limit: Int?, context: QueryContext, key: @escaping (Document) throws -> [UInt8]) {
         self.limit = limit ?? .max
-        batchSizeMax = context.batchSizeMax
+        self.context = context
         lease = MemoryLease(name, context)
         self.key = key
     }
 
     var size: Int { buffer.size }
+    var spills: SpillCounts { runs?.counts ?? SpillCounts() }
 
-    func add(_ document: Document) throws -> Bool {
+    func add(_ document: Document) throws {
+        // Trimming at twice the limit costs O(log limit) for each document.
+        if buffer.count > 0, buffer.count / 2 >= limit { try trim() }
         let key: [UInt8] = try key(document)
-        count += 1
-        key.withView { key in
-            if bound?.withView({ key.compare($0) < 0 }) ?? true { buffer.append(key: key, value: document.bytes) }
+        try charge(key.count / 8)
+        if bound?.withView({ bound in key.withView { $0.compare(bound) < 0 } }) ?? true {
+            try makeRoom(for: key.count + document.size)
+            key.withView { buffer.append(key: $0, value: document.bytes) }
         }
         extendLifetime(document)
-        // Trimming at twice the limit costs O(log limit) for each document.
-        if buffer.count / 2 >= limit { trim() }
-        if lease.allows(size) { return true }
-        guard buffer.count > limit, buffer.count - limit > limit / 8 else { return false }
-        trim()
-        return lease.allows(size)
+        count += 1
     }
 
-    private func trim() {
-        buffer.sort()
+    private func makeRoom(for added: Int) throws {
+        if lease.allows(size + added) { return }
+        if buffer.count > limit, buffer.count - limit > limit / 8 {
+            try trim()
+            if lease.allows(size + added) { return }
+        }
+        if let workspace = try lease.spillSpace(for: size + added), buffer.count > 0 {
+            runs = runs ?? SortedRuns(workspace, memory: size + added, context)
+            try spill()
+        }
+        try lease.hold(size + added)
+    }
+
+    private func trim() throws {
+        try buffer.sort()
+        try allocate(size / buffer.count * limit)
         buffer = buffer.prefix(limit)
         if limit > 0 { bound = buffer.key(limit - 1).array }
     }
 
-    func spill() throws {
-        let runs: SortedRuns = try self.runs ?? SortedRuns(lease.spillSpace(for: size), memory: size)
-        self.runs = runs
-        buffer.sort()
-        try runs.write { writer in
+    private func spill() throws {
+        try leaveShard()
+        try buffer.sort()
+        try runs?.write { writer in
             for index in 0..<min(buffer.count, limit) { try writer.add(key: buffer.key(index), value: buffer.value(index)) }
         }
         buffer = RecordBuffer()
         lease.release()
     }
 
-    func nextBatch() throws -> [Document]? {
-        let end: Int = min(count, limit)
-        guard position < end else { return nil }
-        if let runs, merge == nil {
-            if buffer.count > 0 { try spill() }
-            merge = try runs.prepare()
-            guard merge != nil else { return [] }
-            _ = lease.allows(runs.mergeSize)
-        } else if position == 0 {
-            buffer.sort()
-        }
-        var (batch, size): ([Document], Int) = ([], 0)
-        while position < end, size < batchSizeMax {
-            let bytes: ByteView = merge?.current?.value ?? buffer.value(position)
-            batch.append(Document(trusted: bytes))
-            size += bytes.count + 64
-            position += 1
-            try merge?.advance()
-        }
-        return batch
+    func next() throws -> Document? {
+        guard let document = try peek() else { return nil }
+        advance()
+        return document
     }
+
+    /// The next result, which stays the next until `advance`.
+    func peek() throws -> Document? {
+        guard head == nil, position < min(count, limit) else { return head }
+        if let runs {
+            try leaveShard()
+            if buffer.count > 0 { try spill() }
+            if merge == nil { merge = try runs.merge() }
+        } else if !isSorted {
+            try buffer.sort()
+            isSorted = true
+        }
+        let bytes: ByteView = merge?.current?.value ?? buffer.value(position)
+        try charge(8 + bytes.count / 32)
+        head = Document(trusted: bytes)
+        try merge?.advance()
+        return head
+    }
+
+    func advance() { (head, position) = (nil, position + 1) }
 }

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import BSON
+internal import Environment
 
 /// `$graphLookup`: a breadth-first search in another collection, with one query for each level.
 struct GraphLookupStage: Stage {
@@ -16,6 +17,7 @@ struct GraphLookupStage: Stage {
     private let collection: String
     private let output: ExpressionPath
     private let start: ExpressionNode
+    private let startSource: Value
     private let source: ExpressionPath
     private let target: ExpressionPath
     private let depthPath: ExpressionPath?
@@ -38,7 +40,8 @@ struct GraphLookupStage: Stage {
             throw DocumentError(40105, "$graphLookup needs field names in as, connectFromField and connectToField, got \"\"")
         }
         (output, source, target, depthPath) = try (path(given[1]), path(given[3]), path(given[4]), given[5].map(path))
-        start = try ExpressionParser(context).parse(given[2] ?? .null)
+        startSource = given[2] ?? .null
+        start = try ExpressionParser(context).parse(startSource)
         let depth = given[6] ?? .int64(.max)
         guard let depthMax = depth.asExactInt64, depthMax >= 0 else {
             let code: ErrorCode = !depth.isNumber ? 40100 : depth.asClampedInt64 ?? 0 < 0 ? 40101 : 40102
@@ -51,36 +54,78 @@ struct GraphLookupStage: Stage {
         (self.depthMax, self.restriction, self.context) = (depthMax, restriction, context)
     }
 
+    func addFieldsRead(to use: inout FieldUse) { use.add(expressionsIn: startSource) }
+
     func stream(over input: any DocumentStream, access: any CollectionAccess) -> any DocumentStream {
-        AsyncMapStream(input, context) { document, _ in
-            try ValueLimits.checked(output.setting(try await search(from: start.evaluate(document), access), in: document))
-        }
+        AsyncMapStream(input, context) { document, _ in try await Search(self).run(from: document, access) }
     }
 
-    private func search(from first: Value?, _ access: any CollectionAccess) async throws -> Value {
-        var asked = ValueSet(first.map { $0.asArray ?? [$0] } ?? [], collator: context.collator)
-        var visited = ValueSet(collator: nil)
-        var found = BoundedArray()
-        let lease = MemoryLease("$graphLookup", context)
-        var (level, depth) = (asked.values, Int64(0))
-        while !level.isEmpty, depth <= depthMax {
-            try context.checkDeadline()
-            let filter: Document = ["$and": [.document(JoinTable.condition(target, in: level)), .document(restriction)]]
-            let stream = try await access.find(in: collection, filter: Filter(filter, context: context))
-            level = []
-            while let batch = try await stream.next(wanted: .max) {
-                for document in batch {
-                    // Unlike in a filter, null does not match a missing field.
-                    var hasTarget = false
-                    target.forEachValue(in: document, includingArrays: true) { _ in hasTarget = true }
-                    guard hasTarget, visited.insert(document["_id"] ?? .document(document)).isNew else { continue }
-                    try found.append(.document(depthPath?.setting(.int64(depth), in: document) ?? document))
-                    source.forEachValue(in: document) { if asked.insert($0).isNew { level.append($0) } }
-                }
-                try lease.require(found.size + 96 * (asked.values.count + visited.values.count))
-            }
-            depth += 1
+    /// The search for one document.
+    private final class Search {
+        private let stage: GraphLookupStage
+        private let lease: MemoryLease
+        /// The values to search for, level after level.
+        private var asked: ValueSet
+        private var visited = ValueSet(collator: nil)
+        private var found: [Value] = []
+        /// The bytes of `found`, and of everything.
+        private var (foundSize, size) = (0, 0)
+
+        init(_ stage: GraphLookupStage) {
+            self.stage = stage
+            lease = MemoryLease("$graphLookup", stage.context)
+            asked = ValueSet(collator: stage.context.collator)
         }
-        return found.value
+
+        func run(from document: Document, _ access: any CollectionAccess) async throws -> Document {
+            let context = stage.context
+            let first = try await context.compute { try step(on: document) { try stage.start.evaluate(document) } }
+            try await context.resumable { try ask(for: first.map { $0.asArray ?? [$0] } ?? []) }
+            var (levelStart, depth) = (0, Int64(0))
+            while levelStart < asked.values.count, depth <= stage.depthMax {
+                let filter = try await context.compute {
+                    let condition = JoinTable.condition(stage.target, in: Array(asked.values[levelStart...]))
+                    return try Filter(["$and": [.document(condition), .document(stage.restriction)]], context: context)
+                }
+                levelStart = asked.values.count
+                let stream = try await access.find(in: stage.collection, filter: filter)
+                while var rest = try await stream.next(wanted: .max)?[...] {
+                    try await context.resumable {
+                        while let next = rest.first {
+                            try visit(next, depth: depth)
+                            rest.removeFirst()
+                            Work.hold(0)
+                        }
+                    }
+                }
+                depth += 1
+            }
+            return try await context.compute { try stage.output.setting(found, size: foundSize, in: document) }
+        }
+
+        /// It may be repeated, since the document counts as visited only in the end.
+        private func visit(_ document: Document, depth: Int64) throws {
+            try charge(document: document)
+            let id = document["_id"] ?? .document(document)
+            // Unlike in a filter, null does not match a missing field.
+            guard !visited.contains(id), try !stage.target.values(in: document, includingArrays: true, collator: nil).isEmpty else {
+                return
+            }
+            try ask(for: stage.source.values(in: document, collator: stage.context.collator))
+            let added = document.footprint + 96 + (try 2 * ValueLimits.size(of: id))
+            try lease.require(size + added)
+            visited.insert(id.detached)
+            found.append(.document(stage.depthPath?.setting(.int64(depth), in: document) ?? document))
+            (foundSize, size) = (foundSize + document.size, size + added)
+        }
+
+        private func ask(for values: [Value]) throws {
+            for value in values where try !asked.meteredContains(value) {
+                let added = JoinTable.keyOverhead + (try 2 * ValueLimits.size(of: value))
+                try lease.require(size + added)
+                asked.insert(value.detached)
+                size += added
+            }
+        }
     }
 }

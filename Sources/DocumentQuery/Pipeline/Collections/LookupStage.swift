@@ -22,6 +22,10 @@ struct LookupStage: Stage {
     let join: Join?
     let variables: [(name: String, value: ExpressionNode)]
     let context: QueryContext
+    /// The `$unwind` of `output` that follows, so that the array need not be built.
+    var unwind: UnwindStage?
+    /// The stage's `localField` and `let`.
+    private let inputs: (field: String?, definitions: Document?)
     private let stages: [Value]
     /// The pipeline with null for its variables.
     private let unbound: Pipeline
@@ -69,17 +73,17 @@ struct LookupStage: Stage {
         unbound = try Pipeline(stages: stages, context: inner)
         self.variables = variables
         self.context = context
+        inputs = (local, definitions)
         if let local, let foreign {
-            join = Self.join(local: try ExpressionPath(local), foreign: try ExpressionPath(foreign))
+            join = Self.join(local: try ExpressionPath(local), foreign: try ExpressionPath(foreign), collator: context.collator)
         } else {
             join = stages.first?.asDocument?["$match"]?.asDocument?["$expr"].flatMap { Self.join(in: $0, variables) }
         }
     }
 
-    private static func join(local: ExpressionPath, foreign: ExpressionPath) -> Join {
+    private static func join(local: ExpressionPath, foreign: ExpressionPath, collator: (any Collator)?) -> Join {
         Join(foreign: foreign) { document in
-            var values: [Value] = []
-            local.forEachValue(in: document) { values.append($0.isNullish ? .null : $0) }
+            let values = try local.values(in: document, collator: collator).map { $0.isNullish ? .null : $0 }
             return values.isEmpty ? [.null] : values
         }
     }
@@ -111,83 +115,14 @@ struct LookupStage: Stage {
         return try Pipeline(stages: stages, context: inner)
     }
 
+    func addFieldsRead(to use: inout FieldUse) {
+        if let field = inputs.field { use.add(path: field.utf8) }
+        if let definitions = inputs.definitions { use.add(expressionsIn: .document(definitions)) }
+    }
+
     func stream(over input: any DocumentStream, access: any CollectionAccess) -> any DocumentStream {
         let lookup = Lookup(self, access)
+        if let unwind { return UnwoundLookupStream(input, lookup, unwind, context) }
         return AsyncMapStream(input, context) { try await lookup.apply(to: $0, upcoming: $1) }
-    }
-}
-
-/// One run of `$lookup`.
-///
-/// It queries the other collection once for many input documents, and remembers results.
-private final class Lookup {
-    private static let keyCountMax = 2000
-    private static let cacheSizeMax = 16 << 20
-
-    private let stage: LookupStage
-    private let access: any CollectionAccess
-    private var table: JoinTable?
-    /// How many keys a query asks for.
-    ///
-    /// It shrinks when their documents do not fit in memory.
-    private var keyCount = Lookup.keyCountMax
-    /// Results of the pipeline, by the encoded values that they depend on.
-    private var cache: [[UInt8]: [Value]] = [:]
-    private var cacheSize = 0
-    /// For the cache and the results of the current document.
-    private let lease: MemoryLease
-
-    init(_ stage: LookupStage, _ access: any CollectionAccess) {
-        self.stage = stage
-        self.access = access
-        lease = MemoryLease("$lookup", stage.context, limit: ValueLimits.sizeMax)
-    }
-
-    func apply(to document: Document, upcoming: ArraySlice<Document>) async throws -> Document {
-        let (variables, keys) = try (stage.variables.map { try $0.value.evaluate(document) }, stage.join?.values(document))
-        let inputs = (variables + [keys.map(Value.array)]).map { value -> Value in .array(value.map { [$0] } ?? []) }
-        let cacheKey = (["": .array(inputs)] as Document).array
-        var results = cache[cacheKey] ?? []
-        if cache[cacheKey] == nil {
-            let stream = try await open(stage.pipeline(with: variables), keys: keys, upcoming: upcoming)
-            var size = cacheKey.count
-            while let batch = try await stream.next(wanted: .max) {
-                results += batch.map(Value.document)
-                size = batch.reduce(size) { $0 + $1.size }
-                guard size <= ValueLimits.sizeMax else {
-                    throw DocumentError(4568, "$lookup matches more than \(ValueLimits.sizeMax >> 20) MiB for one document")
-                }
-                if cacheSize + size > Self.cacheSizeMax || !lease.allows(cacheSize + size) { (cache, cacheSize) = ([:], 0) }
-                try lease.require(size)
-            }
-            if cacheSize + size > Self.cacheSizeMax { (cache, cacheSize) = ([:], 0) }
-            cache[cacheKey] = results
-            cacheSize += size
-        }
-        return try ValueLimits.checked(stage.output.setting(.array(results), in: document))
-    }
-
-    private func open(_ pipeline: Pipeline, keys: [Value]?, upcoming: ArraySlice<Document>) async throws -> any DocumentStream {
-        guard let keys, let join = stage.join else { return try await pipeline.stream(in: stage.collection, access: access) }
-        let filter = { try Filter(JoinTable.condition(join.foreign, in: keys), context: self.stage.context) }
-        if let source = try pipeline.ownInput(of: stage.collection, access: access) {
-            let filter = try filter()
-            let matching = FlatMapStream(source, stage.context) { OptionalDocument(try filter.matches($0) ? $0 : nil) }
-            return pipeline.stream(from: 0, over: matching, access: access)
-        }
-        let collection = stage.collection ?? ""
-        while keyCount > 0 {
-            if let found = table?.documents(for: keys) { return pipeline.stream(from: 0, over: ArrayStream(found), access: access) }
-            var wanted = ValueSet(keys + (table.take()?.keysToKeep ?? []), collator: stage.context.collator)
-            var size = 0
-            for document in upcoming.prefix(keyCount) where size < Document.sizeMax / 4 {
-                for key in (try? join.values(document)) ?? [] where wanted.insert(key).isNew {
-                    size += try ValueLimits.size(of: key)
-                }
-            }
-            table = try await JoinTable(wanted, at: join.foreign, in: collection, access, stage.context)
-            if table == nil { keyCount /= 16 }
-        }
-        return pipeline.stream(from: 0, over: try await access.find(in: collection, filter: filter()), access: access)
     }
 }

@@ -81,7 +81,8 @@ struct MergeStage: Stage {
             let database = target.database ?? access.database
             let allowsNull = try await checkUniqueIndex(in: database, access)
             try await OutputCollection.forEachBatch(of: input, context) { batch in
-                try await write(batch, filters: batch.map { try filter(for: $0, allowsNull: allowsNull) }, in: database, access)
+                let filters = try await context.compactMap(batch) { Document??.some(try filter(for: $0, allowsNull: allowsNull)) }
+                try await write(batch, filters: filters, in: database, access)
             }
             return ArrayStream([])
         }
@@ -103,7 +104,7 @@ struct MergeStage: Stage {
         if document.field("_id") == nil, keyPaths.contains(where: { $0.parts == ["_id"] }) { return nil }
         return Document(
             try keyPaths.map { path -> (String, Value) in
-                let value = path.value(in: document)
+                let value = try ExpressionNode.field(path).evaluate(document)
                 guard value?.type != .array, allowsNull || value.nonNull != nil else {
                     throw DocumentError(
                         value?.type == .array ? 51185 : 51132,
@@ -132,19 +133,34 @@ struct MergeStage: Stage {
             // A duplicate that then matches nothing is one in another unique index.
             (indexes, unmatched) = (errors.map(\.index), errors.first?.error)
         }
-        let statements = try indexes.compactMap { index in try filters[index].map { try statement(batch[index], filter: $0) } }
-        var matched = 0
-        if !statements.isEmpty {
-            let reply = try await access.run(["update": .string(target.name), "updates": .array(statements)], in: database)
+        var (rest, matched) = (indexes[...], 0)
+        while !rest.isEmpty {
+            // Each statement repeats the update and the variables, so it may be much larger than its document.
+            var statements = Batch(wanted: .max, context)
+            try await context.compute {
+                while !statements.isFull, let index = rest.first {
+                    if let filter = filters[index] {
+                        statements.append(try step(on: batch[index]) { try statement(batch[index], filter: filter) })
+                    }
+                    rest.removeFirst()
+                }
+            }
+            guard !statements.documents.isEmpty else { break }
+            let updates = Value.array(statements.documents.map(Value.document))
+            let reply = try await access.run(["update": .string(target.name), "updates": updates], in: database)
             if let first = OutputCollection.errors(in: reply).first { throw first.error }
-            matched = reply["n"].asExactInt32 ?? 0
+            matched += reply["n"].asExactInt32 ?? 0
         }
         if let unmatched, matched < indexes.count { throw unmatched }
     }
 
-    private func statement(_ document: Document, filter: Document) throws -> Value {
+    private func statement(_ document: Document, filter: Document) throws -> Document {
         var constants = context.variables
         for variable in variables { constants[variable.name] = try variable.value.evaluate(document) ?? .null }
+        let size = try (Array(constants.values) + (update ?? [])).reduce(filter.size) { try $0 + ValueLimits.size(of: $1) }
+        try ValueLimits.checkTotalSize(size)
+        try charge(64 + size / 8)
+        try allocate(3 * size)
         return [
             "q": .document(filter), "u": .array(update ?? []),
             "c": .document(Document(constants.sorted { $0.key < $1.key }.map { ($0, $1) })),

@@ -106,16 +106,17 @@ struct OutputCollection: Sendable {
         _ context: QueryContext,
         _ write: ([Document]) async throws -> Void
     ) async throws {
-        while var rest = try await input.next(wanted: .max)?[...] {
-            while !rest.isEmpty {
+        let input = BufferedInput(input, context)
+        while try await input.read(wanted: .max) {
+            while !input.pending.isEmpty {
                 try context.checkDeadline()
                 var size = 0
-                let batch = rest.prefix(1000).prefix { document in
+                let batch = input.pending.prefix(1000).prefix { document in
                     defer { size += document.size }
                     return size < Document.sizeMax / 4
                 }
                 try await write(Array(batch))
-                rest = rest.dropFirst(batch.count)
+                input.pending.removeFirst(batch.count)
             }
         }
     }

@@ -20,7 +20,7 @@ struct SourceStage: Sendable {
     private static func documents(_ operand: Value, _ context: QueryContext) throws -> SourceStage {
         let node = try ExpressionParser(context).parse(operand)
         return SourceStage(needsCollection: false) { _, _ in
-            let value = try node.evaluate(Document())
+            let value = try await context.compute { try node.evaluate(Document()) }
             guard let elements = value?.asArray else {
                 throw DocumentError(5_858_203, "$documents", needs: "an array", got: value)
             }

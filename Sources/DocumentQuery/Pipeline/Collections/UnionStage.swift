@@ -19,6 +19,8 @@ struct UnionStage: Stage {
         pipeline = try Pipeline(stages: stages, context: context)
     }
 
+    func addFieldsRead(to _: inout FieldUse) {}
+
     func stream(over input: any DocumentStream, access: any CollectionAccess) -> any DocumentStream {
         Concatenation(input, DeferredStream { try await pipeline.stream(in: collection, access: access) })
     }

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import BSON
+internal import Environment
 internal import Glibc
 
 /// `$bucket`: a `$group` by the range that a value lies in, and a sort.
@@ -30,13 +31,14 @@ enum BucketStage {
         }
         let key = try parser.call("$bucket", [input]) { call in
             let value = try call[0]
+            try charge(ordering: 8 * ValueLimits.shallowSize(of: value), collator: context.collator)
             guard let key = index(value ?? .undefined).map({ boundaries[$0] }) ?? fallback else {
                 throw call.error(7_158_303, "a default, or values within the boundaries", got: value)
             }
             return key
         }
         return [
-            GroupStage(key: key, fields: try output(given[3], context, else: 40196), context: context),
+            GroupStage(key: key, fields: try output(given[3], context, else: 40196), context: context, origin: operand),
             try SortStage(["_id": 1], context),
         ]
     }
@@ -50,6 +52,7 @@ enum BucketStage {
         guard values.count == elements.count else { throw invalid(40191) }
         guard values.count >= 2 else { throw invalid(40192) }
         for (lower, upper) in zip(values, values.dropFirst()) {
+            try charge(ordering: 64 + 2 * ValueLimits.shallowSize(of: upper), collator: parser.context.collator)
             guard lower.type.rank == upper.type.rank else { throw invalid(40193) }
             guard lower.compare(upper, collator: parser.context.collator) < 0 else { throw invalid(40194) }
         }
@@ -73,6 +76,7 @@ enum BucketStage {
 
 /// `$bucketAuto`: groups sorted values into ranges of about equal counts.
 struct BucketAutoStage: Stage {
+    private let operand: Value
     private let input: ExpressionNode
     private let count: Int
     private let fields: AccumulatedFields
@@ -95,18 +99,20 @@ struct BucketAutoStage: Stage {
         self.count = count
         fields = try BucketStage.output(given[2]?.asDocument?.isEmpty == true ? nil : given[2], context, else: 40244)
         granularity = try given[3].map(Granularity.init)
-        self.context = context
+        (self.operand, self.context) = (operand, context)
+    }
+
+    func addFieldsRead(to use: inout FieldUse) {
+        use = .nothing
+        use.add(expressionsIn: operand)
     }
 
     func stream(over source: any DocumentStream, access: any CollectionAccess) -> any DocumentStream {
-        let sorter = Sorter("$bucketAuto", limit: nil, context: context) {
-            OrderedKey.encode(try key(of: $0), collator: context.collator)
-        }
-        return ConsumingStream(source, context, sorter, Buckets(self, sorter))
+        BlockingStream(source, context, Buckets(self))
     }
 
     private func key(of document: Document) throws -> Value {
-        let value = try input.evaluate(document) ?? .null
+        let value = try input.finalValue(in: document) ?? .null
         guard granularity != nil else { return value }
         guard value.isNumber, !value.isNaN, value.compare(.int32(0)) >= 0 else {
             let code: ErrorCode = !value.isNumber ? 40258 : value.isNaN ? 40259 : 40260
@@ -115,52 +121,70 @@ struct BucketAutoStage: Stage {
         return value
     }
 
-    /// Fills one bucket at a time.
-    private final class Buckets: SortedConsumer {
+    /// Sorts the documents, and then fills one bucket at a time.
+    private final class Buckets: Collector {
         private let stage: BucketAutoStage
         private let sorter: Sorter
+        /// Its only group is the current bucket.
+        private let table: GroupTable
         private let lease: MemoryLease
-        private var finishedCount = 0
-        private var accumulators: [any Accumulator] = []
-        private var (documentCount, size) = (0, 0)
+        private var (finishedCount, documentCount) = (0, 0)
         private var lower: Value?
         /// The key of the last document within the bucket's share.
-        private var last = Value.null
+        private var last = Value.null { didSet { rounded = nil } }
+        private var rounded: Value?
 
-        init(_ stage: BucketAutoStage, _ sorter: Sorter) {
+        init(_ stage: BucketAutoStage) {
             self.stage = stage
-            self.sorter = sorter
+            sorter = Sorter("$bucketAuto", limit: nil, context: stage.context) { document in
+                var key: [UInt8] = []
+                try OrderedKey.meteredAppend(stage.key(of: document), collator: stage.context.collator, to: &key)
+                return key
+            }
+            table = GroupTable(GroupStage(key: .literal(.null), fields: stage.fields, context: stage.context), isPositioned: false)
             lease = MemoryLease("one bucket of $bucketAuto", stage.context)
         }
 
-        private var upper: Value { stage.granularity?.round(last, up: true) ?? last }
+        var size: Int { sorter.size + table.size }
+        var spills: SpillCounts { sorter.spills }
 
-        func take(_ document: Document, results: inout [Document]) throws {
-            let (key, granularity) = (try stage.key(of: document), stage.granularity)
-            let share =
-                finishedCount == stage.count - 1 ? .max : max(1, Int((Double(sorter.count) / Double(stage.count)).rounded()))
-            if documentCount >= share, key.compare(last, collator: stage.context.collator) != 0,
-                granularity == nil || key.compare(upper) >= 0
-            {
-                let end = granularity == nil || !upper.isTruthy ? granularity?.round(key, up: false) ?? key : upper
-                results.append(try close(at: end))
-                return try take(document, results: &results)
-            }
-            lower = lower ?? granularity?.round(key, up: false) ?? key
-            if documentCount == 0 { accumulators = try stage.fields.accumulators(for: .null) }
-            if documentCount < share { last = key }
-            documentCount += 1
-            size += try stage.fields.add(document, to: accumulators)
-            try lease.require(size)
+        func add(_ document: Document) throws { try sorter.add(document) }
+
+        private func upper() throws -> Value {
+            if rounded == nil { rounded = try stage.granularity?.round(last, up: true) }
+            return rounded ?? last
         }
 
-        func finish(results: inout [Document]) throws {
-            if documentCount > 0 { results.append(try close(at: upper)) }
+        func next() throws -> Document? {
+            let granularity = stage.granularity
+            let share =
+                finishedCount == stage.count - 1 ? .max : max(1, Int((Double(sorter.count) / Double(stage.count)).rounded()))
+            while let document = try sorter.peek() {
+                let key = try stage.key(of: document)
+                if documentCount >= share, try key.meteredCompare(last, collator: stage.context.collator) != 0,
+                    try granularity == nil || key.compare(upper()) >= 0
+                {
+                    return try close(
+                        at: granularity == nil || !upper().isTruthy ? granularity?.round(key, up: false) ?? key : upper()
+                    )
+                }
+                lower = try lower ?? granularity?.round(key, up: false) ?? key
+                try lease.hold(table.size)
+                try table.add(document)
+                if documentCount < share { last = key }
+                documentCount += 1
+                sorter.advance()
+                Work.hold(0)
+            }
+            return documentCount > 0 ? try close(at: upper()) : nil
         }
 
         private func close(at end: Value) throws -> Document {
-            defer { (lower, documentCount, size, finishedCount) = (end, 0, 0, finishedCount + 1) }
-            return try stage.fields.document(key: ["min": lower ?? .null, "max": end], accumulators: accumulators[...])
+            let result = try table.result(0, key: ["min": lower ?? .null, "max": end])
+            table.removeAll()
+            defer { lease.release() }
+            (lower, documentCount, finishedCount) = (end, 0, finishedCount + 1)
+            return try ValueLimits.checked(result.finish())
         }
     }
 }
@@ -213,11 +237,12 @@ private struct Granularity: Sendable {
     /// The nearest number of the series that is greater, or less.
     ///
     /// Zero and infinity stay.
-    func round(_ value: Value, up: Bool) -> Value {
+    func round(_ value: Value, up: Bool) throws -> Value {
         guard let number = value.asDouble, number > 0, number.isFinite else { return value }
+        try charge((series?.count ?? 1) * (value.type == .decimal ? 512 : 16))
         let candidates: [Value]
         if let series {
-            let decade = Int(log10(number / Double(series[0])).rounded(.down))
+            let decade = Int((log10(number) - log10(Double(series[0]))).rounded(.down))
             candidates = (decade - 1...decade + 1).flatMap { power -> [Value] in
                 let factor = (0..<abs(power)).reduce(1.0) { factor, _ in power < 0 ? factor / 10 : factor * 10 }
                 return series.map {

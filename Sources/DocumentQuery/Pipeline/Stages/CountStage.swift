@@ -21,6 +21,8 @@ struct CountStage: Stage {
         group = try GroupStage(["_id": .null, "n": ["$sum": 1]], context)
     }
 
+    func addFieldsRead(to use: inout FieldUse) { use = .nothing }
+
     func stream(over input: any DocumentStream, access: any CollectionAccess) -> any DocumentStream { counts(of: input) }
 
     func counts(of input: any DocumentStream) -> any DocumentStream {

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import BSON
+internal import Environment
 
 struct GroupStage: Stage {
     let key: ExpressionNode
@@ -10,7 +11,14 @@ struct GroupStage: Stage {
     var source: Value?
     /// The fields that the key consists of, if it has nothing else.
     var keyParts: [ExpressionNode] = []
+    /// The operand of the stage that it was derived from.
+    var origin: Value?
     var ordering: StageOrdering { fields.needsOrder ? .shows : .hides }
+
+    func addFieldsRead(to use: inout FieldUse) {
+        use = .nothing
+        use.add(expressionsIn: source ?? origin ?? "$$ROOT")
+    }
 
     func stream(over input: any DocumentStream, access: any CollectionAccess) -> any DocumentStream { groups(of: input) }
 
@@ -81,24 +89,20 @@ struct AccumulatedFields: Sendable {
 
     var definitions: [AccumulatorDefinition] { fields.map(\.definition) }
 
-    func accumulators(for key: Value) throws -> [any Accumulator] { try fields.map { try $0.definition.make(key) } }
-
-    /// Returns by how many bytes the accumulators have grown.
-    func add(_ document: Document, to accumulators: [any Accumulator]) throws -> Int {
-        var growth = 0
-        for (field, accumulator) in zip(fields, accumulators) {
-            growth -= accumulator.size
-            try accumulator.add(field.definition.argument.evaluate(document))
-            growth += accumulator.size
-            try ValueLimits.checkTotalSize(growth)
-        }
-        return growth
-    }
-
-    func document(key: Value, accumulators: ArraySlice<any Accumulator>) throws -> Document {
-        var builder = DocumentBuilder()
+    func document(key: Value, accumulators: ArraySlice<any Accumulator>) throws -> DocumentBuilder {
+        let size = accumulators.reduce(128) { $0 + $1.size }
+        try charge(16 * fields.count + size / 16)
+        // A buffer that grows step by step would take three times the result.
+        var builder = DocumentBuilder(capacity: min(size, ValueLimits.sizeMax))
         builder.append("_id", key)
-        for (field, accumulator) in zip(fields, accumulators) { try builder.appendWithinLimit(field.name, accumulator.result()) }
-        return try ValueLimits.checked(builder.finish())
+        for (field, accumulator) in zip(fields, accumulators) {
+            let held = Work.held
+            let result = try accumulator.result()
+            Work.hold(held)
+            try allocate(min(accumulator.size, ValueLimits.sizeMax))
+            builder.append(field.name, result)
+            try ValueLimits.checkDocumentSize(builder.size)
+        }
+        return builder
     }
 }

@@ -18,6 +18,8 @@ struct LimitStage: Stage {
         self.count = Int(count)
     }
 
+    func addFieldsRead(to _: inout FieldUse) {}
+
     func stream(over input: any DocumentStream, access: any CollectionAccess) -> any DocumentStream {
         RangeStream(input, skip: 0, limit: count)
     }
@@ -33,6 +35,8 @@ struct SkipStage: Stage {
         }
         self.count = Int(count)
     }
+
+    func addFieldsRead(to _: inout FieldUse) {}
 
     func stream(over input: any DocumentStream, access: any CollectionAccess) -> any DocumentStream {
         RangeStream(input, skip: count, limit: .max)

@@ -15,6 +15,8 @@ struct MatchStage: Stage {
 
     init(filter: Filter, context: QueryContext) { (self.filter, self.context) = (filter, context) }
 
+    func addFieldsRead(to use: inout FieldUse) { use.add(filter: filter.source) }
+
     func stream(over input: any DocumentStream, access: any CollectionAccess) -> any DocumentStream {
         FlatMapStream(input, context) { OptionalDocument(try filter.matches($0) ? $0 : nil) }
     }

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import BSON
+internal import Environment
 
 /// `$redact`: an expression decides for each document and embedded document whether it stays.
 struct RedactStage: Stage {
@@ -22,16 +23,32 @@ struct RedactStage: Stage {
     }
 
     private func redact(_ value: Value, root: Document) throws -> Value? {
-        if let elements = value.asArray { return .array(try elements.compactMap { try redact($0, root: root) }) }
+        if let elements = value.asArray {
+            try charge(2 * elements.count)
+            return .array(try elements.compactMap { try redact($0, root: root) })
+        }
         guard let document = value.asDocument else { return value }
+        try charge(document: document)
+        let held = Work.held
         let verdict = try condition.evaluate(in: Scope(root: root, variables: [value]))
+        defer { Work.hold(held) }
         switch verdict?.asString {
         case "keep": return value
         case "prune": return nil
         case "descend":
-            return .document(
-                Document(try document.compactMap { field in try redact(field.value, root: root).map { (field.name, $0) } })
-            )
+            // The redacted fields, and their copy in the result.
+            try allocate(document.size == root.size ? 3 * document.size : 0)
+            var builder = DocumentBuilder()
+            for field in document {
+                guard field.container != nil else {
+                    builder.append(field)
+                    continue
+                }
+                let before = Work.held
+                if let kept = try redact(field.meteredValue(), root: root) { builder.append(field.name, kept) }
+                Work.hold(before)
+            }
+            return .document(builder.finish())
         default: throw DocumentError(17053, "$redact", needs: "$$DESCEND, $$PRUNE or $$KEEP", got: verdict)
         }
     }

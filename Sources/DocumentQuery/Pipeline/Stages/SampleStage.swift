@@ -17,6 +17,8 @@ struct SampleStage: Stage {
         self.context = context
     }
 
+    func addFieldsRead(to _: inout FieldUse) {}
+
     func stream(over input: any DocumentStream, access: any CollectionAccess) -> any DocumentStream {
         BlockingStream(
             input,

@@ -18,6 +18,8 @@ struct SortStage: Stage {
         self.context = context
     }
 
+    func addFieldsRead(to use: inout FieldUse) { use.add(sortedBy: order.source) }
+
     func stream(over input: any DocumentStream, access: any CollectionAccess) -> any DocumentStream {
         BlockingStream(input, context, Sorter(limit: limit, context: context, key: order.key))
     }

@@ -8,6 +8,8 @@ struct TransformStage: Stage {
     var changedFields: [String]?
     /// The top-level fields that it leaves as they are, if it may change all others.
     var keptFields: [String]?
+    /// `addFieldsRead`.
+    var reads: @Sendable (inout FieldUse) -> Void = { $0 = .all }
     let transform: @Sendable (Document) throws -> Document
     var ordering: StageOrdering { .passes }
 
@@ -16,12 +18,27 @@ struct TransformStage: Stage {
             throw DocumentError(40272, "$addFields", needs: "a document", got: operand)
         }
         let projection = try Projection(addFields: fields, context: context)
-        return TransformStage(context: context, changedFields: fields.map(\.name.firstPathPart), transform: projection.apply)
+        var stage = TransformStage(context: context, changedFields: fields.map(\.name.firstPathPart), transform: projection.apply)
+        stage.reads = { $0.add(expressionsIn: operand) }
+        return stage
     }
 
     static func project(_ operand: Value, _ context: QueryContext) throws -> TransformStage {
         guard let fields = operand.asDocument else { throw DocumentError(15969, "$project", needs: "a document", got: operand) }
-        var stage = TransformStage(context: context, transform: try Projection(project: fields, context: context).apply)
+        let projection = try Projection(project: fields, context: context)
+        var stage = TransformStage(context: context, transform: projection.apply)
+        stage.reads = { use in
+            if projection.isInclusion {
+                use = .nothing
+                for name in ["_id"] + fields.map(\.name) { use.add(path: name.utf8) }
+            } else {
+                // A dotted name would not be that of a top-level field.
+                for field in fields where !field.value.isTruthy && !field.name.utf8.contains(UInt8(ascii: ".")) {
+                    if field.type == .bool || field.type.isNumber { use.remove(Array(field.name.utf8)) }
+                }
+            }
+            use.add(expressionsIn: operand)
+        }
         let flags = fields.filter { $0.type == .bool || $0.type.isNumber }
         if flags.count(where: { !$0.value.isTruthy }) == fields.count(where: { _ in true }) {
             stage.changedFields = fields.map(\.name.firstPathPart)
@@ -52,7 +69,11 @@ struct TransformStage: Stage {
 
     static func replaceWith(_ operand: Value, _ context: QueryContext) throws -> TransformStage {
         let node = try ExpressionParser(context).parse(operand)
-        return TransformStage(context: context) { document in
+        let reads: @Sendable (inout FieldUse) -> Void = { use in
+            use = .nothing
+            use.add(expressionsIn: operand)
+        }
+        return TransformStage(context: context, reads: reads) { document in
             let value = try node.evaluate(document)
             guard let root = value?.asDocument else {
                 throw DocumentError(40228, "the new root", needs: "a document", got: value)
@@ -60,6 +81,8 @@ struct TransformStage: Stage {
             return root.detached
         }
     }
+
+    func addFieldsRead(to use: inout FieldUse) { reads(&use) }
 
     func stream(over input: any DocumentStream, access: any CollectionAccess) -> any DocumentStream {
         FlatMapStream(input, context) { OptionalDocument(try transform($0)) }

@@ -3,7 +3,14 @@
 internal import BSON
 
 struct UnwindStage: Stage {
-    private let path: ExpressionPath
+    /// Smaller documents are not worth pruning.
+    private static let prunedSizeMin = 256
+
+    let path: ExpressionPath
+    /// The fields that later stages read.
+    var kept = FieldUse.all
+    /// Whether the `$lookup` before it does its work.
+    var isAbsorbed = false
     private let indexPath: ExpressionPath?
     private let keepsEmpty: Bool
     private let context: QueryContext
@@ -36,34 +43,53 @@ struct UnwindStage: Stage {
         self.context = context
     }
 
+    func addFieldsRead(to use: inout FieldUse) { use.add(path) }
+
     func stream(over input: any DocumentStream, access: any CollectionAccess) -> any DocumentStream {
-        FlatMapStream(input, context) { document -> Unwound in
+        guard !isAbsorbed else { return input }
+        return FlatMapStream(input, context) { document -> Unwound in
             let field = path.nestedField(in: document)
             guard field?.type == .array, let array = field?.container else {
                 let isKept = keepsEmpty || (field != nil && field?.type != .null && field?.type != .undefined)
-                return Unwound(stage: self, whole: isKept ? document : nil)
+                return Unwound(stage: self, whole: isKept ? indexed(document, .null) : nil)
             }
-            if array.isEmpty { return Unwound(stage: self, whole: keepsEmpty ? path.setting(nil, in: document) : nil) }
-            return Unwound(stage: self, template: path.setting(.null, in: document), elements: array.makeIterator())
+            if array.isEmpty { return Unwound(stage: self, whole: result(withoutElements: document)) }
+            try allocate(2 * (document.size - array.size))
+            return Unwound(stage: self, template: template(of: document), elements: array.makeIterator())
         }
     }
+
+    /// What the results of a document have in common: null stands in place of the array.
+    func template(of document: Document) -> Document {
+        let template = path.setting(.null, in: document)
+        return template.size < Self.prunedSizeMin ? template : kept.pruned(template)
+    }
+
+    func result(_ element: Value, at index: Int64, in template: Document) -> Document {
+        indexed(path.setting(element, in: template), .int64(index))
+    }
+
+    /// The result for a document or a template whose array is empty.
+    func result(withoutElements document: Document) -> Document? {
+        keepsEmpty ? indexed(path.setting(nil, in: document), .null) : nil
+    }
+
+    private func indexed(_ document: Document, _ index: Value) -> Document { indexPath?.setting(index, in: document) ?? document }
 
     /// The results for one document.
     private struct Unwound: IteratorProtocol {
         let stage: UnwindStage
         /// The only result, if there are no elements.
         var whole: Document?
-        /// The document with null in place of the array.
         var template = Document()
         var elements: Document.Iterator?
         var index: Int64 = -1
 
         mutating func next() -> Document? {
-            if let whole = whole.take() { return stage.indexPath?.setting(.null, in: whole) ?? whole }
+            if let whole = whole.take() { return whole }
             guard let element = elements?.next() else { return nil }
             index += 1
-            let document = stage.path.setting(element.value, in: template)
-            return stage.indexPath?.setting(.int64(index), in: document) ?? document
+            return stage.result(element.value, at: index, in: template)
         }
     }
 }

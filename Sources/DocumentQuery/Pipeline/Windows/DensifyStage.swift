@@ -84,33 +84,22 @@ struct DensifyStage: Stage {
         (self.step, self.unit, self.context) = (step, unit, context)
     }
 
+    func addFieldsRead(to use: inout FieldUse) { for path in [path] + partitionPaths { use.add(path) } }
+
     func stream(over input: any DocumentStream, access: any CollectionAccess) -> any DocumentStream {
-        let totals = Totals(MemoryLease("$densify", context))
-        let sorter = Sorter("$densify", limit: nil, context: context) { document in
-            let position = try position(of: document)
-            if let position { totals.include(position) }
-            return partition(of: document) + OrderedKey.encode(position ?? .null)
-        }
-        let partitions = Partitions(MemoryLease("one partition of $densify", context), key: partition) { try densify($0, totals) }
-        return ConsumingStream(input, context, sorter, partitions)
+        BlockingStream(input, context, Steps(self))
     }
 
-    /// What the partitions of one run share.
-    private final class Totals {
-        let lease: MemoryLease
-        var extent: (lower: Value, upper: Value)?
-        var (added, size) = (0, 0)
-
-        init(_ lease: MemoryLease) { self.lease = lease }
-
-        func include(_ value: Value) {
-            let (lower, upper) = extent ?? (value, value)
-            extent = (value.compare(lower) < 0 ? value : lower, value.compare(upper) >= 0 ? value : upper)
+    private func partition(of document: Document) throws -> [UInt8] {
+        var key: [UInt8] = []
+        for path in partitionPaths {
+            try OrderedKey.meteredAppend(
+                ExpressionNode.field(path).evaluate(document) ?? .null,
+                collator: context.collator,
+                to: &key
+            )
         }
-    }
-
-    private func partition(of document: Document) -> [UInt8] {
-        partitionPaths.flatMap { OrderedKey.encode($0.value(in: document) ?? .null, collator: context.collator) }
+        return key
     }
 
     private func position(of document: Document) throws -> Value? {
@@ -122,45 +111,92 @@ struct DensifyStage: Stage {
         return value
     }
 
-    private func extent(of rows: [Document], _ totals: Totals) throws -> (lower: Value, upper: Value)? {
-        switch bounds {
-        case .explicit(let lower, let upper): return (lower, upper)
-        case .full: return totals.extent
-        case .partition:
-            let values = try rows.compactMap(position)
-            return values.isEmpty ? nil : (values[0], values[values.count - 1])
-        }
-    }
+    /// Sorts the documents, and then gives them and the missing steps one at a time.
+    private final class Steps: Collector {
+        /// The least and the greatest position of all documents.
+        private final class Extent {
+            var ends: (lower: Value, upper: Value)?
 
-    /// Fills one sorted partition.
-    private func densify(_ rows: [Document], _ totals: Totals) throws -> [Document] {
-        guard !rows.isEmpty || partitionPaths.isEmpty else { return [] }
-        let extent = try extent(of: rows, totals)
-        let template = partitionPaths.reduce(Document()) { $1.setting($1.value(in: rows[0]), in: $0) }
-        var (results, next) = ([Document](), extent?.lower)
-        /// Adds the steps below `limit`, or all that remain.
-        func fill(upTo limit: Value?) throws {
-            while let value = next, let upper = extent?.upper, value.compare(upper) < (isInclusive ? 1 : 0) {
-                let order = limit.map { value.compare($0) } ?? -1
-                if order > 0 { return }
-                if order < 0 {
-                    results.append(path.setting(value, in: template))
-                    totals.size += results[results.count - 1].size
-                    totals.added += 1
-                    guard totals.added <= Self.addedCountMax else {
-                        throw DocumentError(5_897_900, "$densify adds at most \(Self.addedCountMax) documents")
-                    }
-                    try totals.lease.require(totals.size)
-                }
-                next = successor(of: value)
+            func include(_ value: Value) {
+                let (lower, upper) = ends ?? (value, value)
+                ends = (value.compare(lower) < 0 ? value : lower, value.compare(upper) >= 0 ? value : upper)
             }
         }
-        for row in rows {
-            if let position = try position(of: row) { try fill(upTo: position) }
-            results.append(row)
+
+        private let stage: DensifyStage
+        private let sorter: Sorter
+        private let extent = Extent()
+        /// The key of the current partition, and the fields that its added documents have.
+        private var partition: (key: [UInt8], template: Document)?
+        /// The sorter's next document.
+        private var head: (document: Document, key: [UInt8], position: Value?)?
+        /// The next step of the partition; nil if there is none, or if its first position is still to come.
+        private var step: Value?
+        private var hasPosition = false
+        private var addedCount = 0
+
+        init(_ stage: DensifyStage) {
+            self.stage = stage
+            sorter = Sorter("$densify", limit: nil, context: stage.context) { [extent] document in
+                let position = try stage.position(of: document)
+                if let position { extent.include(position) }
+                return try stage.partition(of: document) + OrderedKey.encode(position ?? .null)
+            }
         }
-        try fill(upTo: nil)
-        return results
+
+        var size: Int { sorter.size }
+        var spills: SpillCounts { sorter.spills }
+
+        /// Nil if each partition has its own.
+        private var ends: (lower: Value, upper: Value)? {
+            switch stage.bounds {
+            case .explicit(let lower, let upper): (lower, upper)
+            case .full: extent.ends
+            case .partition: nil
+            }
+        }
+
+        func add(_ document: Document) throws { try sorter.add(document) }
+
+        func next() throws -> Document? {
+            if head == nil, let document = try sorter.peek() {
+                head = try (document, stage.partition(of: document), stage.position(of: document))
+            }
+            // Without partitions, the steps are added even if there are no documents.
+            if partition == nil, stage.partitionPaths.isEmpty { (partition, step) = (([], Document()), ends?.lower) }
+            if head?.key != partition?.key, let added = try fill(upTo: nil) { return added }
+            guard let (document, key, position) = head else { return nil }
+            if key != partition?.key {
+                let template = try stage.partitionPaths.reduce(Document()) { template, path in
+                    try charge(document: template)
+                    return try ValueLimits.checked(path.setting(path.value(in: document), in: template))
+                }
+                (partition, step, hasPosition) = ((key, template), ends?.lower, false)
+            }
+            if let position {
+                if !hasPosition { (step, hasPosition) = (ends?.lower ?? position, true) }
+                if let added = try fill(upTo: position) { return added }
+            }
+            head = nil
+            sorter.advance()
+            return document
+        }
+
+        /// The document for the next step below `limit`, or for any that remains.
+        private func fill(upTo limit: Value?) throws -> Document? {
+            guard let value = step, let template = partition?.template, let upper = ends?.upper ?? limit,
+                value.compare(upper) < (stage.isInclusive ? 1 : 0), case let order = limit.map({ value.compare($0) }) ?? -1,
+                order <= 0
+            else { return nil }
+            try charge(64 + template.size / 16)
+            step = stage.successor(of: value)
+            guard order < 0 else { return nil }
+            addedCount += 1
+            guard addedCount <= DensifyStage.addedCountMax else {
+                throw DocumentError(5_897_900, "$densify adds at most \(DensifyStage.addedCountMax) documents")
+            }
+            return stage.path.setting(value, in: template)
+        }
     }
 
     private var isInclusive: Bool { if case .explicit = bounds { false } else { true } }

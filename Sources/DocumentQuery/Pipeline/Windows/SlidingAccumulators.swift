@@ -1,54 +1,110 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import BSON
+internal import Environment
 
 /// Folds the values of a window that moves forward, so that a step costs no more in a wide window than in a narrow one.
 protocol SlidingAccumulator: SendableMetatype {
+    /// If `Work` stops it, it is called again with the same value.
     mutating func add(_ value: Value?) throws
 
     /// Takes out the oldest value. After false the state is unusable, and the caller folds the window again.
-    mutating func remove(_ value: Value?) -> Bool
+    mutating func remove(_ value: Value?) throws -> Bool
 
     func result() throws -> Value
+
+    /// The bytes that it holds beyond its fixed size.
+    var size: Int { get }
 }
 
-extension WindowPartition {
-    /// The result for each range of `values`.
-    ///
-    /// Neither end of the ranges moves backward.
-    func fold<State: SlidingAccumulator>(_ values: [Value?], over ranges: [Range<Int>], make: () throws -> State) throws -> [Value?]
-    {
-        var state: State = try make()
-        var held: Range<Int> = 0..<0
-        var results: [Value?] = []
-        var size: Int = 0
-        let lease: MemoryLease = MemoryLease("$setWindowFields", context)
-        for range in ranges {
-            try context.checkDeadline()
-            if range != held {
-                var isKept: Bool = held.contains(range.lowerBound) && held.upperBound <= range.upperBound
-                if isKept {
-                    for value in values[held.upperBound..<range.upperBound] { try state.add(value) }
-                    isKept = values[held.lowerBound..<range.lowerBound].allSatisfy { state.remove($0) }
-                }
-                if !isKept {
-                    state = try make()
-                    for value in values[range] { try state.add(value) }
-                }
-            }
-            let result: Value? = try range == held && !results.isEmpty ? results[results.count - 1] : state.result()
-            results.append(result)
-            held = range
-            size += try ValueLimits.size(of: result)
-            try lease.require(size)
+extension SlidingAccumulator {
+    var size: Int { 0 }
+}
+
+/// Moves a `SlidingAccumulator` from one window of a partition to the next, and holds only the values in the window.
+final class WindowFold<State: SlidingAccumulator> {
+    private let partition: WindowPartition
+    private let slides: Bool
+    private let make: () throws -> State
+    private let value: (Int) throws -> Value?
+    private var state: State?
+    /// The indexes of the values in `state`.
+    private var (start, end): (Int, Int) = (0, 0)
+    /// The values from `start` on that were computed, if they will have to be removed.
+    private var queue: ArraySlice<(value: Value?, size: Int)> = []
+    private var queueSize: Int = 0
+    /// The part of the partition's `stateSize` that is its own.
+    private var countedSize: Int = 0
+    private var result: Value?
+
+    init(_ partition: WindowPartition, slides: Bool, make: @escaping () throws -> State, value: @escaping (Int) throws -> Value?) {
+        (self.partition, self.slides, self.make, self.value) = (partition, slides, make, value)
+    }
+
+    /// After it has thrown, it resumes where it was.
+    func result(over range: Range<Int>) throws -> Value {
+        if range == start..<end, let result { return result }
+        result = nil
+        if range.lowerBound < start || range.lowerBound >= max(end, start + 1) || range.upperBound < end {
+            restart(at: range.lowerBound)
         }
-        return results
+        while true {
+            if state == nil { state = try make() }
+            while end < range.upperBound { try addNext() }
+            guard start < range.lowerBound else { break }
+            try charge(16 + queue[queue.startIndex].size / 16)
+            if try state?.remove(queue[queue.startIndex].value) == true { dropFirst() } else { restart(at: range.lowerBound) }
+        }
+        try reserve()
+        result = try state?.result()
+        return result ?? .null
+    }
+
+    private func addNext() throws {
+        let held: Int = Work.held
+        try reserve()
+        if !slides {
+            try state?.add(value(end))
+        } else {
+            if end - start == queue.count {
+                let next: Value? = try value(end)?.detached
+                let size: Int = try 32 + ValueLimits.size(of: next)
+                queue.append((next, size))
+                queueSize += size
+            }
+            let next: (value: Value?, size: Int) = queue[queue.startIndex + end - start]
+            try charge(16 + next.size / 16)
+            try state?.add(next.value)
+        }
+        end += 1
+        Work.hold(held)
+    }
+
+    private func restart(at index: Int) {
+        if index < start { (queue, queueSize) = ([], 0) }
+        while start < index, !queue.isEmpty { dropFirst() }
+        (state, start, end) = (nil, index, index)
+    }
+
+    private func dropFirst() {
+        // A slice keeps the elements before its start.
+        queue[queue.startIndex].value = nil
+        queueSize -= queue.removeFirst().size
+        start += 1
+    }
+
+    private func reserve() throws {
+        let size: Int = queueSize + (state?.size ?? 0)
+        partition.stateSize += size - countedSize
+        countedSize = size
+        try partition.reserveState()
     }
 }
 
 /// An accumulator of `$group`, which can follow only a window that grows.
 struct GrowingAccumulator: SlidingAccumulator {
     let accumulator: any Accumulator
+    var size: Int { accumulator.size }
 
     func add(_ value: Value?) throws { try accumulator.add(value) }
     func remove(_: Value?) -> Bool { false }
@@ -199,7 +255,8 @@ struct SlidingCovariance: SlidingAccumulator {
         return cancellation.spares(products.total, after: product.asDouble ?? 0, share: 0x1p-20)
     }
 
-    func result() -> Value {
+    func result() throws -> Value {
+        try charge(4 * nonFinite.count)
         let degrees: Int = isSample ? xs.count - 1 : xs.count
         guard degrees > 0 else { return .null }
         if xs.count == 1 { return .double(0) }

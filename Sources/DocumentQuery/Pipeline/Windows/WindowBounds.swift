@@ -2,20 +2,6 @@
 
 internal import BSON
 
-/// The sorted documents that window functions see together.
-struct WindowPartition {
-    let documents: [Document]
-    let order: SortOrder
-    let context: QueryContext
-
-    func values(of node: ExpressionNode) throws -> [Value?] { try documents.map(node.evaluate) }
-
-    /// The values of the first sort field.
-    var positions: [Value?] {
-        get throws { try values(of: .field(ExpressionPath(order.source.first?.name ?? ""))) }
-    }
-}
-
 /// The `window` of a window function: which documents around the current one it sees.
 struct WindowBounds: Sendable {
     /// Distances from the current document; nil is unbounded.
@@ -29,6 +15,8 @@ struct WindowBounds: Sendable {
 
     /// Whether documents leave the window as it moves.
     var slides: Bool { lower != nil }
+    /// Whether each document sees its whole partition.
+    var isWhole: Bool { lower == nil && upper == nil }
 
     init(_ given: Value?, sortBy: Document, _ parser: ExpressionParser) throws {
         func invalid(_ expected: String, _ code: ErrorCode = .failedToParse) -> DocumentError {
@@ -70,34 +58,44 @@ struct WindowBounds: Sendable {
         }
     }
 
-    /// The indexes in the window of each document.
-    func ranges(in partition: WindowPartition) throws -> [Range<Int>] {
-        let count = partition.documents.count
+    /// A function from a document's index to the indexes in its window.
+    ///
+    /// It is fast if it is called in ascending order.
+    func ranges(in partition: WindowPartition) -> (Int) throws -> Range<Int> {
+        let count = partition.count
         guard isRange else {
-            return (0..<count).map { index in
-                let start = min(max(lower.asExactInt32.map { index + $0 } ?? 0, 0), count)
-                return start..<min(max(upper.asExactInt32.map { index + $0 + 1 } ?? count, start), count)
+            let (lower, upper) = (lower.asExactInt32, upper.asExactInt32)
+            return { index in
+                let start = min(max(lower.map { index + $0 } ?? 0, 0), count)
+                return start..<min(max(upper.map { index + $0 + 1 } ?? count, start), count)
             }
         }
-        let positions = try partition.positions.map { position -> Value in
-            guard let position, unit == nil ? position.isNumber : position.type == .date else {
-                throw DocumentError(
-                    unit != nil ? 5_429_513 : position?.type == .date ? 5_429_413 : 5_429_414,
-                    "a range window",
-                    needs: unit == nil ? "numbers to sort by" : "dates to sort by",
-                    got: position
-                )
-            }
-            return position
+        /// Moves `place` to the first document whose position compares with `bound` as `order` or greater.
+        func seek(_ place: inout Int, _ bound: Value, order: Int) throws {
+            while place < count, try position(at: place, in: partition).compare(bound).signum() < order { place += 1 }
+            // Adding months can move a bound backward.
+            while place > 0, try position(at: place - 1, in: partition).compare(bound).signum() >= order { place -= 1 }
         }
-        return positions.enumerated().map { index, position in
-            let start =
-                lower.map { shift(position, by: $0) }.map { bound in positions.partitionPoint { $0.compare(bound) >= 0 } } ?? 0
-            let end =
-                upper.map { shift(position, by: $0) }.map { bound in positions.partitionPoint { $0.compare(bound) > 0 } } ?? count
-            let first: Int = isCurrent.lower ? index : start
-            return first..<max(first, isCurrent.upper ? index + 1 : end)
+        var (start, end) = (0, upper == nil ? count : 0)
+        return { index in
+            let current = try position(at: index, in: partition)
+            if isCurrent.lower { start = index } else if let lower { try seek(&start, shift(current, by: lower), order: 0) }
+            if isCurrent.upper { end = index + 1 } else if let upper { try seek(&end, shift(current, by: upper), order: 1) }
+            return start..<max(start, end)
         }
+    }
+
+    private func position(at index: Int, in partition: WindowPartition) throws -> Value {
+        let position = try partition.position(at: index)
+        guard let position, unit == nil ? position.isNumber : position.type == .date else {
+            throw DocumentError(
+                unit != nil ? 5_429_513 : position?.type == .date ? 5_429_413 : 5_429_414,
+                "a range window",
+                needs: unit == nil ? "numbers to sort by" : "dates to sort by",
+                got: position
+            )
+        }
+        return position
     }
 
     private func shift(_ position: Value, by distance: Value) -> Value {

@@ -4,8 +4,12 @@ internal import BSON
 
 /// An output of `$setWindowFields`: an accumulator over a window, or a function of the whole partition.
 struct WindowFunction: Sendable {
-    /// One value for each document.
-    let values: @Sendable (WindowPartition) throws -> [Value?]
+    /// Gives the value for the document at an index.
+    ///
+    /// It is called for each index in order, and again with the same one after it has thrown.
+    typealias Evaluator = (Int) throws -> Value?
+
+    let start: @Sendable (WindowPartition) -> Evaluator
 
     /// What was given for a function.
     struct Specification {
@@ -47,7 +51,11 @@ struct WindowFunction: Sendable {
         over bounds: WindowBounds,
         _ make: @escaping @Sendable () throws -> some SlidingAccumulator
     ) -> WindowFunction {
-        WindowFunction { try $0.fold($0.values(of: argument), over: bounds.ranges(in: $0), make: make) }
+        WindowFunction { partition in
+            let range = bounds.ranges(in: partition)
+            let fold = WindowFold(partition, slides: bounds.slides, make: make) { try partition.value(of: argument, at: $0) }
+            return { try fold.result(over: range($0)) }
+        }
     }
 
     private static func accumulating(_ definition: AccumulatorDefinition, _ given: Specification) throws -> WindowFunction {
@@ -57,6 +65,18 @@ struct WindowFunction: Sendable {
             return folding(definition.argument, over: bounds) { SlidingSum(isAverage: name == "$avg") }
         case "$stdDevPop" where bounds.slides, "$stdDevSamp" where bounds.slides:
             return folding(definition.argument, over: bounds) { SlidingDeviation(isSample: name == "$stdDevSamp") }
+        case "$first", "$last":
+            return WindowFunction { partition in
+                let range = bounds.ranges(in: partition)
+                return { index in
+                    guard let end = try name == "$first" ? range(index).first : range(index).last else { return .null }
+                    return try partition.value(of: definition.argument, at: end) ?? .null
+                }
+            }
+        case "$median" where !bounds.isWhole, "$percentile" where !bounds.isWhole, "$addToSet" where bounds.slides,
+            _ where bounds.slides && (try? definition.make(.null)) is any SelectingAccumulator:
+            let collator = given.parser.context.collator
+            return folding(definition.argument, over: bounds) { try SlidingSelection(definition, collator: collator) }
         default: return folding(definition.argument, over: bounds) { GrowingAccumulator(accumulator: try definition.make(.null)) }
         }
     }
@@ -67,12 +87,15 @@ struct WindowFunction: Sendable {
         let (isNumber, isDense) = (given.name == "$documentNumber", given.name == "$denseRank")
         try given.requireSort(ofOneField: true, 5_371_602)
         return WindowFunction { partition in
-            if isNumber { return partition.documents.indices.map { .integer($0 + 1) } }
-            var ranks: [Value?] = []
-            for (index, ties) in try partition.documents.runs(by: partition.order.key).enumerated() {
-                ranks += repeatElement(.integer(1 + (isDense ? index : ranks.count)), count: ties.count)
+            var rank = 0
+            return { index in
+                if isNumber { return .integer(index + 1) }
+                let isTied =
+                    try index > 0 && partition.order.key(of: partition[index]) == partition.order.key(of: partition[index - 1])
+                try charge(document: partition[index])
+                if !isTied { rank = isDense ? rank + 1 : index + 1 }
+                return .integer(rank)
             }
-            return ranks
         }
     }
 
@@ -85,8 +108,10 @@ struct WindowFunction: Sendable {
             throw given.invalid("a whole number as by, and a constant as default")
         }
         return WindowFunction { partition in
-            let values = try partition.values(of: output)
-            return values.indices.map { values.indices.contains($0 + distance) ? values[$0 + distance] ?? .null : fallback }
+            {
+                (0..<partition.count).contains($0 + distance)
+                    ? try partition.value(of: output, at: $0 + distance) ?? .null : fallback
+            }
         }
     }
 
@@ -95,8 +120,8 @@ struct WindowFunction: Sendable {
         let input = try given.parser.parse(given.operand)
         return WindowFunction { partition in
             var last = Value.null
-            return try partition.values(of: input).map { value in
-                last = value.nonNull ?? last
+            return { index in
+                last = try partition.value(of: input, at: index).nonNull?.detached ?? last
                 return last
             }
         }

@@ -22,7 +22,9 @@ enum WindowSeries {
         }
         return WindowFunction { partition in
             var (average, hasDecimal) = (Decimal128?.none, false)
-            return try partition.values(of: input).map { value in
+            return { index in
+                let value = try partition.value(of: input, at: index)
+                try charge(256)
                 if let number = value?.asDecimal { average = average.map { number * weight + $0 * (one - weight) } ?? number }
                 hasDecimal = hasDecimal || value?.type == .decimal
                 return average.map { hasDecimal ? .decimal($0) : .double($0.double) } ?? .null
@@ -35,31 +37,35 @@ enum WindowSeries {
         try given.requireSort(ofOneField: true, 605_001)
         let input = try given.parser.parse(given.operand)
         return WindowFunction { partition in
-            var values = try partition.values(of: input).map { $0.nonNull ?? .null }
-            let positions = try partition.positions.map { position -> Value in
+            func position(_ index: Int) throws -> Value {
+                let position = try partition.position(at: index)
                 if case .date(let time) = position { return .int64(time) }
                 guard let position, position.isNumber else {
                     throw DocumentError(.typeMismatch, "$linearFill", needs: "numbers or dates to sort by", got: position)
                 }
                 return position
             }
-            if zip(positions, positions.dropFirst()).contains(where: { $0.compare($1) == 0 }) {
-                throw DocumentError(6_050_106, "$linearFill needs distinct values to sort by")
-            }
-            if let other = values.first(where: { !$0.isNumber && !$0.isNullish }) {
-                throw DocumentError(.typeMismatch, "$linearFill", needs: "numbers", got: other)
-            }
-            let known = values.indices.filter { values[$0].isNumber }
-            for (start, end) in zip(known, known.dropFirst()) {
-                let slope = slope((positions[start], values[start]), (positions[end], values[end]))
-                for index in start + 1..<end {
-                    values[index] = Math.sum(
-                        values[start],
-                        Math.product(slope, Math.difference(positions[index], positions[start]))
-                    )
+            // The known points around the current document, and how many documents were searched for them.
+            var (before, after, searched) = (Point?.none, Point?.none, 0)
+            return { index in
+                let x = try position(index)
+                if index > 0, try position(index - 1).compare(x) == 0 {
+                    throw DocumentError(6_050_106, "$linearFill needs distinct values to sort by")
                 }
+                while after == nil, searched < partition.count {
+                    if let y = try partition.value(of: input, at: searched).nonNull {
+                        guard y.isNumber else { throw DocumentError(.typeMismatch, "$linearFill", needs: "numbers", got: y) }
+                        after = (try position(searched), y)
+                    }
+                    searched += 1
+                }
+                guard let end = after else { return .null }
+                if searched == index + 1 {
+                    (before, after) = (end, nil)
+                    return end.y
+                }
+                return before.map { Math.sum($0.y, Math.product(slope($0, end), Math.difference(x, $0.x))) } ?? .null
             }
-            return values
         }
     }
 
@@ -70,9 +76,9 @@ enum WindowSeries {
 
     static func derivative(_ given: WindowFunction.Specification) throws -> WindowFunction {
         guard given.window != nil else { throw given.invalid("a window") }
-        return try overPoints(given) { points, ranges, unit, _ in
-            ranges.map { range in
-                guard let first = points[range].first, let last = points[range].last else { return .null }
+        return try overPoints(given) { point, unit, _, _ in
+            { range in
+                guard let first = try range.first.map(point), let last = try range.last.map(point) else { return .null }
                 guard let unit else { return slope(first, last) }
                 return slope((.int32(0), first.y), (Math.quotient(Math.difference(last.x, first.x), unit), last.y))
             }
@@ -80,24 +86,27 @@ enum WindowSeries {
     }
 
     static func integral(_ given: WindowFunction.Specification) throws -> WindowFunction {
-        try overPoints(given) { points, ranges, unit, partition in
+        try overPoints(given) { point, unit, bounds, partition in
             // A window has the trapezoid after each of its points but the last.
-            let areas: [Value?] = zip(points, points.dropFirst()).map { a, b in
-                Math.quotient(Math.product(Math.sum(a.y, b.y), Math.difference(b.x, a.x)), .int32(2))
+            let areas = WindowFold(partition, slides: bounds.slides, make: { SlidingSum() }) { index in
+                let (a, b) = try (point(index), point(index + 1))
+                return Math.quotient(Math.product(Math.sum(a.y, b.y), Math.difference(b.x, a.x)), .int32(2))
             }
-            let spans: [Range<Int>] = ranges.map { $0.dropLast().clamped(to: areas.indices) }
-            return zip(ranges, try partition.fold(areas, over: spans) { SlidingSum() }).map { range, area in
-                guard let area, !range.isEmpty else { return .null }
+            return { range in
+                guard !range.isEmpty else { return .null }
+                let area = try areas.result(over: range.dropLast())
                 return unit.map { Math.quotient(area, $0) } ?? area
             }
         }
     }
 
-    /// `compute` gets the points, with dates as milliseconds, the window of each, and the length of the unit.
-    private static func overPoints(
-        _ given: WindowFunction.Specification,
-        _ compute: @escaping @Sendable ([Point], [Range<Int>], _ unit: Value?, WindowPartition) throws -> [Value?]
-    ) throws -> WindowFunction {
+    /// Gets the point at each index, with dates as milliseconds, and the length of the unit.
+    ///
+    /// Gives the result for each window.
+    private typealias Start =
+        @Sendable (@escaping (Int) throws -> Point, _ unit: Value?, WindowBounds, WindowPartition) -> (Range<Int>) throws -> Value
+
+    private static func overPoints(_ given: WindowFunction.Specification, _ start: @escaping Start) throws -> WindowFunction {
         try given.requireSort(ofOneField: true)
         let arguments = try given.read(["input": .failedToParse, "unit": nil])
         let (name, input, bounds) = (given.name, try given.parser.parse(arguments[0] ?? .null), try given.bounds())
@@ -106,7 +115,8 @@ enum WindowSeries {
         guard unit?.months == nil else { throw given.invalid("a unit of a week or less", 5_490_710) }
         let isIntegral = name == "$integral"
         return WindowFunction { partition in
-            let points = try zip(partition.positions, partition.values(of: input)).map { x, y -> Point in
+            func point(_ index: Int) throws -> Point {
+                let (x, y) = try (partition.position(at: index), partition.value(of: input, at: index))
                 guard let x, unit == nil ? x.isNumber : x.type == .date else {
                     let isOrdinal: Bool = x?.isNumber == true || x?.type == .date
                     let integralCode: ErrorCode = !isOrdinal ? 5_423_900 : unit != nil ? 5_423_901 : 5_423_902
@@ -119,7 +129,13 @@ enum WindowSeries {
                 }
                 return (x.asTime.map(Value.int64) ?? x, y.asTime.map(Value.int64) ?? y)
             }
-            return try compute(points, bounds.ranges(in: partition), unit.map { .integer($0.milliseconds) }, partition)
+            let range = bounds.ranges(in: partition)
+            let result = start(point, unit.map { .integer($0.milliseconds) }, bounds, partition)
+            return { index in
+                // A wrong value is an error even if no window has it.
+                _ = try point(index)
+                return try result(range(index))
+            }
         }
     }
 }

@@ -1,9 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import BSON
+internal import Environment
 
 /// `$setWindowFields`: computes fields from the neighbours of each document in its sorted partition.
 struct WindowStage: Stage {
+    private let operand: Value
     private let partitionKey: ExpressionNode
     private let order: SortOrder
     private let outputs: [(path: ExpressionPath, function: WindowFunction)]
@@ -31,7 +33,7 @@ struct WindowStage: Stage {
             }
             return (path, try WindowFunction(field.value, sortBy: sortBy, context))
         }
-        self.context = context
+        (self.operand, self.context) = (operand, context)
     }
 
     /// `$fill`: window functions for the fields that have a method, then `$ifNull` for those that have a value.
@@ -91,79 +93,86 @@ struct WindowStage: Stage {
         return try names.compactMap(\.asString).map(ExpressionPath.init)
     }
 
+    func addFieldsRead(to use: inout FieldUse) { use.add(expressionsIn: operand) }
+
     func stream(over input: any DocumentStream, access: any CollectionAccess) -> any DocumentStream {
-        let sorter = Sorter("$setWindowFields", limit: nil, context: context) { try partition(of: $0) + order.key(of: $0) }
-        let lease = MemoryLease("one partition of $setWindowFields", context)
-        return ConsumingStream(
-            input,
-            context,
-            sorter,
-            Partitions(lease, key: partition) { $0.isEmpty ? [] : try compute($0, lease) }
-        )
+        BlockingStream(input, context, Windows(self))
     }
 
     private func partition(of document: Document) throws -> [UInt8] {
-        let value = try partitionKey.evaluate(document).nonNull ?? .null
+        let value = try partitionKey.finalValue(in: document).nonNull ?? .null
         guard value.type != .array else {
             throw DocumentError(.typeMismatch, "partitionBy", needs: "a value that is no array", got: value)
         }
-        return OrderedKey.encode(value, collator: context.collator)
+        var key: [UInt8] = []
+        try OrderedKey.meteredAppend(value, collator: context.collator, to: &key)
+        return key
     }
 
-    private func compute(_ documents: [Document], _ lease: MemoryLease) throws -> [Document] {
-        var (rows, size) = (documents, documents.reduce(0) { $0 + $1.size })
-        let partition = WindowPartition(documents: rows, order: order, context: context)
-        for output in outputs {
-            for (index, value) in try output.function.values(partition).enumerated() {
-                size -= rows[index].size
-                rows[index] = try ValueLimits.checked(output.path.setting(value, in: rows[index]))
-                size += rows[index].size
-                try lease.require(size)
+    /// Sorts the documents, and then loads one partition at a time and computes one result at a time.
+    private final class Windows: Collector {
+        private let stage: WindowStage
+        private let sorter: Sorter
+        private let partition: WindowPartition
+        private var key: [UInt8] = []
+        /// One for each output; nil while the partition is loaded.
+        private var evaluators: [WindowFunction.Evaluator]?
+        /// The document being computed, with the outputs before `column`, and that column's value once it is known.
+        private var (index, column) = (0, 0)
+        private var row: Document?
+        private var value: Value??
+
+        init(_ stage: WindowStage) {
+            self.stage = stage
+            sorter = Sorter("$setWindowFields", limit: nil, context: stage.context) {
+                try stage.partition(of: $0) + stage.order.key(of: $0)
             }
+            partition = WindowPartition(order: stage.order, stage.context)
         }
-        return rows
-    }
-}
 
-/// Holds sorted documents until their key changes, and then computes the results of that partition.
-final class Partitions: SortedConsumer {
-    private let lease: MemoryLease
-    private let key: (Document) throws -> [UInt8]
-    private let compute: ([Document]) throws -> [Document]
-    private var rows: [Document] = []
-    private var current: [UInt8] = []
-    private var size = 0
-
-    /// Without any documents, `compute` is called once with none.
-    init(_ lease: MemoryLease, key: @escaping (Document) throws -> [UInt8], compute: @escaping ([Document]) throws -> [Document]) {
-        (self.lease, self.key, self.compute) = (lease, key, compute)
-    }
-
-    func take(_ document: Document, results: inout [Document]) throws {
-        let next = try key(document)
-        if next != current, !rows.isEmpty { try finish(results: &results) }
-        rows.append(document)
-        current = next
-        size += document.size + 64
-        try lease.require(size)
-    }
-
-    func finish(results: inout [Document]) throws {
-        results += try compute(rows)
-        (rows, size) = ([], 0)
-    }
-}
-
-extension [Document] {
-    /// Splits the documents where their key changes.
-    func runs(by key: (Document) throws -> [UInt8]) rethrows -> [[Document]] {
-        var (runs, last) = ([[Document]](), [UInt8]?.none)
-        for document in self {
-            let next = try key(document)
-            if next != last { runs.append([]) }
-            runs[runs.count - 1].append(document)
-            last = next
+        var size: Int { sorter.size + partition.size + partition.stateSize }
+        var spills: SpillCounts {
+            SpillCounts(runs: sorter.spills.runs + partition.spills.runs, bytes: sorter.spills.bytes + partition.spills.bytes)
         }
-        return runs
+
+        func add(_ document: Document) throws { try sorter.add(document) }
+
+        func next() throws -> Document? {
+            if evaluators != nil, index == partition.count {
+                try charge(partition.size / 16)
+                (evaluators, index) = (nil, 0)
+                partition.removeAll()
+            }
+            if evaluators == nil { try load() }
+            guard let evaluators, index < partition.count else { return nil }
+            var result = try row ?? partition[index]
+            while column < evaluators.count {
+                if value == nil { value = .some(try evaluators[column](index)) }
+                let size = result.size + (try ValueLimits.size(of: value ?? nil))
+                try charge(16 + size / 16)
+                Work.hold(0)
+                try allocate(2 * size)
+                result = try ValueLimits.checked(stage.outputs[column].path.setting(value ?? nil, in: result))
+                (row, value, column) = (result, nil, column + 1)
+            }
+            (row, index, column) = (nil, index + 1, 0)
+            return result
+        }
+
+        private func load() throws {
+            while let document = try sorter.peek() {
+                let next = try stage.partition(of: document)
+                guard partition.count == 0 || next == key else { break }
+                try partition.append(document)
+                key = next
+                sorter.advance()
+                Work.hold(0)
+            }
+            try partition.finish()
+            try charge(32 * stage.outputs.count)
+            partition.stateSize = 512 * stage.outputs.count
+            try partition.reserveState()
+            evaluators = stage.outputs.map { $0.function.start(partition) }
+        }
     }
 }

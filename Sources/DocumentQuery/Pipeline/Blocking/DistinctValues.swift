@@ -1,0 +1,86 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import BSON
+internal import Bytes
+internal import Environment
+
+/// Collects the result of the command `distinct`.
+///
+/// Of equal values, such as 1 and 1.0, that of the lowest `_id` is kept, whatever the order of the scan.
+private final class DistinctValues: Collector {
+    private let path: [String]
+    private let collator: (any Collator)?
+    private let lease: MemoryLease
+    private var found: [[UInt8]: (value: Value, id: Value)] = [:]
+    /// The bytes that the values take in the reply.
+    private var replySize: Int = 0
+    private(set) var size: Int = 0
+    var spills: SpillCounts { SpillCounts() }
+    private var isDone: Bool = false
+
+    init(_ key: String, _ context: QueryContext) {
+        // No document is deep enough for further parts.
+        path = key.utf8.split(separator: UInt8(ascii: "."), maxSplits: 2 * ValueLimits.depthMax, omittingEmptySubsequences: false)
+            .map { String(decoding: $0, as: UTF8.self) }
+        collator = context.collator
+        lease = MemoryLease("distinct", context)
+    }
+
+    func add(_ document: Document) throws {
+        let id: Value = document["_id"] ?? .null
+        // One copy for all values of the document, so that they do not keep all of it in memory.
+        var keptID: Value?
+        try visit(.document(document), path[...]) { value in
+            var key: [UInt8] = []
+            try OrderedKey.meteredAppend(value, collator: collator, to: &key)
+            let known: Value? = found[key]?.id
+            guard try known.map({ try id.meteredCompare($0, collator: nil) < 0 }) ?? true else { return }
+            let valueSize: Int = known == nil ? Field.wrapping(value, name: "").bytes.count : 0
+            guard replySize + valueSize <= Document.sizeMax else {
+                throw DocumentError(17217, "the distinct values take more than \(Document.sizeMax) bytes; use $group")
+            }
+            // A replaced `_id` is mostly freed, so only what the new one has more counts.
+            let idSize: Int = keptID == nil ? max(ValueLimits.shallowSize(of: id) - ValueLimits.shallowSize(of: known), 0) : 0
+            let added: Int = idSize + (known == nil ? 192 + key.count + valueSize : 0)
+            try lease.hold(size + added)
+            if found.count == found.capacity { try charge(8 * found.count) }
+            keptID = keptID ?? id.detached
+            found[key] = (value.detached, keptID ?? id)
+            (size, replySize) = (size + added, replySize + valueSize)
+        }
+    }
+
+    func next() throws -> Document? {
+        guard !isDone else { return nil }
+        try charge(size / 16)
+        try allocate(64 * found.count + 3 * replySize)
+        var entries: [(key: [UInt8], value: Value)] = found.map { ($0.key, $0.value.value) }
+        try entries.interruptibleSort { first, second in first.key.withView { second.key.withView($0.compare) } < 0 }
+        isDone = true
+        return ["values": .array(entries.map(\.value))]
+    }
+
+    /// An array at the end of the path counts by its elements.
+    private func visit(_ value: Value, _ path: ArraySlice<String>, _ emit: (Value) throws -> Void) throws {
+        guard let name = path.first else { return try (value.asArray ?? [value]).forEach(emit) }
+        try charge(8 + name.utf8.count / 8)
+        switch value {
+        case .document(let document):
+            if let child = try document.field(name)?.meteredValue() { try visit(child, path.dropFirst(), emit) }
+        case .array(let elements):
+            if let index = Int(name), String(index) == name, index >= 0 {
+                if index < elements.count { try visit(elements[index], path.dropFirst(), emit) }
+            } else {
+                for element in elements where element.type == .document { try visit(element, path, emit) }
+            }
+        default: break
+        }
+    }
+}
+
+extension DocumentStream {
+    /// The document `{values}` with the distinct values at a dotted path, in BSON's order.
+    package func distinctValues(at key: String, context: QueryContext) async throws(DocumentError) -> Document {
+        try await BlockingStream(self, context, DistinctValues(key, context)).collect().first ?? Document()
+    }
+}

@@ -1,0 +1,119 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import BSON
+internal import Bytes
+
+/// The fields of a document that the rest of a pipeline may read.
+///
+/// It errs on the side of more.
+///
+/// `$unwind` drops the others, since it copies the document for each element.
+struct FieldUse: Sendable {
+    static let all: FieldUse = FieldUse(excluded: [])
+    static let nothing: FieldUse = FieldUse(excluded: nil)
+
+    /// Beyond these bounds a document counts as read whole, which keeps the analysis linear.
+    private static let nameCountMax: Int = 128
+    private static let depthMax: Int = 4
+
+    /// If set, every field but these is read whole.
+    private var excluded: Set<[UInt8]>?
+    /// Otherwise only these are read.
+    private var parts: [[UInt8]: FieldUse] = [:]
+
+    var isAll: Bool { excluded?.isEmpty == true }
+
+    /// Adds a dotted path.
+    mutating func add(path: some Sequence<UInt8>) {
+        let names: [ArraySlice<UInt8>] = Array(path).split(
+            separator: UInt8(ascii: "."),
+            maxSplits: Self.depthMax,
+            omittingEmptySubsequences: false
+        )
+        add(names.map { Array($0) }.prefix(Self.depthMax))
+    }
+
+    mutating func add(_ path: ExpressionPath) { add(path: path.text.utf8) }
+
+    /// Takes out a top-level field.
+    mutating func remove(_ name: [UInt8]) {
+        parts[name] = nil
+        if excluded?.count ?? 0 < Self.nameCountMax { excluded?.insert(name) }
+    }
+
+    mutating func formUnion(_ other: FieldUse) {
+        guard excluded == nil, other.excluded == nil else { return self = .all }
+        for (name, use) in other.parts { parts[name, default: .nothing].formUnion(use) }
+        if parts.count > Self.nameCountMax { self = .all }
+    }
+
+    /// Adds what the expressions anywhere in a stage's operand may read, judged by their text.
+    mutating func add(expressionsIn value: Value) {
+        guard !isAll else { return }
+        switch value {
+        case .string(let text) where text.startsWithDollar:
+            let rest: Substring.UTF8View = text.utf8.dropFirst()
+            guard rest.first == UInt8(ascii: "$") else { return add(path: rest) }
+            let variable: Substring.UTF8View = rest.prefix { $0 != UInt8(ascii: ".") }
+            guard variable.elementsEqual("$ROOT".utf8) || variable.elementsEqual("$CURRENT".utf8) else { return }
+            if variable.count == rest.count { self = .all } else { add(path: rest.dropFirst(variable.count + 1)) }
+        case .array(let elements): for element in elements { add(expressionsIn: element) }
+        case .document(let document): for field in document { add(expressionsIn: field) }
+        default: break
+        }
+    }
+
+    /// Adds what a sort specification reads.
+    mutating func add(sortedBy order: Document) {
+        for field in order {
+            if field.name.startsWithDollar || !field.type.isNumber { self = .all } else { add(path: field.name.utf8) }
+        }
+    }
+
+    mutating func add(filter: Document) {
+        for field in filter {
+            switch field.name {
+            case "$and", "$or", "$nor": for branch in field.container ?? Document() { add(filter: branch.container ?? Document()) }
+            case "$expr": add(expressionsIn: field.value)
+            case let name: if name.startsWithDollar { self = .all } else { add(path: name.utf8) }
+            }
+        }
+    }
+
+    /// The document without the fields that are not read.
+    ///
+    /// Arrays stay whole.
+    func pruned(_ document: Document) -> Document {
+        guard !isAll else { return document }
+        var builder: DocumentBuilder = DocumentBuilder()
+        for field in document {
+            let name: [UInt8] = field.nameBytes.array
+            guard let use: FieldUse = excluded?.contains(name) == false ? .all : parts[name] else { continue }
+            if !use.isAll, let inner = field.subdocument {
+                builder.append(field.name, .document(use.pruned(inner)))
+            } else {
+                builder.append(field)
+            }
+        }
+        return builder.finish()
+    }
+
+    private mutating func add(_ path: ArraySlice<[UInt8]>) {
+        guard let name = path.first else { return self = .all }
+        guard excluded == nil else { return _ = excluded?.remove(name) }
+        parts[name, default: .nothing].add(path.dropFirst())
+        if parts.count > Self.nameCountMax { self = .all }
+    }
+
+    private mutating func add(expressionsIn field: Field) {
+        switch field.name {
+        // These read the document without naming it.
+        case "$meta": self = .all
+        case "$getField" where field.subdocument?.field("input") == nil: self = .all
+        case "sortBy": add(sortedBy: field.subdocument ?? Document())
+        default: break
+        }
+        if field.type == .string { add(expressionsIn: field.value) }
+        for inner in field.container ?? Document() where !isAll { add(expressionsIn: inner) }
+    }
+}
