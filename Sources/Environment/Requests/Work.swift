@@ -88,6 +88,9 @@ package enum Work {
         return try body()
     }
 
+    /// Within `limit`, the units that are left; nil if the thread is not metered.
+    package static var credit: Int? { current?.pointee.credit }
+
     /// Runs a computation that can neither yield nor leave its shard; nil if it charges more than `units`.
     package static func limit<Output, Failure>(to units: Int, _ body: () throws(Failure) -> Output) throws(Failure) -> Output? {
         guard !isMetered else { return try body() }

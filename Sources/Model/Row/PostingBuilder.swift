@@ -26,6 +26,8 @@ package final class PostingBuilder {
 
     /// The ids of the indexes whose postings it makes: not those with a definition for which there is no extractor.
     package private(set) var covered: [UInt32] = []
+    /// The indexes whose postings for the last fragment were left out, since they cost more than `credit`.
+    package private(set) var omitted: [UInt32] = []
     private var extracted: [ExtractedTarget] = []
     private var terms = TermList()
     private var byColumn: [UInt32: [CellTarget]] = [:]
@@ -72,6 +74,30 @@ package final class PostingBuilder {
     /// `TermList.multikeyFields` of an index, over all fragments so far.
     package func multikeyFields(of index: UInt32) -> UInt32 { extracted.first { $0.index.id == index }?.multikeyFields ?? 0 }
 
+    /// Adds the multikey fields of postings that were left out.
+    package func note(multikeyFields: UInt32, of index: UInt32) {
+        for number in extracted.indices where extracted[number].index.id == index {
+            extracted[number].multikeyFields |= multikeyFields
+        }
+    }
+
+    /// `TermList.credit` for the next fragments.
+    package var credit: Int {
+        get { terms.credit }
+        set { terms.credit = newValue }
+    }
+
+    /// Makes one of the postings that were left out, from what `TermExtractor.forEachKey` gave for the row `key`.
+    package func build(_ indexKey: ByteView, of index: UInt32, key: ByteView) throws(MalformedBytes) {
+        bytes.removeAll()
+        marks.removeAll(keepingCapacity: true)
+        PostingKey.appendIndex(index, to: &bytes)
+        bytes.append(indexKey)
+        var reader: ByteReader = ByteReader(key)
+        _ = try Key.readPartitionKey(from: &reader, into: &bytes)
+        end(0, key)
+    }
+
     /// How many postings the last fragment has.
     package var count: Int { marks.count }
 
@@ -95,6 +121,7 @@ package final class PostingBuilder {
     ) throws(MalformedBytes) {
         bytes.removeAll()
         marks.removeAll(keepingCapacity: true)
+        if !omitted.isEmpty { omitted = [] }
         guard key.count > partitionLength, value.count > 0,
             value[0] & (EntryHeader.marker | EntryHeader.partitionDeletion) == 0
         else { return }
@@ -145,6 +172,7 @@ package final class PostingBuilder {
             var reader = ByteReader(key)
             _ = try Key.readPartitionKey(from: &reader, into: &scratch)
             terms.fill(by: extracted[number].extractor, cell: cell.value, partitionKey: scratch.view)
+            if terms.isAbandoned { omitted.append(extracted[number].index.id) }
             extracted[number].multikeyFields |= terms.multikeyFields
             for term in 0..<terms.count {
                 let start = begin(extracted[number].index)

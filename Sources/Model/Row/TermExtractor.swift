@@ -11,7 +11,13 @@ package protocol TermExtractor {
     /// It can't fail, since it runs after the commit log has the write, and equal input must give equal terms.
     /// Terms are compared with `memcmp`. Each ends with `partitionKey`, so that ties come in key order, and no term is a
     /// prefix of another. They may come in any order, and more than once.
+    /// If that takes more than `terms.credit`, it may call `terms.abandon` instead.
     func extract(cell: ByteView, partitionKey: ByteView, into terms: inout TermList)
+
+    /// Passes on each term of a cell without its partition key, however long that takes, and returns `TermList.multikeyFields`.
+    ///
+    /// Equal input gives the same order.
+    func forEachKey(of cell: ByteView, _ body: (ByteView) -> Void) -> UInt32
 
     /// Whether every term that begins with `prefix` has nothing but its partition key after it.
     ///
@@ -23,6 +29,13 @@ package protocol TermExtractor {
 }
 
 extension TermExtractor {
+    package func forEachKey(of cell: ByteView, _ body: (ByteView) -> Void) -> UInt32 {
+        var terms: TermList = TermList()
+        terms.fill(by: self, cell: cell, partitionKey: .empty)
+        for number in 0..<terms.count { body(terms[number]) }
+        return terms.multikeyFields
+    }
+
     package func isWholeKey(_ prefix: ByteView) -> Bool { false }
 
     package func matcher(for program: [UInt8]) -> ((ByteView) -> Bool)? { nil }
@@ -45,6 +58,10 @@ package struct TermList: ~Copyable {
     ///
     /// If a cell has different terms and no bit is set, all fields count as multikey.
     package var multikeyFields: UInt32 = 0
+    /// The work that extractors may still do, in units of roughly 10 ns. They subtract what they do.
+    package var credit: Int = .max
+    /// Whether the last cell had too costly terms, so that the list is empty.
+    package private(set) var isAbandoned: Bool = false
     private var ends: [Int] = []
 
     package init() {}
@@ -62,11 +79,17 @@ package struct TermList: ~Copyable {
         endTerm()
     }
 
+    /// Gives up on a cell for which the credit is too small.
+    package mutating func abandon() {
+        ends.removeAll(keepingCapacity: true)
+        (credit, isAbandoned) = (0, true)
+    }
+
     /// Replaces the content with the terms of a cell.
     package mutating func fill(by extractor: any TermExtractor, cell: ByteView, partitionKey: ByteView) {
         bytes.removeAll(keepingAtMost: 1 << 20)
         ends.removeAll(keepingCapacity: true)
-        multikeyFields = 0
+        (multikeyFields, isAbandoned) = (0, false)
         extractor.extract(cell: cell, partitionKey: partitionKey, into: &self)
         guard multikeyFields == 0, count > 1 else { return }
         for number in 1..<count where !self[number].equals(self[0]) { multikeyFields = .max }

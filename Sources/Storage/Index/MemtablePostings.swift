@@ -8,7 +8,7 @@ package import Model
 /// A posting is added and never taken out: that a row was written again is for readers to see. Memory
 /// is taken in arenas, a new one when one is full, so that adding never fails. Used by its shard only.
 package final class MemtablePostings {
-    /// The indexes whose postings are all there.
+    /// The indexes whose postings are all there, but for `deferred`.
     package let covered: Set<UInt32>
     private let indexes: [IndexSchema]
     private var builder: PostingBuilder
@@ -19,6 +19,12 @@ package final class MemtablePostings {
     private var value = ByteWriter(capacity: 16)
     /// The table's, which must hear of every posting.
     var deadTerms: DeadTerms?
+    /// The table's, which must hear of every write.
+    var firstTerms: FirstTerms?
+    /// The shard's backlog, and the storage id of the table. Without it all postings are added at once.
+    var backlog: (shard: PostingBacklog, table: UUID)?
+    /// The rows whose postings are still missing.
+    var deferred: DeferredRows = DeferredRows()
 
     /// No postings yet; nil for a table without indexes. Arenas grow up to `arenaCapacity` bytes.
     package init?(_ table: TableSchema, arenaCapacity: Int, extractors: TermExtractorFactory? = nil) {
@@ -45,6 +51,9 @@ package final class MemtablePostings {
 
     /// Adds the postings of an entry of a mutation.
     func add(key: ByteView, value: ByteView) throws(MalformedBytes) {
+        firstTerms?.forget(key)
+        let credit: Int = backlog?.shard.rowCredit ?? .max
+        builder.credit = credit
         try builder.build(
             key: key,
             partitionLength: Key.partitionLength(of: key),
@@ -53,6 +62,17 @@ package final class MemtablePostings {
         for number in 0..<builder.count {
             add(builder.key(number), placeOffset: builder.placeOffset(number))
         }
+        guard builder.credit < credit || !builder.omitted.isEmpty, let (shard, table) = backlog else { return }
+        for index in builder.omitted { deferred.append(key.array, index: index, serial: shard.enlist(table)) }
+        shard.spend(credit - builder.credit)
+    }
+
+    /// Adds one deferred posting of the row `key`.
+    func add(_ indexKey: ByteView, of index: UInt32, key: ByteView, multikeyFields: UInt32) {
+        // The row's key was read when the row was deferred.
+        guard (try? builder.build(indexKey, of: index, key: key)) != nil else { return }
+        builder.note(multikeyFields: multikeyFields, of: index)
+        add(builder.key(0), placeOffset: builder.placeOffset(0))
     }
 
     private func add(_ key: ByteView, placeOffset: Int) {

@@ -31,6 +31,8 @@ final class PostingCollector {
     private let sorter: PostingSorter
     /// The covered indexes that have a definition.
     private let extracted: [UInt32]
+    private let table: TableSchema
+    private let extractors: TermExtractorFactory?
 
     /// A collector for the indexes of `table` in the file `path`; nil when it has none.
     init?(
@@ -43,7 +45,7 @@ final class PostingCollector {
         guard !table.indexes.isEmpty else { return nil }
         let builder = PostingBuilder(table, extractors: extractors)
         guard !builder.covered.isEmpty else { return nil }
-        self.builder = builder
+        (self.builder, self.table, self.extractors) = (builder, table, extractors)
         extracted = table.indexes.filter { $0.definition != nil && builder.covered.contains($0.id) }.map(\.id)
         sorter = PostingSorter(fileSystem: fileSystem, path: path, memoryMax: sortMemory)
     }
@@ -58,6 +60,8 @@ final class PostingCollector {
         value: ByteView,
         malformed: (MalformedBytes) -> StorageError
     ) throws(StorageError) {
+        // This bounds the postings of one row that are in memory together.
+        builder.credit = 1 << 20
         do throws(MalformedBytes) {
             try builder.build(key: key, partitionLength: partitionLength, value: value)
         } catch {
@@ -66,6 +70,23 @@ final class PostingCollector {
         for number in 0..<builder.count {
             try sorter.add(builder.key(number), placeOffset: builder.placeOffset(number))
         }
+        for index in builder.omitted { try addOneByOne(of: index, key: key, value: value, malformed: malformed) }
+    }
+
+    private func addOneByOne(
+        of index: UInt32,
+        key: ByteView,
+        value: ByteView,
+        malformed: (MalformedBytes) -> StorageError
+    ) throws(StorageError) {
+        var failure: StorageError?
+        let fields: UInt32? = IndexTermReader(index, of: table, extractors: extractors)?.forEachKey(of: value) { indexKey in
+            guard failure == nil else { return }
+            do throws(MalformedBytes) { try builder.build(indexKey, of: index, key: key) } catch { return failure = malformed(error) }
+            do throws(StorageError) { try sorter.add(builder.key(0), placeOffset: builder.placeOffset(0)) } catch { failure = error }
+        }
+        if let failure { throw failure }
+        builder.note(multikeyFields: fields ?? 0, of: index)
     }
 
     /// Writes the sections.

@@ -27,6 +27,8 @@ package final class ShardStore: @unchecked Sendable {  // Owner: the shard's exe
     private(set) var tables = ShardTables()
     /// The memory of a large memtable that was flushed, for the next one.
     package let memtableReserve = ArenaReserve()
+    let postingBacklog: PostingBacklog = PostingBacklog()
+    private let firstTermSlots: FirstTerms.Slots
     /// For the keys of what other nodes write.
     private var keyScratch = ByteWriter(capacity: 64)
     /// The bytes of all memtables: active ones, and with those being flushed.
@@ -96,10 +98,12 @@ package final class ShardStore: @unchecked Sendable {  // Owner: the shard's exe
         pacing = BackgroundPacing(compactionThroughput: options.compactionThroughput)
         admission = WriteAdmission(shard: index)
         published = admission
+        firstTermSlots = FirstTerms.Slots(size: options.blockCacheSize / 16)
         self.blocks = ShardBlocks(
             cache: BlockCache(capacity: options.blockCacheSize),
             defersLargeBlocks: options.largeBlockSlots != nil
         )
+        postingBacklog.onDemand = { [unowned self] in wakePostingBacklog() }
         let reading = environment.reading
         blocks.cache.onFilledPage = { page in reading.execute { LargePage.gather(page) } }
     }
@@ -111,6 +115,7 @@ package final class ShardStore: @unchecked Sendable {  // Owner: the shard's exe
             used?.onNoRoom = nil
             used?.onFailure = nil
         }
+        postingBacklog.onDemand = nil
         blocks.releaseCursors()
     }
 
@@ -144,6 +149,7 @@ package final class ShardStore: @unchecked Sendable {  // Owner: the shard's exe
         if options.diskReserve > 0 { checkDisk() }
         // What a crash or a stop kept from being built.
         executor.execute { [self] in
+            postingBacklog.spend(0)
             for table in allTables {
                 publishIndexes(table)
                 startIndexBuild(table)
@@ -187,6 +193,7 @@ package final class ShardStore: @unchecked Sendable {  // Owner: the shard's exe
             extractors: options.termExtractors,
             tokens: tokenRanges
         )
+        (table.postingBacklog, table.firstTerms.slots) = (postingBacklog, firstTermSlots)
         table.eras = CounterEras(eras, of: schema)
         table.awaitedCount = awaitedTables.removeValue(forKey: schema.storageID) ?? 0
         table.repairHorizon = repairHorizons.map { $0[schema.storageID] ?? .never }
@@ -466,6 +473,14 @@ package final class ShardStore: @unchecked Sendable {  // Owner: the shard's exe
     /// The table with the most bytes in its active memtable.
     private var largestTable: TableStore? {
         allTables.max { ($0.active?.byteCount ?? 0) < ($1.active?.byteCount ?? 0) }
+    }
+
+    /// Accounts for deferred postings that were added to a memtable.
+    func noteGrowth(by count: Int, isActive: Bool) {
+        unflushedBytes += count
+        if isActive { activeBytes += count }
+        while log != nil, activeBytes > options.memtableSpace, flushLargest() {}
+        if unflushedBytes > options.memtableSpace { measureMemory() }
     }
 
     /// Rotates the largest table and starts its flush; false if there is nothing to flush.

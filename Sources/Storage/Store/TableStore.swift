@@ -61,6 +61,7 @@ package final class TableStore: @unchecked Sendable {  // Owner: the shard's exe
             compaction = CompactionSettings(schema.options)
             rowAnswers = nil
             termReaders = [:]
+            firstTerms.removeAll()
             deadTerms.removeAll()
             active?.postings?.alter(schema)
         }
@@ -85,6 +86,9 @@ package final class TableStore: @unchecked Sendable {  // Owner: the shard's exe
     /// By index id; see `termReader(of:)`.
     var termReaders: [UInt32: IndexTermReader] = [:]
     let deadTerms = DeadTerms()
+    let firstTerms: FirstTerms = FirstTerms()
+    /// The shard's.
+    var postingBacklog: PostingBacklog?
     /// Nil without vector indexes.
     var vectors: TableVectors?
 
@@ -100,6 +104,7 @@ package final class TableStore: @unchecked Sendable {  // Owner: the shard's exe
             byTimestamp = TableStore.byTimestamp(sstables)
             lastingFacts = nil
             deadTerms.removeAll()
+            firstTerms.removeAll()
         }
     }
     /// What compactions go by of each of them and never changes, when it was asked for.
@@ -314,6 +319,8 @@ package final class TableStore: @unchecked Sendable {  // Owner: the shard's exe
             isLarge: isLarge
         )
         fresh.postings?.deadTerms = deadTerms
+        fresh.postings?.firstTerms = firstTerms
+        fresh.postings?.backlog = postingBacklog.map { ($0, schema.storageID) }
         active = fresh
         return fresh
     }

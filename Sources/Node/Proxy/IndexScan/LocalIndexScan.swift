@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import Cluster
 internal import Environment
 internal import Model
 internal import Storage
@@ -16,12 +17,15 @@ struct LocalIndexScan: Sendable {
     let now: Int64
     var isDurable = false
     var gate: (any LargeRowGate)?
+    /// Until when it waits for deferred postings, on the monotonic clock.
+    var deadline: UInt64 = .max
 
     /// Starts the read.
     ///
     /// `completion` is called on any shard, in a later turn.
     func start(on node: Node, completion: @escaping @Sendable (Outcome) -> Void) {
         let batch = ShardedBatch<Outcome>(count: node.shards.count) { completion(merge($0)) }
+        scan.seen?.rewind(to: scan)
         let part = scan.share(1 / Double(node.shards.count), deviations: 1.5)
         for shard in node.shards {
             let page: @Sendable () -> Void = { read(part, on: shard) { outcome in batch.finish([shard.index]) { _ in outcome } } }
@@ -30,9 +34,28 @@ struct LocalIndexScan: Sendable {
         }
     }
 
-    private func read(_ part: OrderedScan, on shard: Shard, done: @escaping @Sendable (Outcome) -> Void) {
+    /// - Parameter waited: for which deferred row it has waited, and for how many nanoseconds the last time.
+    private func read(
+        _ part: OrderedScan,
+        on shard: Shard,
+        waited: (serial: Int?, pause: UInt64) = (nil, 125_000),
+        done: @escaping @Sendable (Outcome) -> Void
+    ) {
         let store = shard.store
-        let cursor = OrderedIndexCursor(part, tokens: tokens?.common(with: store.tokenRanges) ?? store.tokenRanges, now: now)
+        var serial: Int? = waited.serial
+        guard !part.ranges.isEmpty, store.lacksPostings(of: part.index, in: storageID, serial: &serial) else {
+            let tokens: [TokenRange] = tokens?.common(with: store.tokenRanges) ?? store.tokenRanges
+            return read(OrderedIndexCursor(part, tokens: tokens, now: now), on: shard, done: done)
+        }
+        guard store.monotonicNanoseconds < deadline else {
+            return done(.failure(.replicaRead(.outcome(.timeout(received: 0, required: 1, hasData: false)))))
+        }
+        let next: (serial: Int?, pause: UInt64) = (serial, min(2 * waited.pause, 16_000_000))
+        shard.executor.schedule(after: next.pause) { read(part, on: shard, waited: next, done: done) }
+    }
+
+    private func read(_ cursor: OrderedIndexCursor, on shard: Shard, done: @escaping @Sendable (Outcome) -> Void) {
+        let store = shard.store
         let measured = store.beginRead(of: store.table(storageID: storageID))
         store.read { () throws(ProxyError) -> OrderedScanResult in
             guard let table = store.table(storageID: storageID) else { throw .tableDropped }
@@ -43,6 +66,12 @@ struct LocalIndexScan: Sendable {
             }
         } done: { outcome in
             store.endRead(measured)
+            if let row = cursor.costlyRow {
+                guard row.size <= StorageProxy.smallRowSizeMax || gate?.admits(rowsOf: row.size) != false else {
+                    return done(.failure(.largeRow(size: row.size)))
+                }
+                return store.extract(row) { read(cursor, on: shard, done: done) }
+            }
             // Every shard's page may have such a row, and they wait for each other.
             if let gate, case .success(.page(let page)) = outcome, let size = page.rows.lazy.map(\.byteCount).max(),
                 size > StorageProxy.smallRowSizeMax, !gate.admits(rowsOf: size)

@@ -6,8 +6,9 @@ internal import Model
 internal import Storage
 
 extension OrderedReadRequest {
+    /// It has only the scan's current window of ranges.
     init(_ scan: OrderedScan, of storageID: UUID, tokens: [TokenRange]) {
-        self.init(storageID: storageID, index: scan.index, ranges: scan.ranges, tokens: tokens)
+        self.init(storageID: storageID, index: scan.index, ranges: scan.window.ranges, tokens: tokens)
         isReversed = scan.isReversed
         singleKeyFields = scan.singleKeyFields
         rowsMax = scan.rowsMax
@@ -23,6 +24,10 @@ extension OrderedReadRequest {
         scan.after = after.isEmpty ? nil : after
         return LocalIndexScan(scan: scan, storageID: storageID, tokens: tokens, now: now)
     }
+}
+
+extension OrderedScan {
+    var window: (ranges: [KeyBounds], end: [UInt8]?) { after?.withView { window(after: $0) } ?? window(after: nil) }
 }
 
 extension OrderedReadAnswer {
@@ -81,11 +86,16 @@ extension ReplicaService {
         _ terms: RequestTerms,
         done: @escaping @Sendable (Result<OrderedScanResult, RequestFailure>) -> Void
     ) {
-        scan.start(on: node) { [self] outcome in
+        var scan: LocalIndexScan = scan
+        scan.deadline = terms.deadline
+        scan.start(on: node) { [self, scan] outcome in
             // Afterwards, since rows may have moved while the shards were reading.
             if let failure = staleness(of: terms) { return done(.failure(failure)) }
             done(
                 outcome.mapError { error in
+                    if error.kind == .timeout {
+                        return RequestFailure(.timeout, "the index still lacks postings of large documents")
+                    }
                     guard case .storage(let failure) = error else { return .unknownTable(scan.storageID) }
                     return RequestFailure(failure)
                 }

@@ -69,6 +69,7 @@ final class ReplicaIndexScan: @unchecked Sendable {  // Owner: the shard's execu
             return completion(lastOutcome ?? .failure(error))
         }
         if plan.nodes.count == 1, plan.nodes[0].id == view.local { return readHere(view) }
+        scan.seen?.rewind(to: scan, closes: true)
         // A node that was slow before is waited for to the end.
         let timeout = plan.nodes.contains { slow.contains($0.id) } ? timeLeft : min(timeLeft, Self.patience)
         let answers = Collected<[NodeID: Round.Answer]>([:])
@@ -91,11 +92,13 @@ final class ReplicaIndexScan: @unchecked Sendable {  // Owner: the shard's execu
     /// This node alone answers for all tokens, so its shards can apply the predicate.
     private func readHere(_ view: ClusterView) {
         let local = LocalIndexScan(scan: scan, storageID: table.storageID, now: now)
-        coordinator.replica.read(local, RequestTerms(epoch: view.epoch)) { [self] result in
+        coordinator.replica.read(local, RequestTerms(epoch: view.epoch, deadline: deadline)) { [self] result in
             owner.run { [self] _ in
                 switch result {
                 case .success(.notBuilt): exclude(view.local, .success(.notBuilt))
                 case .success(let found): return completion(.success(found))
+                case .failure where timeLeft == 0:
+                    return completion(.failure(.replicaRead(.outcome(.timeout(received: 0, required: 1, hasData: false)))))
                 case .failure(let failure): if !mayRestart(after: failure) { exclude(view.local, failure, required: 1) }
                 }
                 start()

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import Bytes
+internal import Environment
 internal import Model
 internal import Storage
 
@@ -22,6 +23,10 @@ struct ReplicaPageMerge: Sendable {
     func settle(_ pages: [IndexPage], replicaCount: Int, completion: @escaping ReplicaIndexScan.Completion) {
         guard let index = table.indexes.first(where: { $0.id == scan.index }) else { return completion(.success(.notBuilt)) }
         var page = IndexPage(merging: pages, of: scan)
+        if page.next == nil { page.next = scan.window.end }
+        // Replicas know one window of the ranges, and a row may have a term in an earlier one.
+        let mayRepeat: Bool = scan.ranges.count > OrderedScan.windowSize && page.multikeyFields != 0
+        var unsettled: [(key: [UInt8], fragment: [UInt8]?)] = []
         // As one replica would have counted.
         page.keysExamined /= replicaCount
         page.rowsExamined /= replicaCount
@@ -32,15 +37,18 @@ struct ReplicaPageMerge: Sendable {
             let copies = rest.prefix { $0.position.equals(row.position) }
             rest = rest.dropFirst(copies.count)
             if copies.count == replicaCount, copies.dropFirst().allSatisfy({ Self.agree($0, row, in: index.column) }) {
-                page.rows.append(row)
+                if mayRepeat { unsettled.append((row.key.array, row.fragment.array)) } else { page.rows.append(row) }
             } else {
                 differing.insert(row.key.array)
             }
         }
-        guard !differing.isEmpty else { return completion(.success(finished(page))) }
+        guard !differing.isEmpty else { return add(unsettled, to: page, index, completion: completion) }
         let keys = differing.sorted { $0.lexicographicallyPrecedes($1) }
-        proxy.read(keys, of: table, at: level) { [page] result in
-            completion(result.flatMap { add(Array(zip(keys, $0)), to: page, index) })
+        proxy.read(keys, of: table, at: level) { [page, others = unsettled.filter { !differing.contains($0.key) }] result in
+            switch result {
+            case .success(let fragments): add(others + Array(zip(keys, fragments)), to: page, index, completion: completion)
+            case .failure(let error): completion(.failure(error))
+            }
         }
     }
 
@@ -55,28 +63,53 @@ struct ReplicaPageMerge: Sendable {
         return first.timestamp == second.timestamp && first.value.equals(second.value)
     }
 
+    /// Adds the rows whose first terms belong to the page, off the shard if extracting those takes long.
     private func add(
         _ rows: [(key: [UInt8], fragment: [UInt8]?)],
         to settled: IndexPage,
-        _ index: IndexSchema
-    ) -> Result<OrderedScanResult, ProxyError> {
+        _ index: IndexSchema,
+        completion: @escaping ReplicaIndexScan.Completion
+    ) {
+        guard !rows.isEmpty else { return completion(.success(finished(settled))) }
+        if let result = adding(rows, to: settled, index, isOnShard: true) { return completion(result) }
+        node.environment.computing.execute {
+            guard let result = adding(rows, to: settled, index, isOnShard: false) else { return }
+            node.shards[0].executor.execute { completion(result) }
+        }
+    }
+
+    /// Nil if it takes too long on a shard.
+    private func adding(
+        _ rows: [(key: [UInt8], fragment: [UInt8]?)],
+        to settled: IndexPage,
+        _ index: IndexSchema,
+        isOnShard: Bool
+    ) -> Result<OrderedScanResult, ProxyError>? {
         guard let terms = IndexTermReader(index, extractors: node.options.store.termExtractors) else { return .success(.notBuilt) }
+        terms.credit = 1 << 18
         var page = settled
         let buffer = IndexRowBuffer()
-        do throws(MalformedBytes) {
-            for case (let key, let fragment?) in rows {
-                try key.withView { (key) throws(MalformedBytes) in
+        for case (let key, let fragment?) in rows {
+            var term: [UInt8]?
+            do throws(MalformedBytes) {
+                term = try key.withView { (key) throws(MalformedBytes) in
                     try fragment.withView { (fragment) throws(MalformedBytes) in
-                        guard let term = try terms.firstTerm(key: key, fragment: fragment, in: scan, now: now),
-                            scan.after?.withView({ scan.precedes($0, term) }) ?? true,
-                            settled.next?.withView({ !scan.precedes($0, term) }) ?? true
-                        else { return }
-                        page.rows.append(buffer.add(position: term, key: key, fragment: fragment))
+                        try terms.firstTerm(key: key, fragment: fragment, in: scan, now: now)?.array
                     }
                 }
+            } catch {
+                return .failure(.replicaRead(.malformed(NodeID(node.hostID), error)))
             }
-        } catch {
-            return .failure(.replicaRead(.malformed(NodeID(node.hostID), error)))
+            if terms.isAbandoned {
+                guard !isOnShard else { return nil }
+                term = key.withView { key in fragment.withView { terms.firstTermUnbounded(key: key, fragment: $0, in: scan) } }
+            }
+            term?.withView { term in
+                guard scan.after?.withView({ scan.precedes($0, term) }) ?? true,
+                    settled.next?.withView({ !scan.precedes($0, term) }) ?? true
+                else { return }
+                key.withView { key in fragment.withView { page.rows.append(buffer.add(position: term, key: key, fragment: $0)) } }
+            }
         }
         page.rows.sort { scan.precedes($0.position, $1.position) }
         return .success(finished(page))
@@ -84,6 +117,7 @@ struct ReplicaPageMerge: Sendable {
 
     private func finished(_ merged: IndexPage) -> OrderedScanResult {
         var page = merged
+        if let seen = scan.seen { page.rows.removeAll { seen.contains($0.key) } }
         if let predicate = scan.predicate { page.rows.removeAll { !predicate($0.key, $0.fragment) } }
         page.truncate(to: scan)
         return .page(page)

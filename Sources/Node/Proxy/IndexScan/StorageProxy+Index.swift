@@ -22,7 +22,8 @@ extension StorageProxy {
         owner.run { shard in
             guard let coordinator = coordinator(of: table.keyspace, on: shard) else {
                 let now = node.environment.clock.secondsSinceEpoch()
-                let local = LocalIndexScan(scan: scan, storageID: table.storageID, now: now, isDurable: durable, gate: gate)
+                var local = LocalIndexScan(scan: scan, storageID: table.storageID, now: now, isDurable: durable, gate: gate)
+                local.deadline = deadline
                 return local.start(on: node, completion: completion)
             }
             if let refusal = refusal(ofScanning: table, on: shard) { return completion(.failure(refusal)) }

@@ -20,6 +20,55 @@ package final class IndexTermReader {
         self.extractor = extractor
     }
 
+    convenience init?(_ index: UInt32, of table: TableSchema, extractors: TermExtractorFactory?) {
+        guard let schema = table.indexes.first(where: { $0.id == index }) else { return nil }
+        self.init(schema, extractors: extractors)
+    }
+
+    /// `TermList.credit` for the next rows.
+    package var credit: Int {
+        get { terms.credit }
+        set { terms.credit = newValue }
+    }
+
+    /// Whether the credit was too small for the last `firstTerm`, whose nil then means nothing.
+    package private(set) var isAbandoned: Bool = false
+
+    /// The indexed cell of a fragment; nil if it has no value.
+    func cell(in fragment: ByteView) -> Cell? {
+        guard var row = try? RowFragment(fragment) else { return nil }
+        while let cell = try? row.nextCell() { if cell.column == column, cell.flags.hasValue { return cell } }
+        return nil
+    }
+
+    /// `TermExtractor.forEachKey` for a fragment.
+    func forEachKey(of fragment: ByteView, _ body: (ByteView) -> Void) -> UInt32 {
+        guard let cell = cell(in: fragment) else { return 0 }
+        var (first, differs): ([UInt8]?, Bool) = (nil, false)
+        let fields: UInt32 = extractor.forEachKey(of: cell.value) { key in
+            if !differs { differs = first?.withView { !$0.equals(key) } ?? false }
+            if first == nil { first = key.array }
+            body(key)
+        }
+        return fields == 0 && differs ? .max : fields
+    }
+
+    /// `firstTerm` for a row that it has abandoned: without a credit, and with one term in memory at a time.
+    package func firstTermUnbounded(key: ByteView, fragment: ByteView, in scan: OrderedScan) -> [UInt8]? {
+        var id: ByteWriter = ByteWriter()
+        var term: ByteWriter = ByteWriter()
+        var first: ByteWriter = ByteWriter()
+        var reader: ByteReader = ByteReader(key)
+        guard (try? Key.readPartitionKey(from: &reader, into: &id)) != nil else { return nil }
+        _ = forEachKey(of: fragment) { indexKey in
+            term.removeAll()
+            term.append(indexKey)
+            term.append(id.view)
+            if first.count == 0 || scan.precedes(term.view, first.view), scan.contains(term.view) { swap(&first, &term) }
+        }
+        return first.count == 0 ? nil : first.array
+    }
+
     /// The row's first term in the scan's ranges and direction, valid until the next call; nil if it has none there.
     ///
     /// - Parameter now: what has expired by then has no terms, in seconds since 1970.
@@ -29,6 +78,7 @@ package final class IndexTermReader {
         in scan: OrderedScan,
         now: Int64
     ) throws(MalformedBytes) -> ByteView? {
+        isAbandoned = false
         var row = try RowFragment(fragment)
         while let cell = try row.nextCell() {
             guard cell.column == column, cell.isLive(at: now) else { continue }
@@ -36,6 +86,7 @@ package final class IndexTermReader {
             var reader = ByteReader(key)
             _ = try Key.readPartitionKey(from: &reader, into: &partitionKey)
             terms.fill(by: extractor, cell: cell.value, partitionKey: partitionKey.view)
+            isAbandoned = terms.isAbandoned
             var first: ByteView?
             for number in 0..<terms.count {
                 let term = terms[number]
@@ -62,7 +113,7 @@ extension TableStore {
     /// The reader of an index, made once for each schema; nil if the table lacks the index or this process its extractor.
     func termReader(of index: UInt32) -> IndexTermReader? {
         if let known = termReaders[index] { return known }
-        let reader = schema.indexes.first { $0.id == index }.flatMap { IndexTermReader($0, extractors: extractors) }
+        let reader = IndexTermReader(index, of: schema, extractors: extractors)
         termReaders[index] = reader
         return reader
     }

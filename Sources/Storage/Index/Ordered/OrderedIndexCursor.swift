@@ -6,13 +6,19 @@ package import Model
 /// Reads one page of an `OrderedScan` from one shard.
 ///
 /// Each posting's row is read and its terms are extracted again. The row is given out only if the posting has its first term
-/// in the scan, which drops stale postings and multikey duplicates without remembering any row. Runs of stale postings are
-/// noted in `DeadTerms`, and skipped from then on.
+/// in the scan, which drops stale postings and multikey duplicates. `FirstTerms` and `SeenRows` spare costly rows a repetition of
+/// that. Runs of stale postings are noted in `DeadTerms`, and skipped from then on.
 package final class OrderedIndexCursor: @unchecked Sendable {  // Owner: the shard's executor.
     /// A page ends after this many bytes of rows read, so that other requests get their turn.
     private static let examinedBytesMax = 8 << 20
     /// The most bytes of overlong terms that are sorted at once.
     private static let sortedBytesMax = 16 << 20
+    /// The work, in units of roughly 10 ns, up to which a row is not worth remembering.
+    private static let cheapRowWork: Int = 400
+    /// A row that takes more is extracted off the shard.
+    private static let rowWorkMax: Int = 1 << 17
+    /// A page ends after this much.
+    private static let pageWorkMax: Int = 1 << 18
 
     private let scan: OrderedScan
     private let tokens: [TokenRange]
@@ -24,6 +30,15 @@ package final class OrderedIndexCursor: @unchecked Sendable {  // Owner: the sha
     private var position = ByteWriter(capacity: 64)
     private var deadRun = DeadRun()
     private var hasMetLivePosting = false
+    private var work: Int = 0
+    /// Whether the turn has ended at a row that is too costly for the shard.
+    private var isStopped: Bool = false
+    /// If `read` sets it, its result means nothing: pass the row to `ShardStore.extract`, and then call `read` again.
+    package private(set) var costlyRow: CostlyRow?
+    /// The last of those, until the scan has come to it again.
+    private var extractedRow: CostlyRow?
+    /// The first terms of all of them, by the hash of the row's key.
+    private var extracted: [UInt64: (timestamp: Int64?, term: [UInt8]?)] = [:]
 
     /// Makes a cursor.
     ///
@@ -45,8 +60,15 @@ package final class OrderedIndexCursor: @unchecked Sendable {  // Owner: the sha
         }
         guard fields & scan.singleKeyFields == 0 else { return .multikey(fields: fields) }
         page.multikeyFields |= fields
-        let source = Source(table: table, terms: terms, wanted: WantedColumns([terms.column], now: now))
-        let ranges = withPosition { scan.ranges(after: $0) }
+        if let row = costlyRow.take() {
+            let timestamp: Int64? = row.fragment.withView { terms.cell(in: $0)?.timestamp }
+            (extracted[row.key.withView { FirstTerms.hash($0) }], extractedRow) = ((timestamp, row.firstTerm), row)
+        }
+        isStopped = false
+        let (window, end) = withPosition { scan.window(after: $0) }
+        let wanted = WantedColumns([terms.column], now: now)
+        let source = Source(table: table, terms: terms, wanted: wanted, isMultikey: fields != 0, windowEnd: end)
+        let ranges = withPosition { scan.rest(of: window, after: $0) }
         let sources = try table.postingSources(of: scan.index, in: scan.ranges, terms)
         var postings = try PostingMerge(sources, index: scan.index, ranges: ranges, isReversed: scan.isReversed)
         let dead = table.deadTerms.ranges(of: scan.index, at: now)
@@ -75,7 +97,7 @@ package final class OrderedIndexCursor: @unchecked Sendable {  // Owner: the sha
                 if try !take(&batch, source) { hasMore = true }
             }
         }
-        page.next = hasMore ? position.array : nil
+        page.next = hasMore ? position.array : end
         return .page(page)
     }
 
@@ -83,12 +105,14 @@ package final class OrderedIndexCursor: @unchecked Sendable {  // Owner: the sha
         let table: TableStore
         let terms: IndexTermReader
         let wanted: WantedColumns
+        let isMultikey: Bool
+        let windowEnd: [UInt8]?
     }
 
     private var isFull: Bool {
-        guard position.count > 0 else { return false }
+        guard position.count > 0, !isStopped else { return isStopped }
         return page.rows.count >= max(scan.rowsMax, 1) || buffer.byteCount >= max(scan.bytesMax, 1)
-            || page.keysExamined >= scan.keysMax || examinedBytes >= Self.examinedBytesMax
+            || page.keysExamined >= scan.keysMax || examinedBytes >= Self.examinedBytesMax || work >= Self.pageWorkMax
     }
 
     private func withPosition<Result>(_ body: (ByteView?) -> Result) -> Result {
@@ -109,9 +133,10 @@ package final class OrderedIndexCursor: @unchecked Sendable {  // Owner: the sha
                 isStale = try take(batch.term(number), key: batch.key(number), source, expecting: batch.count - number)
             } catch .wouldBlock {
                 // The other rows ask for their blocks too, so that the disk reads them all at once.
-                for later in number + 1..<batch.count where isAsked(batch.key(later)) { _ = try? find(batch.key(later), source) }
+                for later in number + 1..<batch.count where isAsked(batch.key(later)) { _ = try? row(batch.key(later), source) }
                 throw .wouldBlock
             }
+            guard !isStopped else { return false }
             if !isStale || batch.rangeNumber(number) != deadRun.rangeNumber { endDeadRun(source.table) }
             if isStale {
                 deadRun.add(batch.term(number), rangeNumber: batch.rangeNumber(number), isReversed: scan.isReversed)
@@ -128,18 +153,72 @@ package final class OrderedIndexCursor: @unchecked Sendable {  // Owner: the sha
     /// - Returns: whether the posting is known to be stale.
     private func take(_ term: ByteView, key: ByteView, _ source: Source, expecting: Int = 1) throws(StorageError) -> Bool {
         let isAsked = isAsked(key)
-        var isStale = false
         // At the head of the scan, rows that other replicas answer for are read too, so that they don't break a dead run.
-        if isAsked || !hasMetLivePosting {
-            let row = try find(key, source)
-            if let row, row.term.equals(term) {
-                if isAsked { add(term, key: key, fragment: row.fragment, expecting: expecting) }
-            } else {
-                isStale = row == nil || !source.terms.lastRowHas(term)
-            }
-        }
-        move(to: term, source)
+        let isStale =
+            isAsked || !hasMetLivePosting ? try judge(term, key: key, source, expecting: isAsked ? expecting : nil) : false
+        if !isStopped { move(to: term, source) }
         return isStale
+    }
+
+    /// The part of `take` that looks at the row.
+    ///
+    /// - Parameter expecting: nil if the row is not asked for.
+    private func judge(_ term: ByteView, key: ByteView, _ source: Source, expecting: Int?) throws(StorageError) -> Bool {
+        if scan.seen?.contains(key) == true { return false }
+        let mayBeSeen: Bool = scan.seen?.isOpen == true
+        let cached: UInt64? = source.isMultikey && !mayBeSeen ? source.table.firstTerms.term(of: key, in: scan) : nil
+        if let cached, cached != FirstTerms.hash(term) { return cached == FirstTerms.none }
+        if !extracted.isEmpty, extractedRow == nil, let known = extracted[FirstTerms.hash(key)],
+            known.term?.withView({ $0.equals(term) }) != true
+        {
+            return false
+        }
+        guard let fragment = try row(key, source) else { return true }
+        examinedBytes += fragment.count
+        if cached != nil, source.terms.cell(in: fragment)?.isLive(at: now) == true {
+            if let expecting { add(term, key: key, fragment: fragment, expecting: expecting) }
+            return false
+        }
+        let credit: Int = mayBeSeen ? Self.cheapRowWork : Self.rowWorkMax
+        let first: ByteView? = try firstTerm(key, fragment, source, credit: credit)
+        guard source.terms.isAbandoned else {
+            if source.isMultikey, !mayBeSeen, credit - source.terms.credit + fragment.count / 32 > Self.cheapRowWork {
+                source.table.firstTerms.insert(first, of: key, in: scan)
+            }
+            guard first?.equals(term) == true else { return first == nil || !source.terms.lastRowHas(term) }
+            if let expecting { add(term, key: key, fragment: fragment, expecting: expecting) }
+            return false
+        }
+        guard let expecting else { return false }
+        if mayBeSeen {
+            guard scan.seen?.insert(key, at: term) == true else { return try judge(term, key: key, source, expecting: expecting) }
+            add(term, key: key, fragment: fragment, expecting: expecting)
+        } else if let (first, copy) = extractedTerm(key, fragment, source), first?.withView({ $0.equals(term) }) == true {
+            copy?.withView { add(term, key: key, fragment: $0, expecting: expecting) }
+                ?? add(term, key: key, fragment: fragment, expecting: expecting)
+        }
+        return false
+    }
+
+    /// The first term of a row that is too costly for the shard; nil, with the turn stopped, if it has yet to be extracted.
+    ///
+    /// - Returns: also the version of the row that has the term, if the row has been written since.
+    private func extractedTerm(_ key: ByteView, _ fragment: ByteView, _ source: Source) -> (term: [UInt8]?, copy: [UInt8]?)? {
+        let copy: CostlyRow? = extractedRow?.key.withView { $0.equals(key) } == true ? extractedRow.take() : nil
+        if let known = extracted[FirstTerms.hash(key)], known.timestamp == source.terms.cell(in: fragment)?.timestamp {
+            if source.isMultikey {
+                known.term?.withView { source.table.firstTerms.insert($0, of: key, in: scan) }
+                    ?? source.table.firstTerms.insert(nil, of: key, in: scan)
+            }
+            return (known.term, nil)
+        }
+        if let copy { return (copy.firstTerm, copy.fragment) }
+        isStopped = true
+        // The next page takes a second such row, so that the request looks at its deadline.
+        if extracted.isEmpty || position.count == 0 {
+            costlyRow = CostlyRow(key: key, fragment: fragment, in: scan, of: source.table)
+        }
+        return nil
     }
 
     private func add(_ term: ByteView, key: ByteView, fragment: ByteView, expecting: Int) {
@@ -171,18 +250,29 @@ package final class OrderedIndexCursor: @unchecked Sendable {  // Owner: the sha
         return place < tokens.count && tokens[place].contains(token)
     }
 
-    /// A row and its first term in the scan, valid until the next call; nil if it has none.
-    private func find(_ key: ByteView, _ source: Source) throws(StorageError) -> (term: ByteView, fragment: ByteView)? {
+    /// A row, valid until the next call.
+    private func row(_ key: ByteView, _ source: Source) throws(StorageError) -> ByteView? {
         let partitionLength = Key.partitionLength(of: key)
-        guard partitionLength < key.count,
-            let fragment = try source.table.get(key, partitionLength: partitionLength, wanted: source.wanted)
-        else { return nil }
-        examinedBytes += fragment.count
+        guard partitionLength < key.count else { return nil }
+        return try source.table.get(key, partitionLength: partitionLength, wanted: source.wanted)
+    }
+
+    /// `IndexTermReader.firstTerm`, counted as work of the page.
+    private func firstTerm(_ key: ByteView, _ fragment: ByteView, _ source: Source, credit: Int) throws(StorageError) -> ByteView? {
+        source.terms.credit = credit
+        defer { if !source.terms.isAbandoned { work += credit - source.terms.credit } }
         do throws(MalformedBytes) {
-            return try source.terms.firstTerm(key: key, fragment: fragment, in: scan, now: now).map { ($0, fragment) }
+            return try source.terms.firstTerm(key: key, fragment: fragment, in: scan, now: now)
         } catch {
             throw source.table.corrupt(error)
         }
+    }
+
+    /// A row's first term in the scan; nil if it has none, or if the turn is stopped for it.
+    private func wholeTerm(_ key: ByteView, _ source: Source) throws(StorageError) -> [UInt8]? {
+        guard let fragment = try row(key, source) else { return nil }
+        let term: ByteView? = try firstTerm(key, fragment, source, credit: Self.rowWorkMax)
+        return source.terms.isAbandoned ? extractedTerm(key, fragment, source)?.term : term?.array
     }
 
     /// Takes the run of postings whose terms were cut to the same bytes.
@@ -199,12 +289,11 @@ package final class OrderedIndexCursor: @unchecked Sendable {  // Owner: the sha
         let precedes = { [scan] (a: [UInt8], b: [UInt8]) in a.withView { a in b.withView { scan.precedes(a, $0) } } }
         var hasMore = true
         while hasMore, stored.withView({ postings.term.equals($0) }) {
-            if isAsked(postings.place), let term = try find(postings.place, source)?.term,
-                stored.withView({ term.hasPrefix($0) }),
-                withPosition({ $0.map { scan.precedes($0, term) } ?? true }),
-                limit?.withView({ scan.precedes(term, $0) }) ?? true
+            if isAsked(postings.place), let term = try wholeTerm(postings.place, source), term.starts(with: stored),
+                withPosition({ $0.map { position in term.withView { scan.precedes(position, $0) } } ?? true }),
+                limit.map({ precedes(term, $0) }) ?? true, source.windowEnd.map({ !precedes($0, term) }) ?? true
             {
-                let row = (term: term.array, key: postings.place.array)
+                let row = (term: term, key: postings.place.array)
                 rows.insert(row, at: rows.prefixCount { precedes($0.term, row.term) })
                 byteCount += term.count
                 while byteCount > Self.sortedBytesMax, rows.count > 1 {
@@ -212,16 +301,17 @@ package final class OrderedIndexCursor: @unchecked Sendable {  // Owner: the sha
                     byteCount -= limit?.count ?? 0
                 }
             }
+            if isStopped { return nil }
             hasMore = try postings.next()
         }
         // The bytes that sorting has read don't count: the next page would read them again.
-        examinedBytes = 0
+        (examinedBytes, work) = (0, 0)
         for row in rows {
             if isFull { return nil }
             try row.term.withView { (term) throws(StorageError) in
                 try row.key.withView { (key) throws(StorageError) in _ = try take(term, key: key, source) }
             }
         }
-        return limit == nil ? hasMore : nil
+        return limit == nil && !isStopped ? hasMore : nil
     }
 }

@@ -12,9 +12,12 @@ package struct OrderedScan: Sendable {
     /// Gets its whole key and its fragment, both borrowed; called on any shard.
     package typealias Predicate = @Sendable (_ key: ByteView, _ fragment: ByteView) -> Bool
 
+    /// A page stays within a window of this many ranges.
+    package static let windowSize: Int = 1024
+
     /// The index's id.
     package let index: UInt32
-    /// Ranges of terms as the extractor makes them, ascending and disjoint.
+    /// Ranges of terms as the extractor makes them, ascending, with a gap between any two.
     ///
     /// An empty `upper` is above every term.
     package let ranges: [KeyBounds]
@@ -35,20 +38,31 @@ package struct OrderedScan: Sendable {
     /// were written during the scan can be missed then.
     package var singleKeyFields: UInt32 = 0
     package var predicate: Predicate?
+    /// Set it if the predicate alone decides and the order does not matter: rows may then come at stale postings.
+    package var seen: SeenRows?
+    /// A hash of the index, the ranges and the direction.
+    let identity: UInt64
 
     /// A scan of `ranges`, which may overlap and be in any order.
     package init(index: UInt32, ranges: [KeyBounds] = [KeyBounds(lower: [], upper: [])], isReversed: Bool = false) {
         self.index = index
         self.ranges = Self.normalized(ranges)
         self.isReversed = isReversed
+        identity = self.ranges.reduce(UInt64(index) << 1 | (isReversed ? 1 : 0)) { hash, range in
+            range.upper.withView { upper in FirstTerms.hash(upper, after: range.lower.withView { FirstTerms.hash($0, after: hash) })
+            }
+        }
     }
 
     private static func normalized(_ ranges: [KeyBounds]) -> [KeyBounds] {
-        if ranges.count == 1, ranges[0].endsAbove(ranges[0].lower) { return ranges }
+        let isNormal: Bool = ranges.indices.allSatisfy {
+            ranges[$0].endsAbove(ranges[$0].lower) && ($0 == 0 || !ranges[$0 - 1].reaches(ranges[$0].lower))
+        }
+        if isNormal { return ranges }
         var result: [KeyBounds] = []
         let sorted = ranges.filter { $0.endsAbove($0.lower) }.sorted { $0.lower.lexicographicallyPrecedes($1.lower) }
         for range in sorted {
-            guard let last = result.last, last.endsAbove(range.lower) else {
+            guard let last = result.last, last.reaches(range.lower) else {
                 result.append(range)
                 continue
             }
@@ -63,8 +77,25 @@ package struct OrderedScan: Sendable {
 
     func contains(_ term: ByteView) -> Bool { ranges.place(of: term) != nil }
 
-    /// What is left of `ranges` behind a position, in scan direction.
-    func ranges(after position: ByteView?) -> [KeyBounds] {
+    /// The window of ranges in which the scan goes on behind a position, ascending.
+    ///
+    /// - Returns: also the position at which the next window begins; nil for the last.
+    package func window(after position: ByteView?) -> (ranges: [KeyBounds], end: [UInt8]?) {
+        guard ranges.count > Self.windowSize else { return (ranges, nil) }
+        let next: Int =
+            isReversed
+            ? (position.map { position in ranges.prefixCount { $0.lower.withView { $0.compare(position) < 0 } } } ?? ranges.count)
+                - 1
+            : position.map { position in ranges.prefixCount { !$0.endsAbove(position) } } ?? 0
+        guard ranges.indices.contains(next) else { return ([], nil) }
+        let start: Int = next - next % Self.windowSize
+        let window: [KeyBounds] = Array(ranges[start...].prefix(Self.windowSize))
+        if isReversed { return (window, start == 0 ? nil : window.first?.lower) }
+        return (window, start + window.count == ranges.count ? nil : window.last?.upper)
+    }
+
+    /// What is left of a window behind a position, in scan direction.
+    func rest(of ranges: [KeyBounds], after position: ByteView?) -> [KeyBounds] {
         guard let position else { return isReversed ? ranges.reversed() : ranges }
         if isReversed {
             let count = ranges.prefixCount { range in range.lower.withView { $0.compare(position) < 0 } }
@@ -84,6 +115,8 @@ extension KeyBounds {
     func endsAbove(_ term: ByteView) -> Bool { upper.isEmpty || upper.withView { term.compare($0) < 0 } }
 
     fileprivate func endsAbove(_ term: [UInt8]) -> Bool { term.withView { endsAbove($0) } }
+
+    fileprivate func reaches(_ term: [UInt8]) -> Bool { endsAbove(term) || upper == term }
 }
 
 /// What an `OrderedScan` gives.
