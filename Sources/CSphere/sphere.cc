@@ -9,6 +9,8 @@
 
 #include <s2/s2cap.h>
 #include <s2/s2cell.h>
+#include <s2/s2edge_crosser.h>
+#include <s2/s2edge_vector_shape.h>
 #include <s2/s2error.h>
 #include <s2/s2latlng.h>
 #include <s2/s2polygon.h>
@@ -26,9 +28,18 @@ namespace {
 // Shapes are validated once, with an error instead of an abort.
 [[maybe_unused]] const bool validates = FLAGS_s2debug = false;
 
+bool (*meter)(ptrdiff_t) = nullptr;
+
+bool charge(ptrdiff_t units) { return meter == nullptr || meter(units); }
+
+ptrdiff_t cost(const S2Point &) { return 10; }
+ptrdiff_t cost(const S2Cap &) { return 20; }
+ptrdiff_t cost(const std::unique_ptr<S2Polyline> &line) { return 50 + 20 * line->num_vertices(); }
+ptrdiff_t cost(const std::unique_ptr<S2Polygon> &polygon) { return 50 + 20 * polygon->num_vertices(); }
+
 template <typename Items, typename Test> bool any(const Items &items, Test test) {
     for (const auto &item : items) {
-        if (test(item)) return true;
+        if (!charge(cost(item)) || test(item)) return true;
     }
     return false;
 }
@@ -83,7 +94,55 @@ bool crosses(const SphereShape &shape, const S2Polyline &line) {
     return any(shape.polygons, [&](auto &polygon) { return polygon->Intersects(line); });
 }
 
+// `S2Polyline::Intersects`, which compares all pairs of edges, in steps that the meter can end.
+bool crosses(const S2Polyline &a, const S2Polyline &b) {
+    if (!charge(20 * b.num_vertices()) || !a.GetRectBound().Intersects(b.GetRectBound())) return false;
+    for (int own = 1; own < a.num_vertices() && charge(2 * b.num_vertices()); own++) {
+        S2EdgeCrosser crosser(&a.vertex(own - 1), &a.vertex(own), &b.vertex(0));
+        for (int other = 1; other < b.num_vertices(); other++) {
+            if (crosser.CrossingSign(&b.vertex(other)) >= 0) return true;
+        }
+    }
+    return false;
+}
+
+// S2 validates a polygon by comparing all pairs of rings, and of edges in one cell of its index, and cannot be interrupted.
+// This makes the same comparisons in metered steps first, so a request overruns its deadline by about the time that it has had.
+// False if the meter has ended it, or if there are more than `pairsLeft` pairs.
+bool rehearse(const std::vector<std::unique_ptr<S2Loop>> &loops, ptrdiff_t &pairsLeft) {
+    auto owned = std::make_unique<S2EdgeVectorShape>();
+    S2EdgeVectorShape &edges = *owned;
+    for (auto &loop : loops) {
+        for (int corner = 0; corner < loop->num_vertices(); corner++) edges.Add(loop->vertex(corner), loop->vertex(corner + 1));
+    }
+    MutableS2ShapeIndex index;
+    index.Add(std::move(owned));
+    auto pairs = [](ptrdiff_t count) { return count * (count - 1) / 2; };
+    pairsLeft -= pairs(loops.size());
+    MutableS2ShapeIndex::Iterator cells(&index, S2ShapeIndex::BEGIN);
+    for (; !cells.done(); cells.Next()) pairsLeft -= pairs(cells.cell().num_edges());
+    if (pairsLeft < 0) return false;
+    for (size_t ring = 1; ring < loops.size(); ring++) {
+        if (!charge(2 * ring)) return false;
+        for (size_t other = 0; other < ring; other++) (void)loops[ring]->GetRectBound().Contains(loops[other]->GetRectBound());
+    }
+    for (cells.Begin(); !cells.done(); cells.Next()) {
+        const S2ClippedShape &cell = cells.cell().clipped(0);
+        for (int own = 1; own < cell.num_edges(); own++) {
+            if (!charge(2 * own)) return false;
+            S2Shape::Edge a = edges.edge(cell.edge(own));
+            for (int other = 0; other < own; other++) {
+                S2Shape::Edge b = edges.edge(cell.edge(other));
+                (void)S2::CrossingSign(a.v0, a.v1, b.v0, b.v1);
+            }
+        }
+    }
+    return true;
+}
+
 }  // namespace
+
+void sphere_set_meter(bool (*function)(ptrdiff_t)) { meter = function; }
 
 SphereShape *sphere_new(void) { return new SphereShape; }
 
@@ -105,23 +164,34 @@ const char *sphere_add_line(SphereShape *shape, const SpherePoint *points, ptrdi
 }
 
 const char *sphere_add_polygon(
-    SphereShape *shape, const SpherePoint *points, const ptrdiff_t *ringSizes, ptrdiff_t ringCount, bool keepsWinding) {
+    SphereShape *shape, const SpherePoint *points, const ptrdiff_t *ringSizes, ptrdiff_t ringCount, bool keepsWinding,
+    ptrdiff_t *pairsLeft) {
     if (ringCount == 0) return "a polygon needs at least one ring";
     std::vector<std::unique_ptr<S2Loop>> loops;
     S2Error error;
+    const char *crossing = "a ring must not cross or touch itself, nor join opposite points of the globe";
+    const char *stopped = "it is too complex";
     for (ptrdiff_t ring = 0; ring < ringCount; points += ringSizes[ring++]) {
         std::vector<S2Point> corners = vertices(points, ringSizes[ring]);
         if (!corners.empty() && corners.front() != corners.back()) return "a ring must end at its first position";
         if (corners.size() < 4) return "a ring needs at least 3 different positions";
         corners.pop_back();
-        auto loop = std::make_unique<S2Loop>(corners, S2Debug::DISABLE);
-        if (loop->FindValidationError(&error)) return "a ring must not cross or touch itself, nor join opposite points of the globe";
-        if (!keepsWinding) loop->Normalize();
-        if (ring > 0 && !loops[0]->Contains(*loop)) return "every ring after the first must be a hole within the first";
-        loops.push_back(std::move(loop));
+        if (!charge(100 * corners.size())) return stopped;
+        loops.push_back(std::make_unique<S2Loop>(corners, S2Debug::DISABLE));
+        for (size_t corner = 0; corner < corners.size(); corner++) {
+            if (corners[corner] == -corners[(corner + 1) % corners.size()]) return crossing;
+        }
     }
+    if (pairsLeft != nullptr && !rehearse(loops, *pairsLeft)) return stopped;
+    for (auto &loop : loops) {
+        if (!charge(300 * loop->num_vertices())) return stopped;
+        if (loop->FindValidationError(&error)) return crossing;
+        if (!keepsWinding) loop->Normalize();
+        if (loop != loops[0] && !loops[0]->Contains(*loop)) return "every ring after the first must be a hole within the first";
+    }
+    if (!charge(ringCount * ringCount)) return stopped;
     auto polygon = std::make_unique<S2Polygon>(std::move(loops), S2Debug::DISABLE);
-    if (polygon->FindValidationError(&error)) return "the rings of a polygon must not cross or share an edge";
+    if (ringCount > 1 && polygon->FindValidationError(&error)) return "the rings of a polygon must not cross or share an edge";
     for (int ring = 1; ring < polygon->num_loops(); ring++) {
         if (polygon->loop(ring)->depth() != 1) return "a hole must not lie within another hole";
     }
@@ -143,7 +213,7 @@ bool sphere_contains_point(const SphereShape *shape, SpherePoint point) { return
 
 bool sphere_intersects(const SphereShape *shape, const SphereShape *other) {
     auto meetsLine = [&](auto &line) {
-        return crosses(*shape, *line) || any(shape->lines, [&](auto &own) { return own->Intersects(*line); });
+        return crosses(*shape, *line) || any(shape->lines, [&](auto &own) { return crosses(*own, *line); });
     };
     auto meetsPolygon = [&](auto &polygon) { return any(shape->polygons, [&](auto &own) { return own->Intersects(*polygon); }); };
     return any(other->points, [&](auto &point) { return intersects(*shape, point); })
@@ -157,9 +227,13 @@ bool sphere_intersects_point(const SphereShape *shape, SpherePoint point) { retu
 double sphere_distance(const SphereShape *shape, SpherePoint point) {
     S2Point from = unit(point);
     double least = M_PI;
-    for (auto &own : shape->points) least = std::min(least, angle(from, own));
-    for (auto &line : shape->lines) least = std::min(least, distance(*line, from));
-    for (auto &polygon : shape->polygons) least = std::min(least, distance(*polygon, from));
+    auto lower = [&](double found) {
+        least = std::min(least, found);
+        return false;
+    };
+    any(shape->points, [&](auto &own) { return lower(angle(from, own)); });
+    any(shape->lines, [&](auto &line) { return lower(distance(*line, from)); });
+    any(shape->polygons, [&](auto &polygon) { return lower(distance(*polygon, from)); });
     return least;
 }
 

@@ -20,6 +20,10 @@ typedef struct {
 // A union of points, lines, polygons and caps.
 typedef struct SphereShape SphereShape;
 
+// Sets the function that is told of work before it is done, in units of about 10 ns. Call it once, before anything else.
+// When it returns false, the running call ends soon with a meaningless result.
+void sphere_set_meter(bool (*meter)(ptrdiff_t units));
+
 SphereShape *sphere_new(void);
 void sphere_free(SphereShape *shape);
 
@@ -29,8 +33,10 @@ void sphere_add_cap(SphereShape *shape, SpherePoint center, double radians);
 // These two return NULL, or a constant text that says why nothing was added.
 const char *sphere_add_line(SphereShape *shape, const SpherePoint *points, ptrdiff_t count);
 // `points` holds all rings, the exterior one first. The interior is the smaller side, or with `keepsWinding` the left one.
+// Unless `pairsLeft` is NULL, validation is metered, and fails if subtracting the pairs of edges that it compares leaves less than 0.
 const char *sphere_add_polygon(
-    SphereShape *shape, const SpherePoint *points, const ptrdiff_t *ringSizes, ptrdiff_t ringCount, bool keepsWinding);
+    SphereShape *shape, const SpherePoint *points, const ptrdiff_t *ringSizes, ptrdiff_t ringCount, bool keepsWinding,
+    ptrdiff_t *pairsLeft);
 
 // Whether each part of `other` lies within one polygon or cap of `shape`.
 bool sphere_contains(const SphereShape *shape, const SphereShape *other);

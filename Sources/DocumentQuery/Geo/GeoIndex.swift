@@ -18,14 +18,22 @@ enum GeoIndex: Sendable {
     /// The locations at a path, each with the value that it was read from.
     ///
     /// Throws if one cannot be indexed.
-    func locations(at path: QueryPath, in document: Document) throws(DocumentError) -> [(geometry: Geometry, source: Field)] {
+    func locations(
+        at path: QueryPath,
+        in document: Document,
+        limits: ShapeLimits? = nil
+    ) throws(DocumentError) -> [(geometry: Geometry, source: Field)] {
         var found: [(Geometry, Field)] = []
         for field in path.fields(in: document) where field.container?.isEmpty != true {
+            try charge(32)
+            try allocate(256)
             guard case .plane(let range) = self else {
-                if !field.value.isNullish { found.append((try Self.geometry(field, at: path), field)) }
+                if !field.value.isNullish { found.append((try Self.geometry(field, at: path, limits), field)) }
                 continue
             }
             guard let values = field.container else { continue }
+            try charge(values.size)
+            try allocate(8 * values.size)
             for pair in values.first?.type.isNumber == true ? [field] : Array(values) where pair.container?.isEmpty != true {
                 found.append((.point(try Self.position(pair, in: range, at: path)), pair))
             }
@@ -73,9 +81,9 @@ enum GeoIndex: Sendable {
         }
     }
 
-    private static func geometry(_ field: Field, at path: QueryPath) throws(DocumentError) -> Geometry {
+    private static func geometry(_ field: Field, at path: QueryPath, _ limits: ShapeLimits?) throws(DocumentError) -> Geometry {
         do {
-            let geometry = try Geometry(field, isStored: true)
+            let geometry = try Geometry(field, isStored: true, limits: limits)
             if case .point(let position) = geometry { _ = try position.onGlobe() }
             return geometry
         } catch {
@@ -122,6 +130,7 @@ enum GeoIndex: Sendable {
 extension QueryPath {
     /// The values that a filter would test at this path, without the elements of an array at its end.
     fileprivate func fields(in container: Document, isArray: Bool = false, step: Int = 0) -> [Field] {
+        guard spend(16 + (isArray ? container.size / 16 : 0), bytes: 32) else { return [] }
         let named = field(step, of: container).map { field in
             step == components.count - 1
                 ? [field] : field.container.map { fields(in: $0, isArray: field.type == .array, step: step + 1) } ?? []

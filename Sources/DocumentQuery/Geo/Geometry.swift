@@ -2,6 +2,7 @@
 
 internal import BSON
 internal import CSphere
+internal import Environment
 
 /// A position: longitude and latitude in degrees, or a point of a plane.
 typealias Position = SpherePoint
@@ -31,9 +32,27 @@ extension Position {
     }
 }
 
+/// What is left of the limits on the shapes of one document in one index.
+///
+/// They bound the time that each flush and compaction spends in S2.
+final class ShapeLimits {
+    static let partsMax: Int = 20_000
+    static let pairsMax: Int = 10_000_000
+
+    /// Lines and rings.
+    fileprivate var parts: Int = ShapeLimits.partsMax
+    /// The pairs of nearby edges, and of rings, that validation compares.
+    fileprivate var pairs: Int = ShapeLimits.pairsMax
+}
+
 /// Owns a shape of the S2 library.
 final class GlobeShape: @unchecked Sendable {  // Only the parser that makes it changes it.
-    let handle: OpaquePointer = sphere_new()
+    private static let meter: Void = sphere_set_meter { Work.charge($0) }
+
+    let handle: OpaquePointer = {
+        GlobeShape.meter
+        return sphere_new()
+    }()
 
     init() {}
 
@@ -63,7 +82,7 @@ enum Geometry: Sendable {
     /// A stored pair may have more values.
     ///
     /// Only a query's polygon may be larger than a hemisphere.
-    init(_ field: Field, isStored: Bool) throws(DocumentError) {
+    init(_ field: Field, isStored: Bool, limits: ShapeLimits? = nil) throws(DocumentError) {
         guard !Self.isPair(field) else {
             self = .point(try Position(field, allowsMore: isStored))
             return
@@ -77,10 +96,10 @@ enum Geometry: Sendable {
         if object["type"] == "GeometryCollection" {
             for member in try Self.list(object.field("geometries"), of: "geometries") {
                 guard let inner = member.subdocument else { throw member.unexpected("a GeoJSON geometry") }
-                try Self.add(inner, to: shape, allowsWinding: false)
+                try Self.add(inner, to: shape, allowsWinding: false, limits)
             }
         } else {
-            try Self.add(object, to: shape, allowsWinding: !isStored)
+            try Self.add(object, to: shape, allowsWinding: !isStored, limits)
         }
         self = .shape(shape)
     }
@@ -102,7 +121,20 @@ enum Geometry: Sendable {
         }
     }
 
-    private static func add(_ object: Document, to shape: GlobeShape, allowsWinding: Bool) throws(DocumentError) {
+    private static func add(
+        _ object: Document,
+        to shape: GlobeShape,
+        allowsWinding: Bool,
+        _ limits: ShapeLimits?
+    ) throws(DocumentError) {
+        func count(parts: Int, of field: Field) throws(DocumentError) {
+            // A position takes about 30 bytes here.
+            try charge(500 * parts + 10 * field.payload.count)
+            try allocate(2048 * parts + 7 * field.payload.count)
+            limits?.parts -= parts
+            guard limits?.parts ?? 0 < 0 else { return }
+            throw DocumentError(.badValue, "an index takes at most \(ShapeLimits.partsMax) lines and rings of a document; split it")
+        }
         let type = object["type"]?.asString ?? ""
         guard ["Point", "LineString", "Polygon", "MultiPoint", "MultiLineString", "MultiPolygon"].contains(type) else {
             throw DocumentError(.badValue, "the type of a GeoJSON geometry", needs: "a name such as Polygon", got: object["type"])
@@ -112,21 +144,44 @@ enum Geometry: Sendable {
         for part in type.hasPrefix("Multi") ? try list(coordinates, of: "coordinates") : [coordinates] {
             var problem: UnsafePointer<CChar>?
             if type.hasSuffix("Point") {
+                try charge(64)
                 sphere_add_point(shape.handle, try position(part))
             } else if type.hasSuffix("LineString") {
+                try count(parts: 1, of: part)
                 let points = try positions(part)
                 problem = sphere_add_line(shape.handle, points, points.count)
             } else {
-                let rings = try list(part, of: "rings").map(positions)
+                let lists: [Field] = try list(part, of: "rings")
+                try count(parts: lists.count, of: part)
+                let rings = try lists.map(positions)
                 guard !keepsWinding || rings.count == 1 else {
                     throw DocumentError(.badValue, "a polygon with strict winding must have exactly one ring")
                 }
-                problem = sphere_add_polygon(shape.handle, Array(rings.joined()), rings.map(\.count), rings.count, keepsWinding)
+                problem = try add(rings, to: shape, keepsWinding: keepsWinding, limits)
             }
             if let problem {
                 throw DocumentError(.badValue, "invalid \(type): \(String(cString: problem)): \(ExtendedJSON.excerpt(part.value))")
             }
         }
+    }
+
+    /// Returns why the polygon is invalid.
+    private static func add(
+        _ rings: [[Position]],
+        to shape: GlobeShape,
+        keepsWinding: Bool,
+        _ limits: ShapeLimits?
+    ) throws(DocumentError) -> UnsafePointer<CChar>? {
+        let (points, sizes): ([Position], [Int]) = (Array(rings.joined()), rings.map(\.count))
+        guard points.count > 128, limits != nil || Work.credit != nil else {
+            return sphere_add_polygon(shape.handle, points, sizes, sizes.count, keepsWinding, nil)
+        }
+        var pairs: Int = limits?.pairs ?? .max
+        let problem: UnsafePointer<CChar>? = sphere_add_polygon(shape.handle, points, sizes, sizes.count, keepsWinding, &pairs)
+        limits?.pairs = pairs
+        guard pairs < 0 else { return problem }
+        let reason: String = "over \(ShapeLimits.pairsMax) pairs of its edges or holes lie close together"
+        throw DocumentError(.badValue, "the polygon is too complex for an index: \(reason); simplify it, or shorten its edges")
     }
 
     /// Checks the coordinate reference system, and tells whether it is the one in which the winding of a ring counts.
@@ -158,6 +213,7 @@ enum Geometry: Sendable {
         guard let elements = field?.elements, !elements.isEmpty else {
             throw DocumentError(.badValue, "GeoJSON", needs: "a non-empty array of \(subject)", got: field?.value)
         }
+        try charge(elements.size / 8)
         return Array(elements)
     }
 }

@@ -86,7 +86,8 @@ package struct NearestScan: Sendable {
             guard ring.outer.isFinite else { return nil }
             ring = scan.ring(from: ring.outer, to: ring.outer * (isRingEmpty ? 4 : 2))
             isRingEmpty = true
-            self.current = sorted(open(scan.ranges(scan.cells(of: ring))))
+            let ranges: [TermRange] = try await context.compute { scan.ranges(scan.cells(of: ring)) }
+            self.current = sorted(open(ranges))
             return []
         }
 

@@ -49,6 +49,7 @@ enum Region: Sendable {
 
     /// From `$box`, `$center`, `$polygon`, `$centerSphere` or `$geometry`.
     init(_ field: Field) throws(DocumentError) {
+        try charge(field.payload.count)
         guard let values = field.container.map(Array.init) else { throw field.unexpected("an array or a document") }
         switch field.name {
         case "$box":
@@ -119,6 +120,7 @@ enum Region: Sendable {
     ///
     /// Corners and edges along an axis are inside.
     private static func polygon(_ corners: [Position], contains point: Position) -> Bool {
+        guard spend(corners.count) else { return false }
         var (isInside, a) = (false, corners[corners.count - 1])
         for b in corners {
             defer { a = b }

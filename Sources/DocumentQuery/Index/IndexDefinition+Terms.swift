@@ -2,6 +2,7 @@
 
 package import BSON
 package import Bytes
+internal import Environment
 
 /// One key of a document in an index, without the document's `_id`.
 package struct IndexTerm: Hashable, Sendable {
@@ -9,16 +10,48 @@ package struct IndexTerm: Hashable, Sendable {
 }
 
 extension IndexDefinition {
-    /// The distinct terms of a document in ascending order.
-    ///
-    /// Call it before a write: it throws if the document can't be indexed.
+    /// The distinct terms of a document in ascending order; throws if the document can't be indexed.
     package func terms(of document: Document) throws(DocumentError) -> [IndexTerm] {
         var terms: [[UInt8]] = []
-        var scratch: [UInt8] = []
-        let summary = forEachTerm(of: document, scratch: &scratch) { term, _ in terms.append(term) }
-        if let fault = summary.fault { throw fault.error(action: "index", parallelArraysCode: .cannotIndexParallelArrays) }
-        terms.sort { $0.lexicographicallyPrecedes($1) }
+        // The terms of a unique index become claims, which take most of this.
+        try forEachValidTerm(of: document) { if spend(0, bytes: 256 + $0.count) { terms.append($0) } }
+        terms = terms.meteredSort { $0.lexicographicallyPrecedes($1) }
+        try charge(terms.count)
         return terms.indices.compactMap { $0 > 0 && terms[$0] == terms[$0 - 1] ? nil : IndexTerm(bytes: terms[$0]) }
+    }
+
+    /// Counts the terms of a document and their bytes, repeated ones too.
+    ///
+    /// Call it before a write: it throws if the document can't be indexed.
+    package func measureTerms(of document: Document) throws(DocumentError) -> (count: Int, size: Int) {
+        var (count, size): (Int, Int) = (0, 0)
+        try forEachValidTerm(of: document, shapes: pattern.hasDerivedParts ? ShapeLimits() : nil) {
+            (count, size) = (count + 1, size + $0.count)
+        }
+        return (count, size)
+    }
+
+    private func forEachValidTerm(
+        of document: Document,
+        shapes: ShapeLimits? = nil,
+        _ body: ([UInt8]) -> Void
+    ) throws(DocumentError) {
+        var scratch: [UInt8] = []
+        let summary = forEachTerm(of: document, scratch: &scratch, shapes: shapes) { term, _ in body(term) }
+        try charge(0)
+        if let fault = summary.fault { throw fault.error(action: "index", parallelArraysCode: .cannotIndexParallelArrays) }
+    }
+
+    /// `keyValue` for those of some terms that the document has.
+    package func keyValues(of document: Document, terms: Set<[UInt8]>) throws(DocumentError) -> [[UInt8]: Document] {
+        var found: [[UInt8]: Document] = [:]
+        var scratch: [UInt8] = []
+        _ = forEachTerm(of: document, scratch: &scratch) { term, places in
+            guard terms.contains(term), found[term] == nil, spend(64, bytes: 2 * term.count) else { return }
+            found[term] = Document(zip(pattern.parts.map(\.path.text), places.map(\.value)))
+        }
+        try charge(0)
+        return found
     }
 
     /// The `keyValue` of a duplicate key error: the values that give the document this term.
@@ -31,9 +64,9 @@ extension IndexDefinition {
 
     /// Emits the terms of a document, perhaps repeatedly, and returns a bit for each field whose path meets an array.
     ///
-    /// It never fails: a document that `terms(of:)` refuses gets some of its terms.
+    /// It never fails: a document that `terms(of:)` refuses gets some of its terms. So does one for which `Work` stops it.
     package func extractTerms(from document: Document, scratch: inout [UInt8], _ emit: (ByteView) -> Void) -> UInt32 {
-        guard includes(document) else { return 0 }
+        guard Work.charge(document.size / 64), includes(document) else { return 0 }
         scratch.removeAll(keepingCapacity: true)
         guard let isPresent = pattern.appendSingleKey(of: document, to: &scratch) else {
             return forEachTerm(of: document, scratch: &scratch) { term, _ in term.withView(emit) }.multikeyFields
@@ -54,10 +87,13 @@ extension IndexDefinition {
     private func forEachTerm(
         of document: Document,
         scratch: inout [UInt8],
+        shapes: ShapeLimits? = nil,
         _ body: ([UInt8], [KeyPattern.Place]) -> Void
     ) -> KeyPattern.Summary {
-        guard includes(document) else { return KeyPattern.Summary() }
-        return pattern.forEachKey(of: document, key: &scratch) { term, places in
+        guard Work.charge(document.size / 64), includes(document) else { return KeyPattern.Summary() }
+        return pattern.forEachKey(of: document, key: &scratch, from: KeyPattern.Summary(isMetered: true, shapes: shapes)) {
+            term,
+            places in
             if !isSparse || places.contains(where: { if case .missing = $0 { false } else { true } }) { body(term, places) }
         }
     }

@@ -127,6 +127,10 @@ package struct IndexDefinition: Sendable {
         size > 1 << 20 || pattern.hasDerivedParts || pattern.parts.count > 1 || pattern.parts.contains(where: \.isHashed)
     }
 
+    /// Whether its terms are words, cells or the values of a wildcard.
+    package var hasDerivedTerms: Bool { pattern.hasDerivedParts }
+    package var isWildcard: Bool { wildcard != nil }
+
     /// Whether the index has this key pattern.
     ///
     /// Numbers compare by value.

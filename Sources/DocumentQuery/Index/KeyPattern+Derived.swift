@@ -13,24 +13,32 @@ extension KeyPattern {
         case computed(Metadata.Source)
     }
 
-    /// The values of each derived field.
+    /// Passes on the values of a text or wildcard field until `body` returns false, and returns whether they meet an array.
+    ///
+    /// Such a field is the only derived one of its index. It may have millions of values, so they are not collected.
+    func forEachValue(of number: Int, in document: Document, _ body: (Place) -> Bool) throws(DocumentError) -> Bool {
+        try parts[number].text?.forEachWord(in: document) { body(.derived(.string(String(decoding: $0, as: UTF8.self)))) }
+        guard let wildcard = parts[number].wildcard else { return false }
+        let (count, meetsArray): (Int, Bool) = wildcard.forEachValue(in: document, body)
+        // The fields before the wildcard can then serve queries by themselves.
+        if count == 0, number > 0 { _ = body(.derived(.minKey)) }
+        return meetsArray
+    }
+
+    /// The values of each geospatial or computed field.
     ///
     /// A document has a key for every combination, so none if one field has no value.
-    func derivedPlaces(of document: Document, _ summary: inout Summary) throws(DocumentError) -> [(part: Int, places: [Place])] {
+    func derivedPlaces(of document: Document, shapes: ShapeLimits?) throws(DocumentError) -> [(part: Int, places: [Place])] {
         var all: [(part: Int, places: [Place])] = []
         for (number, part) in parts.enumerated() {
-            var places: [Place]
+            var places: [Place] = []
             switch part.derivation {
-            case nil: continue
-            case .text(let index):
-                places = try index.words(in: document).map { .derived(.string(String(decoding: $0, as: UTF8.self))) }
+            case nil, .text, .wildcard: continue
             case .geo(let index):
-                let cells = try index.locations(at: part.path, in: document).flatMap { index.cells(of: $0.geometry) }
-                places = cells.map { .derived($0.value) }
-            case .wildcard(let wildcard):
-                places = wildcard.places(in: document, part: number, &summary)
-                // The fields before the wildcard can then serve queries by themselves.
-                if places.isEmpty, number > 0 { places = [.derived(.minKey)] }
+                for (geometry, _) in try index.locations(at: part.path, in: document, limits: shapes) {
+                    try charge(64)
+                    places += index.cells(of: geometry).map { .derived($0.value) }
+                }
             case .computed(let source): places = [.derived(try source(document) ?? .null)]
             }
             all.append((number, places))

@@ -2,6 +2,7 @@
 
 internal import BSON
 internal import Bytes
+internal import Environment
 
 /// The fields of an index or a sort order, and the keys that a document has under them.
 ///
@@ -63,6 +64,10 @@ struct KeyPattern: Sendable {
         var fault: Fault?
         /// Of all keys so far.
         var bytes = 0
+        /// Whether `Work` is charged for each key, and may end them.
+        var isMetered: Bool = false
+        /// Set if the size of shapes is limited.
+        var shapes: ShapeLimits?
     }
 
     let parts: [Part]
@@ -76,8 +81,13 @@ struct KeyPattern: Sendable {
     /// Calls `body` for each key, perhaps repeatedly, with the values that it was made of.
     ///
     /// - Parameter key: scratch memory, which holds the key during each call.
-    func forEachKey(of document: Document, key: inout [UInt8], _ body: ([UInt8], [Place]) -> Void) -> Summary {
-        var summary = Summary()
+    func forEachKey(
+        of document: Document,
+        key: inout [UInt8],
+        from start: Summary = Summary(),
+        _ body: ([UInt8], [Place]) -> Void
+    ) -> Summary {
+        var summary = start
         var places = parts.indices.map { parts[$0].derivation == nil ? advance($0, in: document, step: 0, &summary) : .missing }
         func combine(_ derived: ArraySlice<(part: Int, places: [Place])>) {
             guard let (part, choices) = derived.first else { return expand(places, &key, &summary, body) }
@@ -87,9 +97,21 @@ struct KeyPattern: Sendable {
                 combine(derived.dropFirst())
             }
         }
-        do {
-            let derived = hasDerivedParts ? try derivedPlaces(of: document, &summary) : []
-            combine(derived[...])
+        do throws(DocumentError) {
+            if hasDerivedParts, let part = parts.firstIndex(where: { $0.text != nil || $0.wildcard != nil }) {
+                let meetsArray: Bool = try forEachValue(of: part, in: document) { place in
+                    guard summary.bytes <= Self.bytesMax else {
+                        summary.fault = .tooLarge
+                        return false
+                    }
+                    places[part] = place
+                    expand(places, &key, &summary, body)
+                    return true
+                }
+                if meetsArray { summary.multikeyFields |= 1 << part }
+            } else {
+                combine(hasDerivedParts ? try derivedPlaces(of: document, shapes: summary.shapes)[...] : [])
+            }
         } catch {
             summary.fault = .refused(error)
         }
@@ -107,11 +129,22 @@ struct KeyPattern: Sendable {
         var isPresent = false
         for index in parts.indices {
             let place = advance(index, in: document, step: 0, &summary)
-            guard summary.multikeyFields == 0 else { return nil }
+            guard summary.multikeyFields == 0, case let work = work(on: place), work < 256 || Work.charge(work) else { return nil }
             if case .value = place { isPresent = true }
             append(place.value, as: parts[index], to: &key)
         }
         return isPresent
+    }
+
+    /// The units of `Work` for encoding a value.
+    private func work(on place: Place) -> Int {
+        let size: Int =
+            switch place {
+            case .value(let field): field.payload.count
+            case .derived(_, let prefix): prefix.count
+            default: 0
+            }
+        return 16 + (collator == nil ? size / 2 : 8 * size)
     }
 
     private func append(_ value: Value, as part: Part, to key: inout [UInt8]) {
@@ -137,6 +170,9 @@ struct KeyPattern: Sendable {
             }
         }
         guard let array = shared?.array else {
+            guard !summary.isMetered || Work.charge(places.reduce(0) { $0 + work(on: $1) }) else {
+                return (summary.bytes, summary.fault) = (Self.bytesMax + 1, .tooLarge)
+            }
             key.removeAll(keepingCapacity: true)
             for (part, place) in zip(parts, places) {
                 if case .derived(_, let prefix) = place { key += prefix }

@@ -2,6 +2,7 @@
 
 internal import BSON
 internal import Bytes
+internal import Environment
 
 /// The wildcard field of an index such as `{"ship.$**": 1}`, with its `wildcardProjection`.
 ///
@@ -80,26 +81,28 @@ struct WildcardPattern: Sendable, Equatable {
     /// Whether the index has the values that a filter finds at this path.
     func covers(_ path: QueryPath) -> Bool { holds(path.components) && !path.hasPosition }
 
-    /// The values of a document, each after its path.
+    /// Passes on the values of a document, each after its path, until `body` returns false.
     ///
-    /// They end early once they exceed `KeyPattern.bytesMax`.
-    func places(in document: Document, part: Int, _ summary: inout KeyPattern.Summary) -> [KeyPattern.Place] {
-        var (places, path, size) = ([KeyPattern.Place](), [[UInt8]](), 0)
-        func emit(_ value: Value) {
-            guard holds(path) else { return }
-            guard size <= KeyPattern.bytesMax else { return summary.fault = .tooLarge }
-            let prefix = Self.termPrefix(QueryPath(components: path))
-            size += prefix.count
-            places.append(.derived(value, prefix: prefix))
+    /// - Returns: how many there were, and whether one of their paths meets an array.
+    func forEachValue(in document: Document, _ body: (KeyPattern.Place) -> Bool) -> (count: Int, meetsArray: Bool) {
+        var (path, count, meetsArray, goesOn) = ([[UInt8]](), 0, false, true)
+        let pathWork: Int = 16 + 4 * (included.count + excluded.count)
+        func emit(_ field: Field?, or value: Value = .null) {
+            goesOn = goesOn && Work.charge(pathWork + 2 * (field?.payload.count ?? 0))
+            guard goesOn, holds(path) else { return }
+            count += 1
+            goesOn = body(.derived(field?.value ?? value, prefix: Self.termPrefix(QueryPath(components: path))))
         }
         func visit(_ field: Field) {
-            guard let children = field.subdocument else { return emit(field.value) }
-            let before = places.count
+            guard let children = field.subdocument else { return emit(field) }
+            let before = count
             visit(children: children)
-            if places.count == before { emit([:]) }
+            if count == before { emit(nil, or: [:]) }
         }
         func visit(children: Document) {
             for child in children {
+                goesOn = goesOn && Work.charge(pathWork)
+                guard goesOn else { return }
                 path.append(child.nameBytes.array)
                 defer { path.removeLast() }
                 guard holds(path) || included.contains(where: { $0.starts(with: path) }) else { continue }
@@ -107,12 +110,15 @@ struct WildcardPattern: Sendable, Equatable {
                     visit(child)
                     continue
                 }
-                summary.multikeyFields |= 1 << part
-                if elements.isEmpty { emit(.undefined) }
-                for element in elements { visit(element) }
+                meetsArray = true
+                if elements.isEmpty { emit(nil, or: .undefined) }
+                for element in elements {
+                    guard goesOn else { return }
+                    visit(element)
+                }
             }
         }
         visit(children: document)
-        return places
+        return (count, meetsArray)
     }
 }

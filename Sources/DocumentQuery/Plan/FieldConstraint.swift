@@ -65,6 +65,7 @@ struct FieldConstraint {
         case .not(.field(let inner)): (test, isNegated) = (inner, true)
         case .or, .not: return []
         }
+        guard spend(128 + test.operand.payload.count / 4, bytes: 512) else { return [] }
         let path = QueryPath(components: prefix + test.path.components)
         // An index holds an element that is named by position as one key, even if it is an array.
         if path.hasPosition, scope != nil || !test.condition.testsElements { return [] }
@@ -88,7 +89,7 @@ struct FieldConstraint {
         guard bounds.overlaps(.array) else { return FieldConstraint(path: path, bounds: bounds, needsField: !matchesMissing) }
         var intervals = bounds.intervals
         // An array has its elements in the index, not itself: look for its first one.
-        for interval in intervals where ValueBounds([interval]).overlaps(.array) {
+        for interval in intervals where spend(32) && ValueBounds([interval]).overlaps(.array) {
             guard interval.isPoint, let elements = interval.lower.value?.asArray else {
                 return FieldConstraint(path: path, bounds: .all, needsField: !matchesMissing, isWeak: true)
             }

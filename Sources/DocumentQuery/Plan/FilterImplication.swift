@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import BSON
+internal import Environment
 
 /// Decides whether a partial index holds every document that a query matches.
 ///
@@ -10,6 +11,7 @@ struct FilterImplication {
     let hasSameCollation: Bool
 
     func holds(from query: FilterNode, to required: FilterNode) -> Bool {
+        guard spend(16) else { return false }
         if case .and(let parts) = required { return parts.allSatisfy { holds(from: query, to: $0) } }
         if case .or(let branches) = query { return branches.allSatisfy { holds(from: $0, to: required) } }
         if case .and(let parts) = query, parts.contains(where: { holds(from: $0, to: required) }) { return true }
@@ -34,7 +36,11 @@ struct FilterImplication {
         if let given = given as? TypeCondition, let wanted = wanted as? TypeCondition {
             return given.types.allSatisfy(wanted.types.contains)
         }
-        guard let inner = given.bounds, let outer = wanted.bounds, outer.isExact else { return false }
+        let held: Int = Work.held
+        defer { Work.hold(held) }
+        guard let outer = (wanted as? InCondition)?.exactBounds ?? wanted.bounds, outer.isExact,
+            let inner = (wanted is InCondition ? (given as? InCondition)?.exactBounds : nil) ?? given.bounds
+        else { return false }
         return (inner.ignoresCollation || (hasSameCollation && inner.isExact)) && inner.isSubset(of: outer)
     }
 }

@@ -4,8 +4,10 @@ internal import BSON
 
 /// The part of one index that holds a key of every document that meets some constraints.
 struct IndexBounds {
-    /// The most ranges that combining the values of several fields may give.
+    /// The most ranges that combining the values of several fields may give, unless one field alone has more values.
     private static let combinationsMax = 4096
+    /// The most bytes that combining may add to their keys, and how many more for each range.
+    private static let repeatedSizeMax: (all: Int, each: Int) = (1 << 20, 64)
     /// The most constraints on one field that are combined.
     ///
     /// It keeps planning linear in the size of the filter.
@@ -31,7 +33,10 @@ struct IndexBounds {
     init(_ index: PlannerIndex, constraints: [FieldConstraint], hasSameCollation: Bool) {
         let parts = index.definition.pattern.parts
         var chosen: [FieldConstraint] = []
-        var combinations = 1
+        var (combinations, longest) = (1, 1)
+        // The bytes of all combined keys, and of the fields' own.
+        var (combinedSize, ownSize) = (0, 0)
+        guard spend(parts.count * constraints.reduce(16) { $0 + 8 + 4 * $1.bounds.intervals.count }) else { return }
         for (number, part) in parts.enumerated() {
             let isDerived = part.derivation != nil
             let isMultikey = isDerived || index.isMultikey(number)
@@ -55,10 +60,13 @@ struct IndexBounds {
                 guard !isMultikey, best.scope == nil else { break }
                 needsSingleValue = true
             }
-            combinations *= bounds.intervals.count
-            guard number == 0 || part.text != nil || combinations <= max(Self.combinationsMax, fields[0].intervals.count) else {
-                break
-            }
+            let (count, size) = (bounds.count, bounds.keysSize)
+            (combinedSize, ownSize) = (min(combinedSize * count + size * combinations, 1 << 36), ownSize + size)
+            (combinations, longest) = (combinations * count, max(longest, count))
+            let isSmall: Bool =
+                combinations <= max(Self.combinationsMax, longest)
+                && combinedSize - ownSize <= Self.repeatedSizeMax.all + Self.repeatedSizeMax.each * combinations
+            guard number == 0 || isSmall || (part.text != nil && fields.allSatisfy(\.isPoint)) else { break }
             if needsSingleValue { singleValuedFields |= 1 << number }
             if number == 0 {
                 isWeak = best.isWeak && (!bounds.isAll || index.definition.isSparse || index.definition.partialFilter != nil)
@@ -93,7 +101,7 @@ struct IndexBounds {
         let kind =
             constraint.bounds.hasOnlyPoints
             ? 0 : constraint.bounds.isAll ? 4 : constraint.isWeak ? 3 : constraint.scope != nil ? 1 : 2
-        return (kind, constraint.bounds.intervals.count)
+        return (kind, constraint.bounds.count)
     }
 
     /// Whether constraints on two fields are met by the same key, whatever arrays the document has.
@@ -110,9 +118,8 @@ struct IndexBounds {
         return isWeak ? 1 : fields.reduce(0) { $0 + ($1.hasOnlyPoints ? 8 : 4) }
     }
 
-    private func key(of point: ValueInterval, as part: KeyPattern.Part) -> [UInt8] {
-        let key = point.lower.prefix
-        return part.isHashed ? KeyPattern.Part.hashed(key) : part.isDescending ? key.map(~) : key
+    private func stored(_ key: [UInt8], as part: KeyPattern.Part) -> [UInt8] {
+        part.isHashed ? KeyPattern.Part.hashed(key) : part.isDescending ? key.map(~) : key
     }
 
     func ranges(in index: IndexDefinition) -> [TermRange] {
@@ -121,19 +128,34 @@ struct IndexBounds {
         func start(of part: KeyPattern.Part) -> [UInt8] { part.isWildcardPath ? WildcardPattern.termPrefix(part.path) : [] }
         let bounded = fields.isEmpty ? [.all] : fields
         for (bounds, part) in zip(bounded.dropLast(), pattern.parts) {
-            let keys = bounds.intervals.map { start(of: part) + key(of: $0, as: part) }
+            let keys = bounds.intervals.flatMap(\.keys).map { start(of: part) + stored($0, as: part) }
+            guard Self.reserve(forJoining: prefixes, with: keys.count, size: keys.reduce(0) { $0 + $1.count }) else { return [] }
             prefixes = prefixes.flatMap { prefix in keys.map { prefix + $0 } }
         }
         let part = pattern.parts[bounded.count - 1]
-        let last = bounded[bounded.count - 1].intervals.map { interval in
-            if part.isHashed, interval.isPoint, case let key = key(of: interval, as: part) {
-                return TermRange(lower: key, upper: ValueBoundary.successor(of: key))
+        var last: [TermRange] = []
+        for interval in bounded[bounded.count - 1].intervals {
+            guard interval.list != nil || (part.isHashed && interval.isPoint) else {
+                last.append(interval.range(isDescending: part.isDescending))
+                continue
             }
-            return interval.range(isDescending: part.isDescending)
+            for key in interval.keys {
+                guard spend(16, bytes: 64 + key.count), case let key = stored(key, as: part) else { return [] }
+                last.append(TermRange(lower: key, upper: ValueBoundary.successor(of: key)))
+            }
         }
-        let ranges = prefixes.map { $0 + start(of: part) }.flatMap { prefix in
-            last.map { TermRange(lower: prefix + $0.lower, upper: prefix + $0.upper) }
-        }
+        guard bounded.count > 1 || part.isWildcardPath else { return last }
+        prefixes = prefixes.map { $0 + start(of: part) }
+        guard
+            Self.reserve(forJoining: prefixes, with: 2 * last.count, size: last.reduce(0) { $0 + $1.lower.count + $1.upper.count })
+        else { return [] }
+        let ranges = prefixes.flatMap { prefix in last.map { TermRange(lower: prefix + $0.lower, upper: prefix + $0.upper) } }
         return needsSubpaths ? ranges + [WildcardPattern.range(below: part.path)] : ranges
+    }
+
+    /// Charges for joining each prefix with each of `count` keys, which have `size` bytes together.
+    private static func reserve(forJoining prefixes: [[UInt8]], with count: Int, size: Int) -> Bool {
+        let bytes: Int = prefixes.reduce(0) { $0 + ($1.count + 64) * count + size }
+        return spend(bytes / 8, bytes: bytes)
     }
 }

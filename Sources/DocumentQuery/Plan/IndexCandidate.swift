@@ -80,11 +80,12 @@ struct IndexCandidate {
         choices: for branches in analyzed?.choices.prefix(IndexBounds.intersectionsMax) ?? []
         where branches.count * shared.count <= Self.choiceSizeMax {
             var bounds: [IndexBounds] = []
+            let floor: Int = selectivity
             var size = 0
             for branch in branches {
                 let next = IndexBounds(index, constraints: branch + shared, hasSameCollation: hasSameCollation)
-                size += next.fields.reduce(1) { $0 * $1.intervals.count }
-                guard next.selectivity > selectivity, size <= Self.choiceSizeMax else { continue choices }
+                size += next.fields.reduce(1) { $0 * $1.count }
+                guard next.selectivity > floor, size <= Self.choiceSizeMax else { continue choices }
                 bounds.append(next)
             }
             alternatives = bounds
@@ -132,7 +133,11 @@ struct IndexCandidate {
     var access: QueryPlan.Access {
         let isReversed = order?.isReversed ?? false
         if index.definition.isID, isLookup {
-            let keys = ValueBounds(alternatives.flatMap { $0.fields[0].intervals }).intervals.map(\.lower.prefix)
+            var keys = alternatives.flatMap { $0.fields[0].intervals.flatMap(\.keys) }
+            if alternatives.count > 1 {
+                let all = keys.meteredSort { $0.lexicographicallyPrecedes($1) }
+                keys = all.indices.compactMap { $0 > 0 && all[$0] == all[$0 - 1] ? nil : all[$0] }
+            }
             return .ids(isReversed ? keys.reversed() : keys)
         }
         let ranges = ranges

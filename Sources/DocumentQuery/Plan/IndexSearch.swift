@@ -56,6 +56,8 @@ struct SearchPlanner {
         guard !index.definition.isHidden else { throw refusal("it is hidden") }
         let query = search.bind(to: text)
         var analyzed = AnalyzedFilter(filter)
+        try charge(64 * query.terms.count)
+        try allocate(512 * query.terms.count)
         let words = query.terms.map { ValueInterval(point: .string(String(decoding: $0, as: UTF8.self))) }
         analyzed.constraints.append(
             FieldConstraint(path: TextIndex.path, bounds: ValueBounds(words), needsField: true, origin: .search)

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 package import BSON
+internal import Model
 
 /// The terms from `lower` up to but not including `upper`, whatever `_id` follows their keys.
 ///
@@ -12,7 +13,8 @@ package struct TermRange: Equatable, Sendable {
     /// The same terms as ascending ranges that do not overlap.
     static func merged(_ ranges: [TermRange]) -> [TermRange] {
         var result: [TermRange] = []
-        for next in ranges.sorted(by: { $0.lower.lexicographicallyPrecedes($1.lower) })
+        result.reserveCapacity(ranges.count)
+        for next in ranges.meteredSort(by: { $0.lower.lexicographicallyPrecedes($1.lower) })
         where next.lower.lexicographicallyPrecedes(next.upper) {
             guard let last = result.last, !last.upper.lexicographicallyPrecedes(next.lower) else {
                 result.append(next)
@@ -71,7 +73,8 @@ package struct QueryPlan: Sendable {
         if case .ids = access { return Document(document["_id"].map { [("_id", $0)] } ?? []) }
         guard case .index(let scan) = access, origin != nil else { return Document() }
         let terms = try scan.index.terms(of: document).map(\.bytes).filter { term in
-            scan.ranges.contains { !term.lexicographicallyPrecedes($0.lower) && term.lexicographicallyPrecedes($0.upper) }
+            let place: Int = scan.ranges.prefixCount { !term.lexicographicallyPrecedes($0.upper) }
+            return place < scan.ranges.count && !term.lexicographicallyPrecedes(scan.ranges[place].lower)
         }
         return (scan.isReversed ? terms.last : terms.first).map { scan.index.keyValue(of: document, term: $0) } ?? Document()
     }

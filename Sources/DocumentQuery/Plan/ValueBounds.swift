@@ -41,6 +41,8 @@ extension ValueBoundary: Comparable {
 struct ValueInterval: Sendable, Equatable {
     var lower: ValueBoundary
     var upper: ValueBoundary
+    /// If set, only these values count. Ignoring it gives a superset, which is always safe to scan.
+    var list: ValueList?
 
     static let all = ValueInterval(lower: ValueInterval(point: .minKey).lower, upper: ValueInterval(point: .maxKey).upper)
     /// All numbers but NaN.
@@ -51,10 +53,14 @@ struct ValueInterval: Sendable, Equatable {
 
     /// Whether it holds one value.
     var isPoint: Bool { lower.value != nil && lower.prefix == upper.prefix }
-    var isEmpty: Bool { lower >= upper }
+    var isEmpty: Bool { lower >= upper || list?.count == 0 }
+    /// The keys of its values, if it is a point or has a list.
+    var keys: [[UInt8]] { list?.keys ?? [lower.prefix] }
 
     func intersection(_ other: ValueInterval) -> ValueInterval {
-        ValueInterval(lower: max(lower, other.lower), upper: min(upper, other.upper))
+        let (lower, upper) = (max(lower, other.lower), min(upper, other.upper))
+        let shorter: ValueList? = list?.count ?? .max < other.list?.count ?? .max ? list : other.list
+        return ValueInterval(lower: lower, upper: upper, list: shorter?.between(lower, upper))
     }
 
     /// The keys of these values in a field of an index.
@@ -102,9 +108,10 @@ struct ValueBounds: Sendable {
             return
         }
         var merged: [ValueInterval] = []
-        for next in unordered.filter({ !$0.isEmpty }).sorted(by: { $0.lower < $1.lower }) {
+        for next in unordered.filter({ !$0.isEmpty }).meteredSort(by: { $0.lower < $1.lower }) {
             if let last = merged.last, next.lower < last.upper {
                 merged[merged.count - 1].upper = max(last.upper, next.upper)
+                merged[merged.count - 1].list = nil
             } else {
                 merged.append(next)
             }
@@ -113,7 +120,11 @@ struct ValueBounds: Sendable {
     }
 
     var isAll: Bool { intervals.count == 1 && intervals[0] == .all }
-    var hasOnlyPoints: Bool { intervals.allSatisfy(\.isPoint) }
+    var hasOnlyPoints: Bool { intervals.allSatisfy { $0.list != nil || $0.isPoint } }
+    /// How many points and other intervals it has.
+    var count: Int { intervals.reduce(0) { $0 + ($1.list?.count ?? 1) } }
+    /// About how many bytes their keys take.
+    var keysSize: Int { intervals.reduce(0) { $0 + ($1.list.map { $0.count * $0.keySize } ?? $1.lower.prefix.count) } }
     var isPoint: Bool { intervals.count == 1 && intervals[0].isPoint }
 
     var complement: ValueBounds {
@@ -125,7 +136,7 @@ struct ValueBounds: Sendable {
     func intersection(_ other: ValueBounds) -> ValueBounds {
         var result: [ValueInterval] = []
         var (mine, others) = (intervals[...], other.intervals[...])
-        while let a = mine.first, let b = others.first {
+        while let a = mine.first, let b = others.first, spend(32) {
             result.append(a.intersection(b))
             if a.upper < b.upper { mine.removeFirst() } else { others.removeFirst() }
         }

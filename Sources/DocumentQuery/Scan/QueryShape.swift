@@ -11,7 +11,7 @@ extension Filter {
     /// Nil if no index would help.
     package func suggestedIndex(sort: SortOrder?) -> Document? {
         guard !needsIndex else { return nil }
-        let constraints: [FieldConstraint] = FieldConstraint.constraints(of: root.conjuncts, collator: collator)
+        let constraints: [FieldConstraint] = FieldConstraint.constraints(of: Array(root.conjuncts.prefix(64)), collator: collator)
             .filter { !$0.isWeak && !$0.bounds.isAll }
         var fields: [(String, Value)] = []
         func add(_ path: QueryPath, direction: Value = 1) {

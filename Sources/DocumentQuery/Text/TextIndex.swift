@@ -18,6 +18,8 @@ struct TextIndex: Sendable {
     /// The paths that lead to those of `weights`.
     private let parents: Set<[UInt8]>
     private let holdsAllFields: Bool
+    /// Longer paths are not looked up, which would hash them for each element of an array.
+    private let pathSizeMax: Int
 
     /// - Parameter fields: those that the key pattern names as text.
     init(fields: [String], options given: [String: Value]) throws(DocumentError) {
@@ -52,6 +54,7 @@ struct TextIndex: Sendable {
             throw IndexSpecification.refusal("textIndexVersion must be 1, 2 or 3")
         }
         weights = named.mapValues(Double.init)
+        pathSizeMax = named.keys.map(\.count).max() ?? 0
         parents = Set(
             named.keys.flatMap { path in path.indices.filter { path[$0] == UInt8(ascii: ".") }.map { Array(path[..<$0]) } }
         )
@@ -63,11 +66,16 @@ struct TextIndex: Sendable {
         ]
     }
 
-    /// The distinct words of a document.
-    func words(in document: Document) throws(DocumentError) -> Set<[UInt8]> {
-        var words: Set<[UInt8]> = []
-        try forEachText(in: document) { text, _, tokenizer in tokenizer.forEachWord(in: text) { words.insert($0) } }
-        return words
+    /// Passes on the distinct words of a document until `body` returns false.
+    func forEachWord(in document: Document, _ body: ([UInt8]) -> Bool) throws(DocumentError) {
+        // Hashes take a tenth of the memory of the words.
+        var (seen, goesOn): (Set<UInt64>, Bool) = ([], true)
+        try forEachText(in: document) { text, _, tokenizer in
+            guard goesOn else { return }
+            tokenizer.forEachWord(in: text) { word in
+                if goesOn, seen.insert(word.withView { Checksum.xxh3($0) }).inserted { goesOn = spend(0, bytes: 24) && body(word) }
+            }
+        }
     }
 
     /// Calls `body` with each indexed string, its weight and a tokenizer for its language.
@@ -87,7 +95,12 @@ struct TextIndex: Sendable {
             }
         }
         func visit(_ field: Field, _ tokenizer: Tokenizer, isElement: Bool) throws(DocumentError) {
-            if field.type == .string, let text = field.stringBytes, let weight = weights[path] ?? (holdsAllFields ? 1 : nil) {
+            let mayBeNamed: Bool = path.count <= pathSizeMax
+            try charge(16 + (mayBeNamed ? path.count / 8 : 0))
+            guard mayBeNamed || holdsAllFields else { return }
+            if field.type == .string, let text = field.stringBytes,
+                let weight = (mayBeNamed ? weights[path] : nil) ?? (holdsAllFields ? 1 : nil)
+            {
                 body(text, weight, tokenizer)
             } else if let inner = field.subdocument, holdsAllFields || parents.contains(path) {
                 try visit(inner, tokenizer)
@@ -98,6 +111,7 @@ struct TextIndex: Sendable {
             }
         }
         try visit(document, Tokenizer(language))
+        try charge(0)
     }
 
     private func tokenizer(for document: Document, within outer: Tokenizer) throws(DocumentError) -> Tokenizer {

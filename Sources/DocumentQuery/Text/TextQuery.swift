@@ -18,14 +18,15 @@ struct TextQuery: Sendable {
 
     init(_ search: String, language: TextLanguage?, folding: TextFolding, index: TextIndex) {
         let tokenizer = Tokenizer(language ?? index.language)
+        func note(_ text: [UInt8]) { _ = spend(16 + text.count, bytes: 128 + 2 * text.count) }
         func words(_ text: [UInt8], _ folding: TextFolding) -> Set<[UInt8]> {
             var words: Set<[UInt8]> = []
-            text.withView { tokenizer.forEachWord(in: $0, folding: folding) { words.insert($0) } }
+            text.withView { tokenizer.forEachWord(in: $0, folding: folding) { if words.insert($0).inserted { note($0) } } }
             return words
         }
         let (parts, isTurkish) = (Self.split(Array(search.utf8)), tokenizer.language.name == "turkish")
         (self.index, self.folding, self.isTurkish) = (index, folding, isTurkish)
-        terms = words(parts.wanted, TextFolding()).sorted { $0.lexicographicallyPrecedes($1) }
+        terms = words(parts.wanted, TextFolding()).map(\.self).meteredSort { $0.lexicographicallyPrecedes($1) }
         termNumbers = Dictionary(uniqueKeysWithValues: zip(terms, 0...))
         (wanted, excluded) = (words(parts.wanted, folding), words(parts.excluded, folding))
         phrases = parts.phrases.filter { !$0.0.isEmpty }.map { (folding.apply(to: $0, isTurkish: isTurkish), $1) }
@@ -38,10 +39,12 @@ struct TextQuery: Sendable {
         var (wanted, excluded, phrases) = ([UInt8](), [UInt8](), [([UInt8], Bool)]())
         var (isNegated, followsSpace) = (false, true)
         var phraseStart: Int?
+        guard spend(8 * search.count, bytes: 3 * search.count) else { return (wanted, excluded, phrases) }
         for (offset, byte) in search.enumerated() {
             let isSpace = byte == UInt8(ascii: " ") || (0x09...0x0D).contains(byte)
             if byte == UInt8(ascii: "\"") {
                 if let start = phraseStart.take() {
+                    guard spend(32, bytes: 160) else { break }
                     phrases.append((Array(search[start..<offset]), isNegated))
                 } else {
                     phraseStart = offset + 1
@@ -58,6 +61,7 @@ struct TextQuery: Sendable {
     /// Whether the document has a wanted word and all phrases, and nothing that is excluded.
     func matches(_ document: Document) throws(DocumentError) -> Bool {
         var (hasWanted, hasExcluded) = (false, false)
+        try charge(phrases.count)
         var hasPhrase = phrases.map { _ in false }
         try index.forEachText(in: document) { text, _, tokenizer in
             if !hasWanted || !excluded.isEmpty {
@@ -66,9 +70,12 @@ struct TextQuery: Sendable {
                     hasExcluded = hasExcluded || excluded.contains(word)
                 }
             }
-            guard !phrases.isEmpty else { return }
+            guard !phrases.isEmpty, spend(2 * text.count + phrases.count) else { return }
             let folded = folding.apply(to: text.buffer, isTurkish: isTurkish)
-            for number in phrases.indices where !hasPhrase[number] { hasPhrase[number] = folded.holds(phrases[number].text) }
+            for number in phrases.indices where !hasPhrase[number] {
+                guard spend(4 + folded.count / 8) else { return }
+                hasPhrase[number] = folded.holds(phrases[number].text)
+            }
         }
         return hasWanted && !hasExcluded && zip(phrases, hasPhrase).allSatisfy { $0.isExcluded != $1 }
     }
@@ -98,7 +105,7 @@ struct TextQuery: Sendable {
     /// The `parsedTextQuery` of `explain`.
     var explanation: Document {
         func list(_ texts: some Sequence<[UInt8]>) -> Value {
-            .array(texts.map { String(decoding: $0, as: UTF8.self) }.sorted().map(Value.string))
+            .array(texts.map { String(decoding: $0, as: UTF8.self) }.meteredSort(by: <).map(Value.string))
         }
         return [
             "terms": list(wanted), "negatedTerms": list(excluded), "phrases": list(phrases.filter { !$0.isExcluded }.map(\.text)),

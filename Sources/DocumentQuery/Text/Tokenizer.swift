@@ -3,6 +3,7 @@
 internal import Bytes
 internal import CICU
 internal import CStemmer
+internal import Environment
 
 /// Which differences between texts count.
 struct TextFolding: Sendable, Equatable {
@@ -33,6 +34,9 @@ struct TextFolding: Sendable, Equatable {
 final class Tokenizer {
     private static let asciiDelimiters: [Bool] = (0..<0x80).map(character_is_delimiter)
 
+    /// Longer words are not stemmed, since that can take quadratic time and cannot be interrupted.
+    private static let stemmedSizeMax: Int = 65_535
+
     let language: TextLanguage
     private let stemmer: OpaquePointer?
     /// In English, it is part of a word.
@@ -48,11 +52,13 @@ final class Tokenizer {
 
     deinit { sb_stemmer_delete(stemmer) }
 
+    /// It leaves out words once `Work` has stopped the computation.
     func forEachWord(in text: ByteView, folding: TextFolding = TextFolding(), _ body: ([UInt8]) -> Void) {
+        guard Work.charge(2 * text.count) else { return }
         let (delimiters, bytes) = (Self.asciiDelimiters, text.buffer)
         var start = 0
         func finish(at end: Int) {
-            if end > start, let word = word(bytes[start..<end], folding) { body(word) }
+            if end > start, Work.charge(32 + 4 * (end - start)), let word = word(bytes[start..<end], folding) { body(word) }
         }
         Self.forEachCharacter(in: bytes) { character, range in
             let isDelimiter = character < 0x80 ? delimiters[Int(character)] : character_is_delimiter(character)
@@ -68,7 +74,7 @@ final class Tokenizer {
         var word = TextFolding(keepsDiacritics: true).apply(to: token, isTurkish: isTurkish)
         guard !language.stopWords.contains(word) else { return nil }
         if folding.keepsCase { word = Array(token) }
-        if let stemmer, let stem = sb_stemmer_stem(stemmer, word, Int32(word.count)) {
+        if let stemmer, word.count <= Self.stemmedSizeMax, let stem = sb_stemmer_stem(stemmer, word, Int32(word.count)) {
             word.replaceSubrange(0..., with: UnsafeBufferPointer(start: stem, count: Int(sb_stemmer_length(stemmer))))
         }
         // Stemmers need the diacritics, so those go last.

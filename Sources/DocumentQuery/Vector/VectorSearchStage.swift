@@ -7,6 +7,7 @@ internal import Bytes
 package struct VectorSearchStage: Sendable {
     package static let name: String = "$vectorSearch"
     private static let countMax: Int = 10_000
+    private static let conditionsMax: Int = 1024
     private static let options: Set<String> = ["index", "path", "queryVector", "limit", "numCandidates", "exact", "filter"]
 
     package let index: String
@@ -36,6 +37,7 @@ package struct VectorSearchStage: Sendable {
         }
         guard let index = given["index"]?.asString else { throw wrong("index", needs: "the name of a search index") }
         guard let path = given["path"]?.asString else { throw wrong("path", needs: "the path of a vector field") }
+        try charge(given.size / 4)
         var floats: ByteWriter = ByteWriter()
         guard let field = given.field("queryVector"), BSONVector.append(field, to: &floats) else {
             throw wrong("queryVector", needs: "an array of numbers, or a binary vector of float32 or int8")
@@ -51,7 +53,13 @@ package struct VectorSearchStage: Sendable {
 
     /// A filter as every replica parses it: without a collation, variables or expressions.
     package static func filter(_ conditions: Document) throws(DocumentError) -> Filter {
-        try Filter(conditions, context: QueryContext(), allows: [])
+        let filter: Filter = try Filter(conditions, context: QueryContext(), allows: [])
+        // Replicas test it in the midst of a search, which cannot be interrupted.
+        guard case let count = filter.root.fieldTests.count, count > conditionsMax else { return filter }
+        throw DocumentError(
+            .badValue,
+            "\(name).filter has \(count) conditions; the limit is \(conditionsMax), so use $in for lists"
+        )
     }
 
     static func parse(_ operand: Value, _: QueryContext) throws -> SourceStage {

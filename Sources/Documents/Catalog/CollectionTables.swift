@@ -3,6 +3,7 @@
 internal import BSON
 internal import Bytes
 internal import DocumentQuery
+internal import Environment
 package import Model
 internal import Storage
 
@@ -38,10 +39,20 @@ package enum CollectionTables {
 
         func extract(cell: ByteView, partitionKey: ByteView, into terms: inout TermList) {
             if plainKey?.append(of: cell, to: &terms.bytes) == true { return terms.append(partitionKey) }
-            terms.multikeyFields = definition.extractTerms(from: Document(borrowing: cell)) { term in
-                terms.bytes.append(term)
-                terms.append(partitionKey)
+            let left: Int? = Work.limit(to: terms.credit) {
+                terms.multikeyFields = forEachKey(of: cell) { key in
+                    // This is for its posting, which has the partition key twice.
+                    guard Work.charge(32 + (key.count + 2 * partitionKey.count) / 4) else { return }
+                    terms.bytes.append(key)
+                    terms.append(partitionKey)
+                }
+                return Work.credit ?? 0
             }
+            if let left { terms.credit = left } else { terms.abandon() }
+        }
+
+        func forEachKey(of cell: ByteView, _ body: (ByteView) -> Void) -> UInt32 {
+            definition.extractTerms(from: Document(borrowing: cell), body)
         }
     }
 

@@ -22,7 +22,7 @@ struct IndexBuild {
         // Applications create their indexes at each start, which must not wait for a rolling upgrade.
         let indexes: [Collection.Index] = indexes.filter { !$0.awaitsRebuild }
         do throws(DocumentError) {
-            try await checkDocuments(indexes.filter { new.contains($0.schema.id) }.map(\.definition))
+            try await checkDocuments(indexes.filter { new.contains($0.schema.id) }.map(\.definition), onlyLarge: false)
             for index in indexes { try await UniqueIndexBuild(index: index, collection: collection, operation: operation).run() }
             for index in indexes { try await waitForPostings(of: index) }
         } catch {
@@ -48,22 +48,29 @@ struct IndexBuild {
     }
 
     /// Throws if a document cannot be indexed, as one with parallel arrays.
-    private func checkDocuments(_ definitions: [IndexDefinition]) async throws(DocumentError) {
-        guard !definitions.isEmpty else { return }
-        let failure = Collected<DocumentError?>(nil)
-        var request = ScanRequest(collection.table, at: .quorum) { _, fragment in
+    ///
+    /// - Parameter onlyLarge: checks only those that may have too many entries. Do that before the indexes are in the schema,
+    ///   since storage then starts on their postings at once.
+    func checkDocuments(_ new: [IndexDefinition], onlyLarge: Bool) async throws(DocumentError) {
+        guard !new.isEmpty else { return }
+        let old: [IndexDefinition] = collection.indexes.dropFirst().map(\.definition).filter {
+            !new.contains(where: $0.hasSameName)
+        }
+        // A page has the documents that fail, or take too long for a shard.
+        var request = ScanRequest(collection.table, at: .quorum) { [operation] key, fragment in
             guard let bytes = DocumentRow.bytes(in: fragment) else { return false }
-            do throws(DocumentError) {
-                for definition in definitions { _ = try definition.terms(of: Document(borrowing: bytes)) }
-            } catch {
-                failure.change { $0 = DocumentError(error.code, error.message) }
-            }
-            return false
+            if onlyLarge { return TermCheck.mayExceed(size: bytes.count, idSize: key.count, indexCount: 8 * new.count) }
+            return operation.attempt { (try? TermCheck.check(Document(borrowing: bytes), new: new, old: old)) != nil } != true
         }
         while true {
             try operation.checkDeadline()
-            let page = try await DocumentError.translating { () throws(ProxyError) in try await operation.proxy.scan(request) }
-            if let error = failure.value { throw error }
+            let page = try await operation.reading { (proxy) throws(ProxyError) in try await proxy.scan(request) }
+            let documents: [Document] = page.rows.compactMap { $0.fragment.withView(ScanContext.document) }
+            do throws(DocumentError) {
+                _ = try await operation.context.compactMap(documents) { try TermCheck.check($0, new: new, old: old) }
+            } catch {
+                throw operation.withholdingValues(error, of: collection.namespace)
+            }
             guard let remaining = page.remaining else { return }
             request.bounds = remaining
         }

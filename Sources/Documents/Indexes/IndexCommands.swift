@@ -27,6 +27,10 @@ enum IndexCommands {
     private static func create(_ invocation: Invocation) async throws(DocumentError) -> Document {
         let (namespace, catalog) = (try invocation.namespace(), invocation.service.catalog)
         let request = try IndexRequest(invocation)
+        if let existing = try catalog.collection(namespace) {
+            let build: IndexBuild = IndexBuild(collection: existing, operation: invocation.operation)
+            try await build.checkDocuments(request.missing(from: existing.table), onlyLarge: true)
+        }
         let outcome = Collected<(before: Int, added: [UInt32], isNew: Bool)>((0, [], false))
         let schema = try await invocation.changeSchema { (schema) throws(DocumentError) in
             let existing = Catalog.table(namespace, in: schema)

@@ -10,8 +10,7 @@ extension NearestScan {
     /// `first` is the scan of the first one.
     func stream(first: any DocumentStream, of index: Collection.Index, _ query: Query, _ scan: ScanContext) -> any DocumentStream {
         stream(first: first, limit: query.end, context: query.context) { ranges in
-            let bounds = ranges.map { KeyBounds(lower: $0.lower, upper: $0.upper) }
-            return IndexStream(OrderedScan(index: index.schema.id, ranges: bounds), scan)
+            IndexStream(index.request(for: ranges, of: query), scan)
         }
     }
 }

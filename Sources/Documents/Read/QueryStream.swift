@@ -162,8 +162,8 @@ final class QueryStream: FoldableStream {
                 return IDOrderScan(stream, scan, query.context)
             case .index(let access):
                 guard let index = collection.index(named: access.index.name) else { return try sortedByID(scan) }
-                let ranges = access.ranges.map { KeyBounds(lower: $0.lower, upper: $0.upper) }
-                var request = OrderedScan(index: index.schema.id, ranges: ranges, isReversed: access.isReversed)
+                let make = { [query] in index.request(for: access.ranges, isReversed: access.isReversed, of: query) }
+                var request = access.ranges.count <= OrderedScan.windowSize ? make() : try await query.context.computeOffShard(make)
                 request.singleKeyFields = access.singleValuedFields
                 let stream = IndexStream(request, scan, appliesFilter: !access.provesFilter)
                 switch try await stream.start(wanted: order == nil ? wanted : .max) {

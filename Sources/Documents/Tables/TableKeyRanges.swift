@@ -2,6 +2,7 @@
 
 internal import BSON
 internal import Bytes
+internal import Environment
 internal import Model
 
 /// Finds the key ranges of a CQL table outside which no row can match a filter.
@@ -31,6 +32,7 @@ struct TableKeyRanges {
 
     private mutating func collect(_ filter: Document) {
         for field in filter {
+            guard Work.charge(16 + field.payload.count), Work.hold(Work.held + 4 * field.payload.count) else { return }
             if field.name == "$and" {
                 for clause in field.value.asArray ?? [] { collect(clause.asDocument ?? Document()) }
             } else if let operators = field.value.asDocument, operators.first?.nameBytes.buffer.first == UInt8(ascii: "$") {
@@ -59,7 +61,9 @@ struct TableKeyRanges {
             }
             var keys: Set<[UInt8]> = []
             for value in values {
-                guard let matching = column.type.keys(matching: value) else { return nil }
+                guard Work.charge(64), keys.count <= Self.countMax, let matching = column.type.keys(matching: value) else {
+                    return nil
+                }
                 keys.formUnion(matching.filter { $0.count <= UInt16.max })
             }
             return keys
@@ -103,6 +107,7 @@ struct TableKeyRanges {
             values.reduce(0, { $0 + $1.count }) * prefixes.count + prefixes.reduce(0, { $0 + $1.count }) * values.count
                 <= Document.sizeMax
         else { return nil }
+        guard Work.charge(256 * values.count * prefixes.count) else { return nil }
         return values.flatMap { value in
             var suffix = ByteWriter()
             value.withView { append($0, &suffix) }

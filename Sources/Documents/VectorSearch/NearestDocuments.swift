@@ -78,9 +78,9 @@ struct NearestDocuments {
         }
         var found: [(document: Document, score: Double)] = []
         for match in matches {
-            guard let document = try DocumentRow(match.fragment).document, try stage.filter?.matches(document) ?? true else {
-                continue
-            }
+            guard let document = try DocumentRow(match.fragment).document,
+                try await operation.run({ () throws(DocumentError) in try stage.filter?.matches(document) ?? true })
+            else { continue }
             found.append((document, settings.metric.similarity(ofDistance: match.distance)))
         }
         return found

@@ -70,7 +70,7 @@ final class BulkInsert: Sendable {
         var tokens: TokenSet = TokenSet(capacity: Self.countMax)
         var room: Int = min(Self.sizeMax, node.options.writeSizeMax / 2)
         for document in candidates.prefix(Self.countMax) {
-            guard let document, let value = document.first?.value, collection.canIndex(document) else { break }
+            guard let document, let value = document.first?.value else { break }
             id.removeAll(keepingCapacity: true)
             OrderedKey.append(value, to: &id)
             let start: Int = keys.count
@@ -92,10 +92,28 @@ final class BulkInsert: Sendable {
     ///
     /// If `isOrdered`, they end before the first that exists, unless another client inserts it at the same time.
     func run(isOrdered: Bool) async throws(DocumentError) -> [Bool] {
-        var count: Int = documents.count
+        var count: Int = try await countIndexable()
+        guard count > 0 else { return [] }
         if isOrdered { count = try await perform(count: count, isProbe: true).firstIndex(of: false) ?? count }
         let isInserted: [Bool] = try await perform(count: count, isProbe: false)
         return isInserted.contains(true) ? isInserted : []
+    }
+
+    /// How many leading documents no index refuses.
+    private func countIndexable() async throws(DocumentError) -> Int {
+        guard collection.indexes.count > 1 else { return documents.count }
+        var count: Int = 0
+        try await operation.context.compute {
+            while count < documents.count {
+                // The row's key is a little longer than the `_id`.
+                let (document, idSize): (Document, Int) = (documents[count], keyBounds[count + 1] - keyBounds[count])
+                guard try step(on: document, { (try? TermCheck.check(document, idSize: idSize, in: collection)) != nil }) else {
+                    return
+                }
+                count += 1
+            }
+        }
+        return count
     }
 
     private func perform(count: Int, isProbe: Bool) async throws(DocumentError) -> [Bool] {
@@ -155,12 +173,5 @@ final class BulkInsert: Sendable {
 
     private func withKey<Output>(at position: Int, _ body: (ByteView) -> Output) -> Output {
         keys.withView { body($0[keyBounds[position]..<keyBounds[position + 1]]) }
-    }
-}
-
-extension Collection {
-    /// Whether no index refuses the document.
-    fileprivate func canIndex(_ document: Document) -> Bool {
-        indexes.allSatisfy { !$0.definition.mayRefuse(size: document.size) || (try? $0.definition.terms(of: document)) != nil }
     }
 }

@@ -24,10 +24,6 @@ struct Claim: Hashable, Sendable {
     fileprivate var row: RowKey? {
         index.claims.map { RowKey($0, DocumentRow.key(term.count <= 256 ? term : [0] + SecureHash.sha256.hash(term))) }
     }
-
-    func isHeld(by document: Document?) -> Bool {
-        document.flatMap { try? Self.all(of: $0, in: index) }?.contains(self) ?? false
-    }
 }
 
 /// Keeps unique indexes unique across the cluster.
@@ -61,66 +57,133 @@ struct Claims {
         }
     }
 
-    private enum Judgement: Sendable {
-        case duplicate(Document)
-        case pending
-        case stale
+    /// What a document was found to hold of the claims that were asked about.
+    struct Finding {
+        let version: Int64
+        /// For each claim that it holds, the values of the term.
+        var held: [Claim: Document] = [:]
     }
+
+    /// The most claims that are taken or released at once.
+    static let batchMax: Int = 1024
+    /// Documents up to this size are read together.
+    private static let smallSize: Int = 16 << 10
 
     let collection: Collection
     let operation: Operation
 
     /// Takes claims of different terms.
     ///
-    /// Returns for each nil, or error 11000 if another document has the term.
+    /// Returns for each nil, or error 11000 if another document has the term. After a batch with such an error, the other claims
+    /// of that owner are left out.
     func take(_ requests: [Request]) async throws(DocumentError) -> [DocumentError?] {
         var errors = [DocumentError?](repeating: nil, count: requests.count)
-        var stale = [Int64?](repeating: nil, count: requests.count)
-        var open = operation.service.planted.contains(.skipUniqueClaim) ? [] : Array(requests.indices)
-        var waits = 0
+        guard !operation.service.planted.contains(.skipUniqueClaim) else { return errors }
+        var failed: Set<[UInt8]> = []
+        for start in stride(from: 0, to: requests.count, by: Self.batchMax) {
+            if start > 0 { try operation.checkDeadline() }
+            let batch: [Int] = requests[start...].prefix(Self.batchMax).indices.filter { !failed.contains(requests[$0].owner) }
+            for (index, keyValue) in try await take(batch, of: requests) {
+                let shown: Document? = operation.mayRead(collection.namespace) ? keyValue : nil
+                errors[index] = .duplicateKey(shown, requests[index].claim.index.definition, collection.namespace)
+                failed.insert(requests[index].owner)
+            }
+        }
+        return errors
+    }
+
+    /// Returns the duplicates among the requests at some positions, with their values.
+    private func take(_ positions: [Int], of requests: [Request]) async throws(DocumentError) -> [(Int, Document)] {
+        var duplicates: [(Int, Document)] = []
+        var stale: [Int: Int64] = [:]
+        var (open, waits) = (positions, 0)
         while !open.isEmpty {
             let holders = try await operation.perform(open.compactMap { taking(requests[$0], stale: stale[$0]) })
             let contested: [(index: Int, holder: Holder)] = zip(open, holders).compactMap { index, holder in
                 holder.map { (index, $0) }
             }
             if contested.isEmpty { break }
-            let judgements = try await operation.perform(contested.map { judging($1, requests[$0].claim, stops: waits >= 2) })
+            let findings = try await find(contested.map { (requests[$0].claim, $1.owner) })
             open = []
-            var isWaiting = false
-            for ((index, holder), judgement) in zip(contested, judgements) {
-                switch judgement {
-                case .duplicate(let other):
-                    let (definition, term) = (requests[index].claim.index.definition, requests[index].claim.term)
-                    errors[index] = .duplicateKey(definition.keyValue(of: other, term: term), definition, collection.namespace)
+            var pending: [(owner: [UInt8], version: Int64)] = []
+            for (index, holder) in contested {
+                guard let finding = findings[holder.owner] else { continue }
+                if let keyValue = finding.held[requests[index].claim] {
+                    duplicates.append((index, keyValue))
                     continue
-                case .pending: isWaiting = true
-                case .stale: stale[index] = holder.renewed
                 }
                 open.append(index)
+                if finding.version > holder.version {
+                    stale[index] = holder.renewed
+                } else if !pending.contains(where: { $0.owner == holder.owner }) {
+                    pending.append((holder.owner, finding.version))
+                }
             }
             try operation.checkDeadline()
-            guard isWaiting else { continue }
+            guard !pending.isEmpty else { continue }
             waits += 1
-            try await operation.backOff(attempt: waits + 1)
+            if waits > 2 {
+                _ = try await operation.perform(pending.map(stopping))
+            } else {
+                try await operation.backOff(attempt: waits + 1)
+            }
         }
-        return errors
+        return duplicates
+    }
+
+    /// Reads documents, each once, and looks for claims among their terms.
+    ///
+    /// - Returns: the findings by partition key.
+    func find(_ wanted: [(claim: Claim, owner: [UInt8])]) async throws(DocumentError) -> [[UInt8]: Finding] {
+        var (owners, claims): ([[UInt8]], [[UInt8]: [Claim]]) = ([], [:])
+        for (claim, owner) in wanted {
+            if claims[owner] == nil { owners.append(owner) }
+            claims[owner, default: []].append(claim)
+        }
+        func reading(_ owner: [UInt8], sizeMax: Int) -> RowUpdate<DocumentRow?> {
+            RowUpdate(row: RowKey(collection.table, DocumentRow.key(owner))) { row, _ in
+                (.keep, row.document?.size ?? 0 <= sizeMax ? row : nil)
+            }
+        }
+        var findings: [[UInt8]: Finding] = [:]
+        for (owner, small) in zip(owners, try await operation.perform(owners.map { reading($0, sizeMax: Self.smallSize) })) {
+            guard let row = small == nil ? try await operation.perform(reading(owner, sizeMax: .max)) : small else { continue }
+            findings[owner] = try await operation.run { () throws(DocumentError) in
+                var finding: Finding = Finding(version: row.version)
+                for index in collection.indexes {
+                    let terms: Set<[UInt8]> = Set(claims[owner]?.filter { $0.index === index }.map(\.term) ?? [])
+                    guard let document = row.document, !terms.isEmpty else { continue }
+                    for (term, keyValue) in try index.definition.keyValues(of: document, terms: terms) {
+                        finding.held[Claim(index: index, term: term)] = keyValue
+                    }
+                }
+                return finding
+            }
+        }
+        return findings
     }
 
     /// Deletes the claims of terms that documents lost when their `version` was replaced.
     ///
     /// Nobody waits for it: a claim that stays is found stale by the next document that wants the term.
     func release(_ requests: [Request]) {
-        let updates: [RowUpdate<Void>] = requests.compactMap { request in
-            request.claim.row.map { row in
-                RowUpdate(row: row, isDeletion: true) { row, _ in
-                    let isOwn = Holder(row).map { $0.owner == request.owner && $0.version <= request.version } ?? false
-                    return (isOwn ? .delete : .keep, ())
-                }
+        guard !requests.isEmpty else { return }
+        let background = Operation(operation.service, isWrite: true)
+        Task(executorPreference: operation.service.node.shards[0].executor) {
+            for start in stride(from: 0, to: requests.count, by: Self.batchMax) {
+                let updates: [RowUpdate<Void>] = requests[start...].prefix(Self.batchMax).compactMap(Self.releasing)
+                guard (try? await background.perform(updates)) != nil else { return }
             }
         }
-        guard !updates.isEmpty else { return }
-        let background = Operation(operation.service, isWrite: true)
-        Task(executorPreference: operation.service.node.shards[0].executor) { _ = try? await background.perform(updates) }
+    }
+
+    private static func releasing(_ request: Request) -> RowUpdate<Void>? {
+        request.claim.row.map { row in
+            RowUpdate(row: row, isDeletion: true) { row, _ in
+                let isOwn = Holder(row).map { $0.owner == request.owner && $0.version <= request.version } ?? false
+                return (isOwn ? .delete : .keep, ())
+            }
+        }
     }
 
     /// Its result is the other document's claim, or nil if the term is now claimed.
@@ -141,23 +204,25 @@ struct Claims {
         }
     }
 
-    private func judging(_ holder: Holder, _ claim: Claim, stops: Bool) -> RowUpdate<Judgement> {
-        RowUpdate(row: RowKey(collection.table, DocumentRow.key(holder.owner))) { row, _ in
-            if let document = row.document, claim.isHeld(by: document) { return (.keep, .duplicate(document)) }
-            if row.version > holder.version { return (.keep, .stale) }
-            guard stops else { return (.keep, .pending) }
-            return (row.document.map(DocumentChange.Effect.put) ?? .delete, .stale)
+    /// Raises a document's version unless it has moved on, which stops a pending write and makes its claims stale.
+    private func stopping(_ owner: [UInt8], at version: Int64) -> RowUpdate<Void> {
+        RowUpdate(row: RowKey(collection.table, DocumentRow.key(owner))) { row, _ in
+            (row.version > version ? .keep : row.document.map(DocumentChange.Effect.put) ?? .delete, ())
         }
     }
 }
 
 extension DocumentError {
     /// Applications parse this text, so it has MongoDB's form.
-    static func duplicateKey(_ keyValue: Document, _ index: IndexDefinition, _ namespace: Namespace) -> DocumentError {
+    ///
+    /// - Parameter keyValue: nil if the client may not see it.
+    static func duplicateKey(_ keyValue: Document?, _ index: IndexDefinition, _ namespace: Namespace) -> DocumentError {
+        let start: String = "E11000 duplicate key error collection: \(namespace) index: \(index.name)"
+        guard let keyValue else { return DocumentError(.duplicateKey, start, details: ["keyPattern": .document(index.keyPattern)]) }
         let values = keyValue.map { "\($0.name): \(ExtendedJSON.excerpt($0.value))" }.joined(separator: ", ")
         return DocumentError(
             .duplicateKey,
-            "E11000 duplicate key error collection: \(namespace) index: \(index.name) dup key: { \(values) }",
+            "\(start) dup key: { \(values) }",
             details: ["keyPattern": .document(index.keyPattern), "keyValue": .document(keyValue)]
         )
     }

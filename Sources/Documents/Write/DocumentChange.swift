@@ -61,10 +61,7 @@ final class PlannedChange: Sendable {
                     "_id takes \(change.id.count) bytes as a key; the limit is \(DocumentRow.idSizeMax)"
                 )
             }
-            // Extractors run after the commit log has the write, so what cannot be indexed is refused here.
-            for index in collection.indexes where index.definition.mayRefuse(size: document.size) {
-                _ = try index.definition.terms(of: document)
-            }
+            try TermCheck.check(document, idSize: change.id.count, in: collection)
             new = document
         }
         var (gained, lost): ([Claim], [Claim]) = ([], [])
@@ -77,6 +74,7 @@ final class PlannedChange: Sendable {
                 continue
             }
             if before == after { continue }
+            try charge(32 * (before.count + after.count))
             let (had, has) = (Set(before), Set(after))
             gained += after.filter { !had.contains($0) }
             lost += before.filter { !has.contains($0) }

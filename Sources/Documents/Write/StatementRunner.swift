@@ -75,15 +75,20 @@ struct StatementRunner {
             let collection = try? catalog.collection(namespace)
         {
             change.attempt = attempt(0)
-            return [try await DocumentWriter(collection, operation).apply(change).checkedResult()]
+            return [withholdingValues(try await DocumentWriter(collection, operation).apply(change).checkedResult())]
         }
         var outcomes: [Outcome] = []
         while outcomes.count < statements.count {
             let next = try await run(statements[outcomes.count...])
-            outcomes += next
+            // What could not be parsed has not seen a document.
+            outcomes += statements[outcomes.count].isFailure ? next : next.map(withholdingValues)
             if isOrdered, next.contains(where: \.isFailure) { break }
         }
         return outcomes
+    }
+
+    private func withholdingValues(_ outcome: Outcome) -> Outcome {
+        outcome.mapError { operation.withholdingValues($0, of: namespace) }
     }
 
     /// Runs the leading statements that name their `_id` together, or else the first one alone.

@@ -51,24 +51,30 @@ struct UniqueIndexBuild {
         for row in rows {
             guard let document = row.document else { continue }
             let owner = DocumentRow.id(of: document)
-            open += try Claim.all(of: document, in: index).map { Claims.Request(claim: $0, owner: owner, version: row.version) }
+            for claim in try await operation.run({ () throws(DocumentError) in try Claim.all(of: document, in: index) }) {
+                open.append(Claims.Request(claim: claim, owner: owner, version: row.version))
+                if open.count == Claims.batchMax { try await self.claim(exchange(&open, with: []), onDuplicate) }
+            }
         }
+        try await claim(open, onDuplicate)
+    }
+
+    private func claim(
+        _ requests: [Claims.Request],
+        _ onDuplicate: (DocumentError) throws(DocumentError) -> Void
+    ) async throws(DocumentError) {
+        let claims: Claims = Claims(collection: collection, operation: operation)
+        var open: [Claims.Request] = requests
         while !open.isEmpty {
+            try operation.checkDeadline()
             var seen: Set<Claim> = []
             let isFirst = open.map { seen.insert($0.claim).inserted }
             let batch = zip(open, isFirst).filter { $1 }.map(\.0)
             open = zip(open, isFirst).filter { !$1 }.map(\.0)
-            let errors = try await Claims(collection: collection, operation: operation).take(batch)
-            for case (let request, let error?) in zip(batch, errors) where try await isStillHeld(request) { try onDuplicate(error) }
+            let refused = zip(batch, try await claims.take(batch)).compactMap { request, error in error.map { (request, $0) } }
+            // A document may have given the term up since it was scanned.
+            let findings = try await claims.find(refused.map { ($0.0.claim, $0.0.owner) })
+            for (request, error) in refused where findings[request.owner]?.held[request.claim] != nil { try onDuplicate(error) }
         }
-    }
-
-    /// The document may have given the term up since it was scanned.
-    private func isStillHeld(_ request: Claims.Request) async throws(DocumentError) -> Bool {
-        try await operation.perform(
-            RowUpdate<Bool>(row: RowKey(collection.table, DocumentRow.key(request.owner))) { row, _ in
-                (.keep, request.claim.isHeld(by: row.document))
-            }
-        )
     }
 }

@@ -57,6 +57,17 @@ final class InCondition: FieldCondition {
     }
 
     var bounds: ValueBounds? {
+        // The planner adds other intervals for patterns and arrays, which would swallow a list.
+        guard values.fields.count >= ValueList.countMin, patterns.isEmpty, spend(values.fields.count),
+            !values.fields.contains(where: { $0.type == .array })
+        else { return exactBounds }
+        return ValueBounds(ValueList.intervals(of: values.fields, collator: collator))
+    }
+
+    /// With an interval for each value, however many there are.
+    var exactBounds: ValueBounds {
+        let (count, size): (Int, Int) = (values.fields.count + patterns.count, values.fields.reduce(0) { $0 + $1.payload.count })
+        guard spend(64 * count + size, bytes: 512 * count + 3 * size) else { return .all }
         let points = values.fields.map { ValueInterval(point: $0.value, collator: collator) }
         return ValueBounds(points + patterns.flatMap { $0.intervals(usingPrefix: collator == nil) }, isExact: patterns.isEmpty)
     }

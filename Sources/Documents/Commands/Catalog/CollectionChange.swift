@@ -81,16 +81,23 @@ struct CollectionChange: Sendable {
             throw DocumentError(.invalidOptions, "run collMod with prepareUnique: true before making the index unique")
         }
         var duplicates: [Document] = []
+        var isUnique: Bool = true
         try await UniqueIndexBuild(index: index, collection: collection, operation: invocation.operation).claimAll { error in
+            // A client that may not read the collection gets no keys, and so no violations.
+            isUnique = false
             guard duplicates.count < Self.violationsMax, let key = error.details["keyValue"]?.asDocument else { return }
             if !duplicates.contains(key) { duplicates.append(key) }
         }
-        guard !duplicates.isEmpty else { return claims.id }
+        guard !isUnique else { return claims.id }
         var violations: [Value] = []
         for key in duplicates { violations.append(["ids": .array(try await ids(with: key, in: index.definition, collection))]) }
+        let advice: String =
+            violations.isEmpty
+            ? "it has duplicates, which a role that may read the collection can list"
+            : "correct the documents in 'violations', and run collMod again"
         throw DocumentError(
             .cannotConvertIndexToUnique,
-            "cannot make the index \(index.definition.name) unique; correct the documents in 'violations', and run collMod again",
+            "cannot make the index \(index.definition.name) unique; \(advice)",
             details: ["violations": .array(violations)]
         )
     }

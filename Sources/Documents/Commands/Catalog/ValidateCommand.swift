@@ -73,7 +73,7 @@ struct ValidateCommand {
                     documents.append(document)
                 } else {
                     counts.invalid += 1
-                    if corruptRecords.count < Self.listedMax {
+                    if corruptRecords.count < Self.listedMax, operation.mayRead(collection.namespace) {
                         corruptRecords.append(.binary(subtype: 0, Array(row.key.prefix(256))))
                     }
                 }
@@ -91,11 +91,12 @@ struct ValidateCommand {
 
     private mutating func check(_ documents: [Document], inIndexAt position: Int) async throws(DocumentError) {
         let index: Collection.Index = collection.indexes[position]
-        var open: [(document: Document, terms: ArraySlice<IndexTerm>)] = documents.map { document in
-            let terms: [IndexTerm] = (try? index.definition.terms(of: document)) ?? []
+        var open: [(document: Document, terms: ArraySlice<IndexTerm>)] = []
+        for document in documents {
+            let terms: [IndexTerm] = try await operation.run { (try? index.definition.terms(of: document)) ?? [] }
             findings[position].keyCount += terms.count
             if terms.count > 1 { findings[position].isMultikey = true }
-            return (document, terms.prefix(keysMax))
+            open.append((document, Array(terms.prefix(keysMax))[...]))
         }
         // A scan returns a document once, so each round looks up one key of each.
         while findings[position].isBuilt {
@@ -105,7 +106,7 @@ struct ValidateCommand {
             guard let suspects = try await missing(entries, in: index) else { return findings[position].isBuilt = false }
             for entry in suspects where try await isStillMissing(entry, in: index) {
                 findings[position].missingCount += 1
-                guard missingEntries.count < Self.listedMax else { continue }
+                guard missingEntries.count < Self.listedMax, operation.mayRead(collection.namespace) else { continue }
                 let id: Document = ["_id": entry.document["_id"] ?? .null]
                 missingEntries.append(["indexName": .string(index.definition.name), "idKey": .document(id)])
             }
@@ -139,7 +140,11 @@ struct ValidateCommand {
             _ in (.keep, row)
         }
         let before: DocumentRow = try await operation.perform(read)
-        guard Claim(index: index, term: entry.term).isHeld(by: before.document) else { return false }
+        let isHeld: Bool = try await operation.run { () throws(DocumentError) in
+            guard let document = before.document else { return false }
+            return try !index.definition.keyValues(of: document, terms: [entry.term]).isEmpty
+        }
+        guard isHeld else { return false }
         guard try await missing([entry], in: index)?.isEmpty == false else { return false }
         return try await operation.perform(read).version == before.version
     }
