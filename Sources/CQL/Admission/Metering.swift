@@ -109,5 +109,22 @@ extension TermAnalysis {
         return apply(text)
     }
 
+    /// Refuses a text that would take long to normalize: the time grows with the square of a run of combining marks.
+    func checkMarks(in text: ByteView) throws(CQLError) {
+        let runMax: Int = 256
+        guard normalizes || foldsMarks, text.count > 2 * runMax, text.firstNonASCIIIndex() < text.count else { return }
+        try charge(text.count)
+        var run: Int = 0
+        for scalar in String(cql: text).unicodeScalars {
+            // Three Tibetan vowel signs have no combining class, but decompose into marks.
+            let isMark: Bool =
+                !scalar.isASCII
+                && (scalar.properties.canonicalCombiningClass != .notReordered || [0xF73, 0xF75, 0xF81].contains(scalar.value))
+            run = isMark ? run + 1 : 0
+            guard run > runMax else { continue }
+            throw .invalid("an index with the option normalize or ascii takes at most \(runMax) combining marks in a row")
+        }
+    }
+
     func work(on text: ByteView) -> Int { 16 + (folds ? 8 * text.count : text.count / 4) }
 }

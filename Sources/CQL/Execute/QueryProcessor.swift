@@ -555,7 +555,7 @@ package final class QueryProcessor: Sendable {
             ).start(plan, statement, parameters, origin)
         case .other(.bulk(let bulk)):
             let table = try schema(origin).writable(bulk.table, statement.keyspace)
-            try BulkExecution(processor: self, table: table, completion: completion).start(bulk.action, parameters)
+            try BulkExecution(processor: self, table: table, completion: completion).start(bulk.action, parameters, origin)
         case .other(.explain(_, let analyzes)):
             guard let explained = statement.explained else { invariantFailure("EXPLAIN was planned without its statement") }
             try ExplainExecution(explained, parameters, origin, self, completion).start(analyzes: analyzes)

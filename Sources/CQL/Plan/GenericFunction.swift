@@ -21,7 +21,7 @@ enum GenericFunction: Hashable, Sendable {
     /// All columns of a result as one JSON object with these keys.
     case jsonRow(keys: [String])
 
-    private static let byName: [String: GenericFunction] = [
+    static let byName: [String: GenericFunction] = [
         "abs": .absolute, "exp": .exponential, "log": .logarithm, "log10": .decimalLogarithm,
         "round": .rounding, "map_keys": .mapKeys, "map_values": .mapValues,
         "collection_count": .collectionCount, "collection_min": .collectionMin,

@@ -28,7 +28,7 @@ enum ScalarFunction: Hashable, Sendable {
     /// What the planner puts around the columns of a collection; no statement can name it.
     case document(DocumentFunction)
 
-    private static let byName: [String: (function: ScalarFunction, arguments: Int)] = [
+    static let byName: [String: (function: ScalarFunction, arguments: Int)] = [
         "uuid": (.uuid, 0), "now": (.now, 0), "currenttimeuuid": (.now, 0),
         "current_timeuuid": (.now, 0), "currenttimestamp": (.currentTimestamp, 0),
         "current_timestamp": (.currentTimestamp, 0), "currentdate": (.currentDate, 0),

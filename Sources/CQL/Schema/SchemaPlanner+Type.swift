@@ -15,8 +15,9 @@ extension SchemaPlanner {
             throw .invalid("A user type with name '\(name)' already exists")
         }
         var fields: [UserType.Field] = []
+        var seen: Set<String> = []
         for field in statement.fields {
-            if fields.contains(where: { $0.name == field.name.name }) {
+            guard seen.insert(field.name.name).inserted else {
                 throw .invalid("Duplicate field name '\(field.name.name)' in type '\(name)'")
             }
             fields.append(try resolved(field, keyspace))
@@ -111,6 +112,7 @@ extension SchemaPlanner {
         _ renamings: [AlterTableStatement.Renaming],
         _ ifExists: Bool
     ) throws(CQLError) -> [UserType.Field] {
+        try SchemaPlanner.checkNames(renamings.count, in: "RENAME")
         var fields = type.fields
         for renaming in renamings {
             guard let place = type.place(of: renaming.from.name) else {
@@ -119,7 +121,8 @@ extension SchemaPlanner {
             }
             fields[place] = UserType.Field(renaming.to.name, fields[place].type)
         }
-        for (place, field) in fields.enumerated() where fields[..<place].contains(where: { $0.name == field.name }) {
+        var seen: Set<String> = []
+        for field in fields where !seen.insert(field.name).inserted {
             throw .invalid("Duplicate field name \(field.name) in type \(type.title)")
         }
         return fields

@@ -137,7 +137,9 @@ private struct ViewPlan {
     ) throws(CQLError) -> [ColumnSchema] {
         let view = statement.name.name.name
         var key: [ColumnSchema] = []
-        for name in (statement.primaryKey.partitionKey + statement.primaryKey.clusteringColumns).map(\.name) {
+        let names = (statement.primaryKey.partitionKey + statement.primaryKey.clusteringColumns).map(\.name)
+        try SchemaPlanner.checkNames(names.count, in: "PRIMARY KEY")
+        for name in names {
             guard let column = base.column(name) else {
                 throw .invalid(
                     "Unknown column '\(name)' referenced in PRIMARY KEY for materialized view '\(view)'"

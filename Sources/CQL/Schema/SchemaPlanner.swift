@@ -205,3 +205,13 @@ package struct SchemaPlanner {
             }
     }
 }
+
+extension SchemaPlanner {
+    /// The most names in a primary key, a clustering order or a RENAME: each is looked for among all columns.
+    private static let namesMax = 1024
+
+    static func checkNames(_ count: Int, in what: String) throws(CQLError) {
+        guard count > namesMax else { return }
+        throw .invalid("\(what) names \(count) columns or fields; at most \(namesMax) are allowed")
+    }
+}

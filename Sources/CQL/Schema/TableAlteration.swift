@@ -139,6 +139,7 @@ struct TableAlteration {
         _ renamings: [AlterTableStatement.Renaming],
         _ ifExists: Bool
     ) throws(CQLError) -> TableSchema? {
+        try SchemaPlanner.checkNames(renamings.count, in: "RENAME")
         var columns = table.columns
         for renaming in renamings {
             let (old, new) = (renaming.from.name, renaming.to.name)

@@ -35,6 +35,8 @@ struct TableDefinition {
         options = try TableOptions(properties, previous: nil)
         isCompact = statement.options.compactStorage != nil
         let key = statement.primaryKeys[0]
+        try SchemaPlanner.checkNames(key.partitionKey.count + key.clusteringColumns.count, in: "PRIMARY KEY")
+        try SchemaPlanner.checkNames(statement.options.clusteringOrder.count, in: "CLUSTERING ORDER")
         try Self.checkKey(key, types, statement)
         let descending = try Self.descending(statement, key)
         if isCompact {

@@ -66,7 +66,7 @@ package struct FunctionCall: Sendable {
 }
 
 /// The arithmetic signs.
-package enum ArithmeticOperator: String, Sendable {
+package enum ArithmeticOperator: String, CaseIterable, Sendable {
     case add = "+"
     case subtract = "-"
     case multiply = "*"

@@ -321,7 +321,10 @@ struct RowFilter: Sendable {
 extension RowFilter.Test {
     /// The same test of texts that an index folds.
     fileprivate func folded(by analysis: TermAnalysis) throws(CQLError) -> RowFilter.Test {
-        func fold(_ value: [UInt8]) throws(CQLError) -> [UInt8] { try value.withView(analysis.fold) }
+        func fold(_ value: [UInt8]) throws(CQLError) -> [UInt8] {
+            try value.withView(analysis.checkMarks)
+            return try value.withView(analysis.fold)
+        }
         switch self {
         case .equal(let value): return .equal(try value.map(fold))
         case .compare(let comparison, let value): return .compare(comparison, try value.map(fold))

@@ -2,6 +2,7 @@
 
 internal import Bytes
 internal import CQLProtocol
+internal import Environment
 internal import Model
 internal import Storage
 
@@ -13,14 +14,17 @@ struct BulkExecution {
     let table: TableSchema
     let completion: QueryProcessor.Completion
 
-    func start(_ action: BulkStatement.Action, _ parameters: QueryParameters) throws(CQLError) {
+    func start(_ action: BulkStatement.Action, _ parameters: QueryParameters, _ origin: StatementOrigin) throws(CQLError) {
         guard action == .insert else { return completion(StatementOutcome(.success(.rows(schemaRow)))) }
         try parameters.consistency.requireWritable(isConditional: false)
         let values = parameters.values.arrays
         guard values.count == 2 else { throw .wrongValueCount(values.count, markers: 2) }
-        let mutations = try split(values[1].value ?? [])
-        WriteExecution(processor: processor, consistency: parameters.consistency, type: .unloggedBatch, completion: completion)
-            .write(mutations)
+        try processor.compute(origin, completion) { [mutation = values[1].value ?? []] (_) throws(CQLError) in
+            try split(mutation)
+        } then: { mutations in
+            WriteExecution(processor: processor, consistency: parameters.consistency, type: .unloggedBatch, completion: completion)
+                .write(mutations)
+        }
     }
 
     private var schemaRow: RowsResult {
@@ -36,12 +40,13 @@ struct BulkExecution {
     /// Validates every entry, and groups the entries by the shard or the replicas that they go to.
     private func split(_ mutation: [UInt8]) throws(CQLError) -> [ShardMutation] {
         try processor.check(writeSize: mutation.count)
+        try charge(mutation.count / 4)
         let validator = EntryValidator(table)
         var groups: [WriteTarget: Group] = [:]
         var problem: String?
         do throws(MalformedBytes) {
             try MutationReader.forEachChecked(of: mutation) { storageID, key, value in
-                guard problem == nil else { return }
+                guard problem == nil, Work.charge(32 + key.count) else { return }
                 problem =
                     storageID == table.storageID ? validator.problem(key: key, value: value) : "the table was truncated or dropped"
                 let target = processor.target(of: Key.token(of: key), keyspace: table.keyspace)
@@ -52,6 +57,7 @@ struct BulkExecution {
         } catch {
             problem = problem ?? error.description
         }
+        try charge(0)
         if let problem { throw .invalid("BULK INSERT INTO \(table.keyspace).\(table.name): \(problem)") }
         return ShardMutations.inOrder(groups.mapValues { $0.writer.bytes.array })
     }

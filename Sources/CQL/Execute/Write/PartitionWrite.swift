@@ -334,7 +334,7 @@ extension PartitionWrite {
         type: CQLError.WriteType = .simple,
         completion: @escaping QueryProcessor.Completion
     ) {
-        let (plan, statement, values) = (part.plan, part.statement, part.values)
+        let plan = part.plan
         // A key may have the time in it: the rows that are looked at have to be those that were read.
         let begun = time ?? processor.clock.next()
         self.init(
@@ -349,15 +349,14 @@ extension PartitionWrite {
             type: type,
             completion: completion,
             keys: { () throws(CQLError) in
-                try processor.bind(statement, values, timestamp: timestamp, nowInSeconds: nowInSeconds) {
+                try part.bind(processor, timestamp: timestamp, nowInSeconds: nowInSeconds) {
                     (bindings) throws(CQLError) in
                     try ConditionalWrite.keys(BoundWrites([(plan, bindings.at(begun))]), partition: partition, processor)
                 }
             },
             evaluate: { (rows, ownTime) throws(CQLError) in
-                try processor.bind(
-                    statement,
-                    values,
+                try part.bind(
+                    processor,
                     timestamp: ownTime ?? timestamp,
                     nowInSeconds: nowInSeconds,
                     time: time

@@ -2,6 +2,7 @@
 
 internal import Bytes
 internal import CQLProtocol
+internal import Environment
 internal import Model
 internal import Node
 
@@ -14,6 +15,31 @@ struct SpreadWrites: Sendable {
         let plan: WritePlan
         let statement: PreparedStatement
         let values: BoundValues
+        /// The same values, if they are bound already.
+        var copied: CopiedValues?
+
+        /// Does what `QueryProcessor.bind` does.
+        func bind<R>(
+            _ processor: QueryProcessor,
+            timestamp: Int64?,
+            nowInSeconds: Int32?,
+            time: Int64? = nil,
+            _ body: (borrowing Bindings) throws(CQLError) -> R
+        ) throws(CQLError) -> R {
+            guard let copied else {
+                return try processor.bind(statement, values, timestamp: timestamp, nowInSeconds: nowInSeconds, time: time, body)
+            }
+            defer { withExtendedLifetime(copied) {} }
+            let time = time ?? processor.clock.next()
+            return try body(
+                Bindings(
+                    values: copied.values,
+                    timestamp: timestamp ?? time,
+                    now: Bindings.now(givenAs: nowInSeconds) ?? time / 1_000_000,
+                    functions: FunctionContext(random: processor.node.environment.random, microseconds: time)
+                )
+            )
+        }
     }
 
     /// A partition that one of them reads.
@@ -63,7 +89,10 @@ struct SpreadWrites: Sendable {
         if areOfOneStatement, let first = parts.first {
             // Bound once: there may be thousands of parts, and as many values.
             try bind(first, processor.clock.next()) { (bindings) throws(CQLError) in
-                for part in parts {
+                try charge(first.values.storage.withView { $0.count } / 32)
+                let copied = CopiedValues(bindings.values)
+                for var part in parts {
+                    part.copied = copied
                     reads += try take(part, bindings.at(processor.clock.next()), builder, gathered)
                 }
             }
@@ -101,14 +130,7 @@ struct SpreadWrites: Sendable {
         _ time: Int64,
         _ body: (borrowing Bindings) throws(CQLError) -> R
     ) throws(CQLError) -> R {
-        try processor.bind(
-            part.statement,
-            part.values,
-            timestamp: timestamp,
-            nowInSeconds: nowInSeconds,
-            time: time,
-            body
-        )
+        try part.bind(processor, timestamp: timestamp, nowInSeconds: nowInSeconds, time: time, body)
     }
 
     private func next(

@@ -292,12 +292,17 @@ final class WriteBuilder: @unchecked Sendable {  // Owner: a shard's executor, o
         mutation.add(key: key.view, value: value.view)
     }
 
-    /// Refuses a value of an indexed column that is too large to be a term, and a vector that has no distance.
+    /// Refuses a value of an indexed column that is too large or too costly to be a term, and a vector that has no distance.
     private func checkIndexed(_ table: TableSchema) throws(CQLError) {
         try VectorIndexOptions.check(row: value.view, of: table)
-        guard value.count > PostingKey.termSizeMax, var fragment = try? RowFragment(value.view) else { return }
+        guard value.count > 512, var fragment = try? RowFragment(value.view) else { return }
         while let cell = try? fragment.nextCell() {
             for index in table.indexes where index.column == cell.column {
+                if cell.value.count + cell.path.count > 512, !index.options.isEmpty, let column = table.column(of: index) {
+                    // A text in a path is stored as it is, but for its zero bytes.
+                    let isInPath = index.part == .keys || column.type.element != nil && column.type.pathType != nil
+                    try TermAnalysis(index, column.type)?.checkMarks(in: isInPath && cell.flags.contains(.path) ? cell.path : cell.value)
+                }
                 let size = index.termSize(of: cell)
                 guard size > PostingKey.termSizeMax, let column = table.column(of: index) else {
                     continue

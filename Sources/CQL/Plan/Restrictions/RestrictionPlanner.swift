@@ -26,7 +26,10 @@ struct RestrictionPlanner {
 
     /// The restrictions that `relations` ask for.
     mutating func plan(_ relations: [Relation]) throws(CQLError) -> Restrictions {
-        for relation in relations { try add(relation) }
+        for relation in relations {
+            try charge(64 + 4 * table.clustering.count)
+            try add(relation)
+        }
         planPartition()
         try planClustering()
         return restrictions
@@ -191,6 +194,7 @@ struct RestrictionPlanner {
             }
             columns.append(column)
         }
+        try charge(4 * columns.count * columns.count)
         try rules.add(relation, columns)
         let tupleType = CQLType.tuple(columns.map(\.type))
         let name = "(" + names.map(\.name).joined(separator: ",") + ")"
@@ -292,10 +296,12 @@ struct RestrictionPlanner {
     /// Values for the first clustering columns and inequalities over the next say where rows lie; the others are checked
     /// on each row.
     private mutating func planClustering() throws(CQLError) {
-        while let next = choices.first(where: { $0.columns[0].position == restrictions.clusteringPrefixCount }) {
-            restrictions.clustering.append(next)
+        var prefixCount = 0
+        for choice in choices.sorted(by: { $0.columns[0].position < $1.columns[0].position })
+        where choice.columns[0].position == prefixCount {
+            restrictions.clustering.append(choice)
+            prefixCount += choice.columns.count
         }
-        let prefixCount = restrictions.clusteringPrefixCount
         for choice in choices where choice.columns[0].position > prefixCount { try addFilters(of: choice) }
         for slice in slices {
             if slice.columns[0].position == prefixCount {
