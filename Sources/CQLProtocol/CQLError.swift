@@ -103,6 +103,7 @@ package struct CQLError: Error, Hashable, Sendable, CustomStringConvertible {
         CQLError(
             .invalid,
             "The answer has more than \(max) bytes: read it in pages, or fewer rows or columns at once"
+                + (max < FrameEncoder.answerMax ? ", or raise the setting memory or answer_space" : "")
         )
     }
 

@@ -75,6 +75,23 @@ package struct FrameDecoder: ~Copyable {
     /// header is there.
     package private(set) var awaitedCount = 0
 
+    /// A lower bound on the bytes that the next frame expands to, if it is compressed and its start has come; else 0.
+    package var expandedCount: Int {
+        mutating get {
+            let view = wire.view
+            guard codec != .none, refused == nil, envelopes.count == 0, view.count >= FrameHeader.length + 5 else { return 0 }
+            if isSegmented { return Segment.header(view, isCompressed: true)?.isSelfContained == false ? Segment.payloadMax : 0 }
+            guard FrameFlags(rawValue: view[1]).contains(.compressed) else { return 0 }
+            let body = view.dropFirst(FrameHeader.length)
+            return min(codec == .lz4 ? Int(body.loadBigEndian(0, as: UInt32.self)) : Codec.snappyDecompressedCount(body) ?? 0, bodyLimit)
+        }
+    }
+
+    /// The bytes of its buffers that hold nothing of a frame.
+    package var spareCapacity: Int {
+        mutating get { decompressed.capacity + (bufferedCount == 0 ? wire.capacity + envelopes.capacity : 0) }
+    }
+
     /// Whether it has memory that only long messages need.
     package var isGrown: Bool {
         // For the same reason as in `FrameEncoder.pendingCount`.

@@ -117,6 +117,7 @@ package struct FrameEncoder: ~Copyable {
 
     /// Takes over everything that was added to another encoder, which has agreed on the same.
     package mutating func add(contentOf other: inout FrameEncoder) {
+        if output.count == 0, other.output.count > Self.keptCapacity { swap(&output, &other.output) }
         other.withOutput { output.append($0) }
     }
 
@@ -137,6 +138,9 @@ package struct FrameEncoder: ~Copyable {
         // For the same reason as in `pendingCount`.
         mutating get { max(output.capacity, envelopes.capacity, scratch.capacity) > Self.usualCapacity }
     }
+
+    /// The bytes of its buffers.
+    package var capacity: Int { mutating get { output.capacity + envelopes.capacity + scratch.capacity } }
 
     /// Gives back the memory that only long messages need, but for what still waits to go out.
     package mutating func shrink() {
@@ -217,6 +221,7 @@ package struct FrameEncoder: ~Copyable {
             output.append(scratch.view)
         }
         output.putBigEndian(Int32(output.count - body), at: start + 5)
+        scratch.removeAll(keepingAtMost: Self.keptCapacity)
     }
 
     /// The envelope at `start` made the run too long for one segment.
@@ -227,13 +232,15 @@ package struct FrameEncoder: ~Copyable {
             envelopes.removeFirst(start)
             return
         }
+        // Room for all segments at once, since growing would copy them.
+        output.reserve(rest.count + (rest.count / Segment.payloadMax + 1) * 16)
         var offset = 0
         while offset < rest.count {
             let end = min(offset + Segment.payloadMax, rest.count)
             seal(rest[offset..<end], isSelfContained: false)
             offset = end
         }
-        envelopes.removeAll()
+        envelopes.removeAll(keepingAtMost: Self.keptCapacity)
     }
 
     private mutating func seal(_ payload: ByteView, isSelfContained: Bool) {

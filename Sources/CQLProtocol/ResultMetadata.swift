@@ -72,6 +72,9 @@ package final class ResultColumns: Sendable {
     /// The number of columns.
     package var count: Int { columns.count }
 
+    /// The bytes of their names and types in a response.
+    package var encodedCount: Int { encoded.count }
+
     func append(to writer: inout ByteWriter, version: ProtocolVersion) {
         switch version {
         case .v3: writer.append(encodedForV3)

@@ -39,6 +39,8 @@ final class CQLConnectionHandler: ChannelDuplexHandler, ServedConnection, @unche
         /// How many requests they answer, and of how many bytes.
         var requestCount = 0
         var requestByteCount = 0
+        /// How many of their bytes count in the answer space.
+        var countedByteCount: Int = 0
     }
 
     /// The longest request until STARTUP and the login are over, in bytes. Who hasn't started may be anybody, and there may be
@@ -56,6 +58,10 @@ final class CQLConnectionHandler: ChannelDuplexHandler, ServedConnection, @unche
     private static let manyRequests = 4
     /// Input of at most this many bytes may wait for the shard's `ConnectionBatch`.
     private static let batchedMax: Int = 4096
+    /// A connection has at most this many requests in work while the answer space is full: short answers need no room.
+    private static let throttledRequestMax: Int = 32
+    /// The connections of a shard keep at most this many bytes of buffers for their next long messages.
+    private static let keptByteMax: Int = 8 << 20
     /// How long a client has to close after the last bytes were sent.
     private static let lingerTime = TimeAmount.seconds(2)
 
@@ -109,6 +115,12 @@ final class CQLConnectionHandler: ChannelDuplexHandler, ServedConnection, @unche
     /// when logs have synced, here or on other nodes.
     private var othersMayAnswer = false
     private var readIsDue = false
+    /// The bytes that count in the answer space until the client has taken them.
+    private var unsentCountedBytes: Int = 0
+    /// Whether the answer space is full; asked at most once for the requests that are taken together.
+    private var isAnswerSpaceFull: Bool?
+    /// This connection's part of its registry's `keptByteCount`.
+    private var keptByteCount: Int = 0
     private var reader = ReaderWatch()
     private var stallTimer: Scheduled<Void>?
     private var arrivalTimer: Scheduled<Void>?
@@ -193,7 +205,7 @@ final class CQLConnectionHandler: ChannelDuplexHandler, ServedConnection, @unche
         isWritable = context.channel.isWritable
         if isWritable {
             // Before the end each byte that is left is waited for.
-            if phase != .closing {
+            if phase != .closing, unsentCountedBytes == 0 {
                 stallTimer?.cancel()
                 stallTimer = nil
             }
@@ -253,6 +265,7 @@ final class CQLConnectionHandler: ChannelDuplexHandler, ServedConnection, @unche
         loginTimer?.cancel()
         endArrival()
         if isInLine { requestSpace.leave(self) }
+        noteKept(0)
         connection.abandoned.set()
         server.registry(connection.shard).remove(self)
         handler.connectionClosed(connection)
@@ -271,6 +284,7 @@ final class CQLConnectionHandler: ChannelDuplexHandler, ServedConnection, @unche
         {
             return true
         }
+        if requestCount >= Self.throttledRequestMax || unsentCountedBytes > 0, isThrottled() { return true }
         // Whoever is in line waits for its turn: else one with many requests would take the room of each that ends.
         guard requestSpace.isFull || isInLine, needsRoom else { return false }
         if !isInLine {
@@ -281,19 +295,26 @@ final class CQLConnectionHandler: ChannelDuplexHandler, ServedConnection, @unche
         return true
     }
 
+    /// Whether a client with many requests in work, or with unread answers, waits since answers take all their memory.
+    private func isThrottled() -> Bool {
+        let isFull: Bool = isAnswerSpaceFull ?? server.settings.answerSpace.isFull()
+        isAnswerSpaceFull = isFull
+        return isFull
+    }
+
     /// Whether what comes next waits while the requests of all take what they may.
     private var needsRoom: Bool {
         // A long request that has room is read to its end: else all might wait for each other.
         if arrivingByteCount > 0 { return false }
         // Each client has one in work that is short, or all there, since drivers leave a node that doesn't answer their heartbeats.
-        return decoder.awaitedCount > Self.shortMax || (requestCount > 0 && !throwsOnOverload)
+        return max(decoder.awaitedCount, decoder.expandedCount) > Self.shortMax || (requestCount > 0 && !throwsOnOverload)
     }
 
     /// Reads what comes next. If that is the rest of a long request, there is room for all of it from now on.
     private func readOn(_ context: ChannelHandlerContext) {
         readIsDue = false
         if phase == .open, arrivingByteCount == 0, decoder.awaitedCount > Self.shortMax {
-            arrivingByteCount = decoder.awaitedCount
+            arrivingByteCount = max(decoder.awaitedCount, decoder.expandedCount)
             requestSpace.take(arrivingByteCount)
             watchArrival()
         }
@@ -348,6 +369,7 @@ final class CQLConnectionHandler: ChannelDuplexHandler, ServedConnection, @unche
         isProcessing = true
         defer { isProcessing = false }
         handler.requestsCame(on: connection)
+        isAnswerSpaceFull = nil
         while phase == .open || phase == .draining {
             isHeldUp = pauses()
             guard !isHeldUp else { return }
@@ -542,6 +564,10 @@ final class CQLConnectionHandler: ChannelDuplexHandler, ServedConnection, @unche
         } else {
             add(&inbox.encoder)
         }
+        if case let grown = inbox.encoder.pendingCount - inbox.countedByteCount, grown >= AnswerSpace.step {
+            server.settings.answerSpace.take(grown)
+            inbox.countedByteCount += grown
+        }
         inbox.requestCount += 1
         inbox.requestByteCount += responder.requestByteCount
         let isFirst = inbox.requestCount == 1
@@ -550,14 +576,17 @@ final class CQLConnectionHandler: ChannelDuplexHandler, ServedConnection, @unche
     }
 
     private func emptyInbox() {
-        let (isGrown, byteCount) = inboxLock.withLock { () -> (Bool, Int) in
+        let (isGrown, byteCount, counted) = inboxLock.withLock { () -> (Bool, Int, Int) in
             requestCount -= inbox.requestCount
-            let byteCount = inbox.requestByteCount
+            let (byteCount, counted) = (inbox.requestByteCount, inbox.countedByteCount)
+            inbox.countedByteCount = 0
             inbox.requestCount = 0
             inbox.requestByteCount = 0
             encoder.add(contentOf: &inbox.encoder)
-            return (inbox.encoder.isGrown, byteCount)
+            return (inbox.encoder.isGrown, byteCount, counted)
         }
+        // What is left after the flush counts by itself.
+        defer { if counted > 0 { server.settings.answerSpace.giveBack(counted) } }
         requestByteCount -= byteCount
         requestSpace.giveBack(byteCount)
         if isGrown { shrinkLater() }
@@ -565,7 +594,7 @@ final class CQLConnectionHandler: ChannelDuplexHandler, ServedConnection, @unche
         othersMayAnswer = true
         resume()
         // The last answers leave at once, with all that was answered before them.
-        if requestCount == 0 || encoder.pendingCount >= Self.writeThreshold { flush() } else { scheduleFlush() }
+        if requestCount == 0 || counted > 0 || encoder.pendingCount >= Self.writeThreshold { flush() } else { scheduleFlush() }
         finishIfDone()
     }
 
@@ -631,9 +660,10 @@ final class CQLConnectionHandler: ChannelDuplexHandler, ServedConnection, @unche
         guard encoder.pendingCount > 0, phase != .closed, let rest = sendOutput(), let context else { return }
         let byteCount = rest.readableBytes
         // Who reads slowly may have a thousand short ones, too.
-        let isCounted = byteCount >= AnswerSpace.step || !isWritable
+        let isCounted = byteCount >= AnswerSpace.step || !isWritable || unreadByteCount >= AnswerSpace.step
         let sent = isCounted ? countedPromise(byteCount) : nil
         context.writeAndFlush(wrapOutboundOut(rest), promise: sent)
+        if unsentCountedBytes > 0, phase != .closed { watchReader() }
     }
 
     /// Counts what is sent among the node's answers until the system has taken all of it, or the client is gone.
@@ -641,8 +671,24 @@ final class CQLConnectionHandler: ChannelDuplexHandler, ServedConnection, @unche
         let space = server.settings.answerSpace
         let sent = eventLoop.makePromise(of: Void.self)
         space.take(byteCount)
-        sent.futureResult.whenComplete { _ in space.giveBack(byteCount) }
+        unsentCountedBytes += byteCount
+        sent.futureResult.whenComplete { _ in
+            space.giveBack(byteCount)
+            self.noteSent(byteCount)
+        }
         return sent
+    }
+
+    private func noteSent(_ byteCount: Int) {
+        unsentCountedBytes -= byteCount
+        guard unsentCountedBytes == 0, phase == .open || phase == .draining else { return }
+        if isWritable { stallTimer.take()?.cancel() }
+        guard isHeldUp || readIsDue else { return }
+        // Not at once: this may be the middle of a flush.
+        eventLoop.execute {
+            self.resume()
+            self.finishIfDone()
+        }
     }
 
     /// Gives the socket what it takes of the encoder's output, and returns the rest for the channel, if there is any.
@@ -668,16 +714,35 @@ final class CQLConnectionHandler: ChannelDuplexHandler, ServedConnection, @unche
     /// Gives the memory of long requests and responses back after a while, also if more of them have come: to take it anew now
     /// and then costs less than to watch for each of them.
     private func shrinkLater() {
-        guard shrinkTimer == nil, phase != .closed else { return }
+        guard phase != .closed else { return }
+        if noteKept(bufferCapacity) > Self.keptByteMax { shrink() }
+        guard shrinkTimer == nil else { return }
         let time = TimeAmount.nanoseconds(Int64(clamping: server.settings.longMessageMemoryTime))
         shrinkTimer = eventLoop.scheduleTask(in: time) {
             self.shrinkTimer = nil
-            self.decoder.shrink()
-            self.encoder.shrink()
-            self.inboxLock.withLock { self.inbox.encoder.shrink() }
+            self.shrink()
             // What waited to be sent, or for its end to come, keeps its memory until the next time.
             if self.keepsLongMessages { self.shrinkLater() }
         }
+    }
+
+    private var bufferCapacity: Int { decoder.spareCapacity + encoder.capacity + inboxLock.withLock { inbox.encoder.capacity } }
+
+    private func shrink() {
+        // A request that is being taken points into the decoder.
+        if !isProcessing { decoder.shrink() }
+        encoder.shrink()
+        inboxLock.withLock { inbox.encoder.shrink() }
+        noteKept(keepsLongMessages ? bufferCapacity : 0)
+    }
+
+    /// Sets what this connection keeps, and returns the sum for its shard.
+    @discardableResult
+    private func noteKept(_ byteCount: Int) -> Int {
+        let registry = server.registry(connection.shard)
+        registry.keptByteCount += byteCount - keptByteCount
+        keptByteCount = byteCount
+        return registry.keptByteCount
     }
 
     // MARK: The end

@@ -136,6 +136,9 @@ package final class CQLServer: Sendable {
         return facts
     }
 
+    /// The bytes of the requests in flight, and their limit.
+    package func requestMemory() async -> (used: Int, limit: Int) { await core.listener.requestMemory() }
+
     /// Stops listening, lets requests in work finish, and closes all connections; those that are
     /// not done after `gracePeriod` nanoseconds are cut off.
     package func shutdown(gracePeriod: UInt64 = 5_000_000_000) async {

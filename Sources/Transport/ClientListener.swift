@@ -122,6 +122,16 @@ final class ClientListener<Connection: ServedConnection>: Sendable {
         for (registry, executor) in zip(registries, loops.executors) { executor.execute { body(registry) } }
     }
 
+    /// The bytes of the requests in flight on all shards, and their limit.
+    func requestMemory() async -> (used: Int, limit: Int) {
+        var sum: (used: Int, limit: Int) = (0, 0)
+        for (registry, executor) in zip(registries, loops.executors) {
+            sum.used += (try? await executor.eventLoop.submit { registry.requestSpace.used }.get()) ?? 0
+            sum.limit += min(registry.requestSpace.sizeMax, .max - sum.limit)
+        }
+        return sum
+    }
+
     /// Closes the ports, lets running requests finish, and closes all connections: after `gracePeriod` nanoseconds at the latest.
     func shutdown(ports: [PortListener], gracePeriod: UInt64) async {
         for port in ports { await port.close() }
@@ -173,6 +183,8 @@ final class ConnectionRegistry<Connection: ServedConnection>: @unchecked Sendabl
     private(set) var closedRequestCount: Int
     /// The memory that their requests take.
     let requestSpace: RequestSpace
+    /// The bytes of the buffers that they keep for their next long message.
+    var keptByteCount: Int = 0
 
     init(requestCount: Int, requestSpaceMax: Int) {
         closedRequestCount = requestCount

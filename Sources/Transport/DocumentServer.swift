@@ -85,6 +85,9 @@ package final class DocumentServer: Sendable {
 
     package var connectionCount: Int { listener.connectionCount }
 
+    /// The bytes of the requests in flight, and their limit.
+    package func requestMemory() async -> (used: Int, limit: Int) { await listener.requestMemory() }
+
     /// Runs all delayed commands now.
     package func wake() {
         listener.forEachShard { registry in

@@ -13,8 +13,8 @@ final class RequestSpace: @unchecked Sendable {  // Owner: the shard's event loo
     static let waitNotice =
         "Throttling clients: requests in flight have reached their memory limit (see native_transport_max_request_data_in_flight)"
 
-    private let sizeMax: Int
-    private var used = 0
+    let sizeMax: Int
+    private(set) var used = 0
     /// Whether nobody may take more: from when all is taken until an eighth is free. Whoever is called then has many requests taken
     /// at once, which costs less than one each time that one ends.
     private(set) var isFull = false

@@ -52,21 +52,22 @@ struct AnswerSpaceTests {
         for _ in 0..<3 { #expect(Self.read("SELECT c, v FROM t", processor) == Self.pages(of: 9)) }
     }
 
-    @Test("reads are refused when short pages aren't enough, but for those of one row and of the system's tables")
+    @Test("long results are refused when short pages aren't enough, and short ones are not")
     func refusal() throws {
         let processor = try Self.make(space: 1)
-        let refusal = "error: answers that are being made, or that clients haven't taken yet, have all the memory"
-        let others = 1 + QueryLimits().answerBytesMax
+        let refusal = "error: out of memory: the request needs"
+        let others = QueryLimits().answerBytesMax
         processor.answerSpace.take(others)
-        #expect(Self.read("SELECT c FROM t", processor).hasPrefix(refusal))
-        #expect(Self.read("SELECT c FROM t WHERE p = 1", processor).hasPrefix(refusal))
+        #expect(Self.read("SELECT c, v FROM t", processor).hasPrefix(refusal))
+        #expect(Self.read("SELECT v, v, v FROM t WHERE p = 1 AND c = 1", processor).hasPrefix(refusal))
+        #expect(Self.read("SELECT c FROM t WHERE p = 1 LIMIT 2", processor) == "0\n1\n")
         #expect(Self.read("SELECT v FROM t WHERE p = 1 AND c = 1", processor) == "v\n")
         #expect(Self.read("SELECT key FROM system.local", processor) == "'local'\n")
-        processor.answerSpace.giveBack(1)
+        processor.answerSpace.giveBack(100_000)
         #expect(Self.read("SELECT c, v FROM t", processor) == Self.pages(of: 3))
         // Without pages it can't end early.
         #expect(Self.read("SELECT c, v FROM t", processor, pageSize: nil).hasPrefix(refusal))
-        processor.answerSpace.giveBack(others - 1)
+        processor.answerSpace.giveBack(others - 100_000)
         #expect(Self.read("SELECT c, v FROM t", processor, pageSize: nil) == Self.pages(of: 12))
         // Nor has the one kept anything that failed.
         #expect(!processor.answerSpace.isFull())

@@ -192,7 +192,8 @@ struct RequestSizeTests {
     @Test("prepared statements are kept by the size of their texts too")
     func preparedTexts() throws {
         var limits = QueryLimits()
-        limits.preparedTextSizeMax = 1 << 20
+        // Half of it is for the shards, and a text counts three times.
+        limits.preparedSizeMax = 6_200_000
         let processor = try TestProcessor(limits: limits)
         let comment = String(repeating: "x", count: 100_000)
         let statements = try (0..<20).map { number in

@@ -7,14 +7,22 @@ import Testing
 
 @Suite("Statement cache")
 struct StatementCacheTests {
-    /// Clients may prepare long batches, with other values each time.
-    @Test("shards share the room for plans, but each has some", arguments: [(1, 16), (2, 8), (64, 4)])
-    func parts(shardCount: Int, mebibytes: Int) {
-        let sizeMax = StatementCache.partSizeMax(of: QueryLimits().preparedTextSizeMax, shardCount: shardCount)
-        #expect(sizeMax == mebibytes << 20)
+    @Test("a flood of large statements evicts its own oldest, and one that can never fit is refused")
+    func flood() throws {
+        var limits = QueryLimits()
+        limits.preparedSizeMax = 2 << 20
+        let processor = try TestProcessor(limits: limits)
+        func text(_ number: Int, size: Int) -> String {
+            "SELECT key FROM system.local /* \(number) \(String(repeating: "x", count: size)) */"
+        }
+        let small = try processor.prepare(text(0, size: 1)).id
+        let large = try (0..<10).map { try processor.prepare(text($0, size: 100_000)).id }
+        let known = ([small] + large).map { id in if case .success? = processor.execute(id) { true } else { false } }
+        #expect(known == [true] + (0..<10).map { $0 >= 7 })
+        #expect(throws: CQLError.self) { try processor.prepare(text(0, size: 400_000)) }
     }
 
-    @Test("a statement that only a shard's latest still have is prepared again once, not for ever")
+    @Test("a statement that was evicted is prepared again once, not for ever")
     func forgottenElsewhere() throws {
         var limits = QueryLimits()
         limits.preparedStatementsMax = 1
@@ -37,7 +45,7 @@ struct StatementCacheTests {
         #expect(code() == nil)
         #expect(processor.execute("ALTER TABLE t ADD a int") == "")
         #expect(code() == 0x2500)
-        // Others take its place everywhere but among the latest, where theirs is another.
+        // Others take its place, though among the latest theirs is another.
         for key in 0..<8 {
             let other = try processor.prepare("SELECT b FROM t WHERE p = \(key)", onShard: 0)
             guard other.id.place(among: 16) != select.id.place(among: 16) else { continue }

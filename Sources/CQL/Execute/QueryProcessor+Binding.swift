@@ -72,7 +72,8 @@ extension QueryProcessor {
                                 timestamp: timestamp ?? server,
                                 now: now,
                                 functions: functions,
-                                jsonRows: jsonRows
+                                jsonRows: jsonRows,
+                                keyBytesMax: limits.keyBytesMax
                             )
                         )
                     } catch {

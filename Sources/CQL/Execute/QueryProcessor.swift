@@ -81,8 +81,12 @@ package struct QueryLimits: Sendable {
     package var statementSizeMax = 16 << 20
     /// How many prepared statements are kept.
     package var preparedStatementsMax = 10_000
-    /// How many bytes their texts may have together.
-    package var preparedTextSizeMax = 16 << 20
+    /// How many bytes they may take with their plans on all shards.
+    package var preparedSizeMax: Int = .max
+    /// The most bytes of the keys that the `IN` restrictions of a statement name.
+    package var keyBytesMax: Int = CombinationSize.bytesMax
+    /// How many nanoseconds a request waits for memory before it is refused.
+    package var memoryWaitMax: UInt64 = 0
     /// A batch over several partitions of more bytes than this warns the client.
     package var batchSizeWarn = 16 << 20
     /// And of more than this it is refused.
@@ -120,6 +124,7 @@ package final class QueryProcessor: Sendable {
     let system: SystemContext
     package let limits: QueryLimits
     private let prepared: StatementCache
+    let memory: StatementMemory
     let gate: AccessGate
     package let admission: AdmissionControl
     let clock: WriteClock
@@ -153,12 +158,14 @@ package final class QueryProcessor: Sendable {
     ) {
         self.node = node
         self.system = system
-        self.limits = limits
+        self.limits = limits.fitted(to: node)
+        memory = StatementMemory(node, self.limits)
         self.onSchemaChange = onSchemaChange
         prepared = StatementCache(
             shardCount: node.shards.count,
             countMax: limits.preparedStatementsMax,
-            textSizeMax: limits.preparedTextSizeMax
+            sizeMax: self.limits.preparedSizeMax,
+            budget: node.memory
         )
         builders = node.shards.map { _ in WriteBuilder(node) }
         slices = node.shards.map { _ in MeteredStatement(node.computePool) }
@@ -189,6 +196,7 @@ package final class QueryProcessor: Sendable {
                 // It reads on one shard at most, and once.
                 try gate.auditing("QUERY", origin) { () throws(CQLError) in try plan(text, keyspace, schema(origin), readerCount: 1) }
             } then: { [self] (statement) throws(CQLError) in
+                let completion = try memory.holding(unprepared: statement, completion)
                 try execute(statement, parameters, origin, SlowStatements(self).timing([statement], origin, completion))
             }
         } catch {
@@ -227,6 +235,7 @@ package final class QueryProcessor: Sendable {
     }
 
     private func keep(_ statement: PreparedStatement, _ origin: StatementOrigin) throws(CQLError) -> PreparedResult {
+        try prepared.requireRoom(for: statement)
         prepared.remember(statement, shard: origin.shard)
         if statement.hasOtherResults { origin.knownColumns?.note(statement.result.identifier, of: statement.id) }
         return PreparedResult(
@@ -308,16 +317,19 @@ package final class QueryProcessor: Sendable {
         do throws(CQLError) {
             try gate.requireLogin(origin, for: "BATCH")
             try compute(origin, completion) { [self] (current) throws(CQLError) in
-                let writes = try statements(of: request, current)
+                var plans: MemoryReservation?
+                let writes = try statements(of: request, current, &plans)
                 try request.consistency.requireWritable(isConditional: writes.contains { $0.0.isConditional })
                 var admitted = StatementAdmission(self, origin)
                 for (statement, values) in writes { try admitted.add(statement, values) }
-                return (writes: writes, admitted: admitted)
+                return (writes: writes, admitted: admitted, plans: plans)
             } then: { [self] (planned) throws(CQLError) in
                 let writes = planned.writes
                 let masking = writes.first { $0.0.isConditional }.flatMap { gate.masking($0.0, origin) }
                 let timed: Completion = SlowStatements(self).timing(writes.map(\.0), isBatch: true, origin, completion)
-                let completion = masking?.maskingConditionalResult(timed) ?? timed
+                let held: Completion = try memory.holding(writes, StatementMemory.holding(planned.plans, timed))
+                let completion = masking?.maskingConditionalResult(held) ?? held
+                defer { if let shard = origin.shard { builder(shard).trim() } }
                 try planned.admitted.start(writes.first?.0, request.consistency, completion) { (origin, completion) throws(CQLError) in
                     try BatchExecution(processor: self, consistency: request.consistency, completion: completion)
                         .start(writes, request, origin)
@@ -328,7 +340,13 @@ package final class QueryProcessor: Sendable {
         }
     }
 
-    private func statements(of request: BatchRequest, _ origin: StatementOrigin) throws(CQLError) -> [(PreparedStatement, BoundValues)] {
+    /// - Parameter plans: gets the memory of the statements that are not prepared.
+    private func statements(
+        of request: BatchRequest,
+        _ origin: StatementOrigin,
+        _ plans: inout MemoryReservation?
+    ) throws(CQLError) -> [(PreparedStatement, BoundValues)] {
+        var plansSize: Int = 0
         var writes: [(PreparedStatement, BoundValues)] = []
         let keyspace = try defaultKeyspace(request.keyspace, origin)
         for entry in request.entries {
@@ -338,6 +356,8 @@ package final class QueryProcessor: Sendable {
             case .prepared(let id): statement = try find(id, origin)
             case .text(let text):
                 statement = try gate.auditing("BATCH", origin) { () throws(CQLError) in try plan(text, keyspace, schema(origin)) }
+                plansSize += memory.footprint(ofUnprepared: statement)
+                try memory.resize(&plans, to: plansSize, for: .plans)
             }
             try gate.authorize(statement, origin)
             writes.append((statement, entry.values))
@@ -409,7 +429,12 @@ package final class QueryProcessor: Sendable {
         _ schema: Schema,
         readerCount: Int? = nil
     ) throws(CQLError) -> PreparedStatement {
+        var planning: MemoryReservation? = try memory.reserve(parsing: text)
+        defer { withExtendedLifetime(planning) {} }
         let parsed = try parse(text)
+        if case let size = Footprint.ofJSONColumns(in: parsed.statement, schema, keyspace: keyspace), size > 0 {
+            try memory.resize(&planning, to: (planning?.size ?? 0) + size, for: .plans)
+        }
         func prepared(_ parsed: ParsedStatement, _ planned: Planner.Output, explained: PreparedStatement? = nil) -> PreparedStatement {
             PreparedStatement(
                 text: text,
@@ -419,6 +444,7 @@ package final class QueryProcessor: Sendable {
                 planned: planned,
                 readerCount: readerCount ?? node.shards.count,
                 answerMax: limits.answerBytesMax,
+                memory: memory,
                 explained: explained
             )
         }
@@ -426,7 +452,7 @@ package final class QueryProcessor: Sendable {
             return prepared(parsed, try IndexAdvice.plan(parsed, schema, keyspace: keyspace))
         }
         try ExplainExecution.requireReadOrWrite(statement)
-        let inner: ParsedStatement = ParsedStatement(statement: statement, markers: parsed.markers)
+        let inner: ParsedStatement = ParsedStatement(statement: statement, markers: parsed.markers, tokenCount: parsed.tokenCount)
         let explained: PreparedStatement = prepared(inner, try IndexAdvice.plan(inner, schema, keyspace: keyspace))
         let columns: ResultColumns = PlanStep.columns(withFigures: analyzes)
         let planned: Planner.Output = Planner.Output(plan: .other(parsed.statement), bind: explained.bind, result: columns)
@@ -462,7 +488,7 @@ package final class QueryProcessor: Sendable {
         } catch {
             // A statement is not at fault if its planning was stopped.
             try charge(0)
-            prepared.forget(statement, shard: origin.shard)
+            if !error.isOutOfMemory { prepared.forget(statement, shard: origin.shard) }
             throw error
         }
         guard fresh.binds(as: statement) else {
@@ -487,6 +513,10 @@ package final class QueryProcessor: Sendable {
         } else {
             try gate.authorize(statement, origin)
         }
+        // EXPLAIN ANALYZE holds the memory of its statement's values already.
+        let isSmall: Bool = parameters.values.byteCount < StatementMemory.countedMin || origin.meter != nil
+        let completion = isSmall ? completion : try memory.holding([(statement, parameters.values)], completion)
+        defer { if let shard = origin.shard { builder(shard).trim() } }
         guard statement.plan.hasTimeoutOrPartitionLimit else {
             return try start(statement, StatementAdmission(self, origin), parameters, completion)
         }
@@ -593,7 +623,7 @@ package final class QueryProcessor: Sendable {
         }
         try compute(origin, completion) { [self] (_) throws(CQLError) in
             try bind(statement, parameters) { (bindings) throws(CQLError) in
-                try SelectRequest(plan, bindings, parameters, node.shardMap, remote?.map)
+                try SelectRequest(plan, bindings, parameters, node.shardMap, remote?.map, memory)
             }
         } then: { [self] (request) throws(CQLError) in
             try read(request, statement, parameters, origin, remote, completion)

@@ -21,7 +21,8 @@ struct SelectSteps {
     func root(isMasked: Bool) throws(CQLError) -> PlanStep {
         try parameters.requireReadable()
         let remote: ReplicaSource? = processor.replicas(of: table.keyspace, parameters.consistency)
-        let request: SelectRequest = try SelectRequest(plan, text.bindings, parameters, processor.node.shardMap, remote?.map)
+        let request: SelectRequest =
+            try SelectRequest(plan, text.bindings, parameters, processor.node.shardMap, remote?.map, processor.memory)
         if let nearest = plan.nearest { _ = try NearestSelect(plan, nearest, text.bindings, parameters, remote, processor) }
         let placement: PlacementSteps = try PlacementSteps(plan.restrictions, of: table, text.bindings, processor)
         // A serial read sends no conditions to the replicas.

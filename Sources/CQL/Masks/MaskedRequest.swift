@@ -92,7 +92,8 @@ struct MaskedRequest {
                 types: types
             ),
             readerCount: processor.node.shards.count,
-            answerMax: processor.limits.answerBytesMax
+            answerMax: processor.limits.answerBytesMax,
+            memory: processor.memory
         )
     }
 

@@ -90,6 +90,8 @@ struct Bindings {
     let functions: FunctionContext
     /// The objects of INSERT JSON that have been read, by marker: as many columns ask for each. Nil: each reads it anew.
     var jsonRows: UnsafeMutablePointer<[Int: JSONRow]>?
+    /// As `QueryLimits` has it.
+    var keyBytesMax: Int = CombinationSize.bytesMax
 
     /// The time for expiry that a request gives, if it does: its bits are a number without a sign.
     static func now(givenAs seconds: Int32?) -> Int64? { seconds.map { Int64(UInt32(bitPattern: $0)) } }
@@ -101,7 +103,8 @@ struct Bindings {
             timestamp: timestamp,
             now: now,
             functions: FunctionContext(random: functions.random, microseconds: time),
-            jsonRows: jsonRows
+            jsonRows: jsonRows,
+            keyBytesMax: keyBytesMax
         )
     }
 }

@@ -98,4 +98,6 @@ package struct ParsedStatement: Sendable {
     package let statement: Statement
     /// Its bind markers; `markers[i].index == i`.
     package let markers: [BindMarker]
+    /// The number of tokens in its text, by which its memory is estimated.
+    var tokenCount: Int = 0
 }

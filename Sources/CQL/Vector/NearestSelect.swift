@@ -19,6 +19,7 @@ final class NearestSelect: @unchecked Sendable {  // Immutable; the request has 
     private let processor: QueryProcessor
     private let node: Node
     private let limits: QueryLimits
+    private let memory: StatementMemory
 
     init(
         _ plan: SelectPlan,
@@ -34,7 +35,8 @@ final class NearestSelect: @unchecked Sendable {  // Immutable; the request has 
         }
         if parameters.pagingState != nil { throw PagingState.invalid }
         // With the replicas' map, a request has the conditions that they can test, but also a piece for each of their ranges.
-        request = try SelectRequest(plan, bindings, parameters, processor.node.shardMap, plan.testable.isEmpty ? nil : remote?.map)
+        let map: ReplicaMap? = plan.testable.isEmpty ? nil : remote?.map
+        request = try SelectRequest(plan, bindings, parameters, processor.node.shardMap, map, processor.memory)
         guard request.limit <= NearestOrdering.limitMax else {
             throw NearestOrdering.badLimit(request.limit == .max ? "NO LIMIT" : String(request.limit))
         }
@@ -43,7 +45,7 @@ final class NearestSelect: @unchecked Sendable {  // Immutable; the request has 
         self.processor = processor
         node = processor.node
         limits = processor.limits
-        try SelectExecution.requireSpace(node, limits)
+        memory = processor.memory
     }
 
     func start(_ origin: StatementOrigin, _ completion: @escaping QueryProcessor.Completion) {
@@ -154,6 +156,7 @@ final class NearestSelect: @unchecked Sendable {  // Immutable; the request has 
                 }
             }
         }
+        try memory.requireRoom(forResult: cells.count)
         let metadata: ResultMetadata = ResultMetadata(columns: plan.columns, omitsColumns: request.skipMetadata, pagingState: nil)
         return RowsResult(metadata: metadata, rowCount: matches.count, cells: cells.array)
     }

@@ -74,6 +74,7 @@ extension QueryLimits {
         unloggedBatchPartitionsWarn = configuration.unloggedBatchPartitionsWarnThreshold
         pageWorkMax = configuration.pageWorkMax
         pageTimeMax = configuration.rangeRequestTimeout.nanoseconds / 2
+        memoryWaitMax = min(pageTimeMax, 5_000_000_000)
         tombstoneWarnThreshold = configuration.tombstoneWarnThreshold
     }
 }

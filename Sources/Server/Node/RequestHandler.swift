@@ -91,7 +91,11 @@ final class RequestHandler: CQLRequestHandler {
         } else {
             complete = { pending.end($0) }
         }
-        switch message.request {
+        processor.waitingForMemory(on: shard, complete) { self.run(message.request, origin, $0) }
+    }
+
+    private func run(_ request: Request, _ origin: StatementOrigin, _ complete: @escaping QueryProcessor.Completion) {
+        switch request {
         case .query(let text, let parameters):
             processor.query(text, parameters, origin, complete)
         case .execute(let id, let resultMetadataID, let parameters):
@@ -106,14 +110,7 @@ final class RequestHandler: CQLRequestHandler {
         case .prepare(let text, let keyspace):
             processor.prepare(text, in: keyspace, origin, complete)
         case .options, .startup, .register, .authResponse:
-            responder(
-                .error(
-                    CQLError(
-                        .protocolViolation,
-                        "\(message.request.opcode.name) was not expected here"
-                    )
-                )
-            )
+            complete(StatementOutcome(.failure(CQLError(.protocolViolation, "\(request.opcode.name) was not expected here"))))
         }
     }
 }

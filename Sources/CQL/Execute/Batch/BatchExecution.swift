@@ -115,7 +115,7 @@ struct BatchExecution: Sendable {
             processor: processor,
             consistency: consistency,
             type: isCounter ? .counter : isOne ? .simple : kind == .logged ? .batch : .unloggedBatch,
-            completion: notices.isEmpty ? completion : warning(of: notices)
+            completion: try processor.memory.holding(mutations, notices.isEmpty ? completion : warning(of: notices))
         )
         guard kind == .logged, !isOne else { return execution.write(mutations) }
         processor.batchLog.write(mutations, execution)

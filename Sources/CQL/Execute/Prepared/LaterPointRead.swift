@@ -3,12 +3,13 @@
 internal import Bytes
 internal import CQLProtocol
 internal import Cluster
+internal import Environment
 internal import Model
 internal import Node
 internal import Storage
 
 /// A read of one row that can't be answered within the request's call: the row is on the disk, or the call isn't made on a shard.
-final class LaterPointRead: Sendable {
+final class LaterPointRead: @unchecked Sendable {  // Owner: the shard's executor.
     private let key: [UInt8]
     private let partitionLength: Int
     private let request: PointRequest
@@ -17,6 +18,8 @@ final class LaterPointRead: Sendable {
     /// The reads of the shard that others may join.
     private let sharedReads: SharedReads
     private let completion: QueryProcessor.Completion
+    /// When it began to wait for memory.
+    private var waitStart: UInt64?
 
     init(
         _ key: ByteView,
@@ -53,11 +56,20 @@ final class LaterPointRead: Sendable {
             guard let rows = try read() else { return wait() }
             completion(StatementOutcome(.success(.rows(rows)), kind: .read, figures: statement.pointReader(on: shard).figures))
         } catch {
-            guard error.isOfNode, let read = replicaRead() else {
-                return completion(StatementOutcome(.failure(error), kind: .read))
-            }
+            guard error.isOfNode, let read = replicaRead() else { return fail(error) }
             read.start(on: shard)
         }
+    }
+
+    /// Answers with an error, unless the read can wait for memory. On the shard's executor.
+    func fail(_ error: CQLError) {
+        let memory: StatementMemory? = statement.pointReader(on: shard).memory
+        if memory?.retry(after: error, since: &waitStart, on: shard.executor, { self.start() }) == true { return }
+        completion(StatementOutcome(.failure(error), kind: .read))
+    }
+
+    private func end(_ outcome: StatementOutcome) {
+        if case .failure(let error) = outcome.result, error.isOutOfMemory { fail(error) } else { completion(outcome) }
     }
 
     /// Answers when the disk has given the row, or with another read that asks the same. On the shard's executor.
@@ -74,7 +86,7 @@ final class LaterPointRead: Sendable {
             keys: [key]
         )
         if let question {
-            if sharedReads.join(question, completion) { return }
+            if sharedReads.join(question, { self.end($0) }) { return }
             sharedReads.open(question)
         }
         let again = { @Sendable [self] () throws(CQLError) -> RowsResult in
@@ -84,8 +96,8 @@ final class LaterPointRead: Sendable {
         shard.store.read(again) { [self] result in
             let followers = question.map { sharedReads.close($0) } ?? []
             let outcome = StatementOutcome(result.map { .rows($0) }, kind: .read, figures: statement.pointReader(on: shard).figures)
-            completion(outcome)
-            for follower in followers { follower(outcome) }
+            end(outcome)
+            for follower in followers { follower(statement.pointReader(on: shard).memory?.sharing(outcome) ?? outcome) }
         }
     }
 
@@ -111,7 +123,7 @@ final class LaterPointRead: Sendable {
 }
 
 /// A read of one row whose replicas are asked for it.
-final class ReplicaPointRead: Sendable {
+final class ReplicaPointRead: @unchecked Sendable {  // Owner: the shard's executor.
     private let key: [UInt8]
     private let partitionLength: Int
     private let token: Model.Token
@@ -121,6 +133,12 @@ final class ReplicaPointRead: Sendable {
     private let level: Consistency
     private let coordinator: Coordinator
     private let completion: QueryProcessor.Completion
+    /// For the replicas' answers, if the last row was long.
+    private var reservation: MemoryReservation?
+    /// When it began to wait for memory.
+    private var waitStart: UInt64?
+    /// The node keeps it.
+    private unowned(unsafe) var shard: Shard?
 
     /// - Parameter reader: that of the shard on which the read runs.
     init(
@@ -147,6 +165,14 @@ final class ReplicaPointRead: Sendable {
 
     /// Asks the replicas. On the shard's executor, and so is `completion`.
     func start(on shard: Shard) {
+        self.shard = shard
+        if reader.lastRowSize >= AnswerSpace.step, let memory = reader.memory {
+            do throws(CQLError) {
+                reservation = try memory.reserve(min(3 * reader.lastRowSize, memory.budget.limit(of: .documents)), for: .documents)
+            } catch {
+                return fail(error)
+            }
+        }
         let read = ReadRequest(
             storageID: table.storageID,
             bounds: KeyBounds(lower: key, upper: key + [0]),
@@ -164,7 +190,15 @@ final class ReplicaPointRead: Sendable {
         ) { [self] in end($0) }
     }
 
+    private func fail(_ error: CQLError) {
+        if let shard, reader.memory?.retry(after: error, since: &waitStart, on: shard.executor, { self.start(on: shard) }) == true {
+            return
+        }
+        completion(StatementOutcome(.failure(error), kind: .read))
+    }
+
     private func end(_ result: Result<MergedAnswers, ReadRefusal>) {
+        defer { reservation = nil }
         do throws(CQLError) {
             let answers: MergedAnswers
             switch result {
@@ -176,7 +210,7 @@ final class ReplicaPointRead: Sendable {
             }
             completion(StatementOutcome(.success(.rows(rows)), kind: .read))
         } catch {
-            completion(StatementOutcome(.failure(error), kind: .read))
+            fail(error)
         }
     }
 }

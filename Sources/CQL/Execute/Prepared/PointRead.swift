@@ -25,6 +25,10 @@ final class PointReader: @unchecked Sendable {  // Owner: the shard's executor.
     let isShareable: Bool
     /// A row of more bytes than this is refused.
     private let answerMax: Int
+    /// Nil if rows need no room.
+    let memory: StatementMemory?
+    /// The bytes of the last row that was read.
+    private(set) var lastRowSize: Int = 0
     /// Of the last read from the shard's own store.
     private(set) var figures: ReadFigures = ReadFigures()
     private var cells = ByteWriter(capacity: 256)
@@ -33,9 +37,10 @@ final class PointReader: @unchecked Sendable {  // Owner: the shard's executor.
     /// Answers of more bytes than this have memory of their own.
     private static let answerSizeMax = 1024
     /// The most memory that is kept for the next row: there is a reader for each statement and shard.
-    private static let keptSizeMax = 64 << 10
+    private static let keptSizeMax = StatementMemory.countedMin
 
-    init(_ plan: SelectPlan, answerMax: Int) {
+    init(_ plan: SelectPlan, answerMax: Int, memory: StatementMemory? = nil) {
+        self.memory = memory
         self.answerMax = answerMax
         columns = ResultColumns(plan.columns.columns.map(\.self))
         projection = Projection(plan.selectors)
@@ -69,7 +74,7 @@ final class PointReader: @unchecked Sendable {  // Owner: the shard's executor.
         on shard: Shard,
         _ request: PointRequest
     ) throws(CQLError) -> RowsResult? {
-        cells.removeAll(keepingAtMost: Self.keptSizeMax)
+        defer { trim() }
         guard let count = try append(key, partitionLength, shard, request) else { return nil }
         return result(count, request)
     }
@@ -82,10 +87,16 @@ final class PointReader: @unchecked Sendable {  // Owner: the shard's executor.
         _ request: PointRequest,
         into rows: inout RowsResult
     ) throws(CQLError) -> Bool {
-        cells.removeAll(keepingAtMost: Self.keptSizeMax)
+        defer { trim() }
         guard let count = try append(key, partitionLength, shard, request) else { return false }
         rows.refill(cells.view, rowCount: count, columns: columns, omitsColumns: request.skipMetadata)
         return true
+    }
+
+    /// Frees what a long row has taken, since the next read may be far off.
+    private func trim() {
+        cells.removeAll(keepingAtMost: Self.keptSizeMax)
+        if lastRowSize > Self.keptSizeMax { decoder.trim() }
     }
 
     /// The rows in `cells`.
@@ -104,7 +115,7 @@ final class PointReader: @unchecked Sendable {  // Owner: the shard's executor.
         of answers: MergedAnswers,
         _ request: PointRequest
     ) throws(CQLError) -> RowsResult {
-        cells.removeAll(keepingAtMost: Self.keptSizeMax)
+        defer { trim() }
         if case .answer(let answer) = answers.entries {
             // Nearly all answers are nothing but the row.
             let count = try answer.withView { (view) throws(CQLError) -> Int? in
@@ -178,6 +189,7 @@ final class PointReader: @unchecked Sendable {  // Owner: the shard's executor.
         _ partitionLength: Int,
         _ request: PointRequest
     ) throws(CQLError) -> Int {
+        lastRowSize = row.count
         do throws(MalformedBytes) {
             try decoder.enterPartition(key.prefix(partitionLength))
             let isLive = try decoder.decode(
@@ -190,13 +202,12 @@ final class PointReader: @unchecked Sendable {  // Owner: the shard's executor.
         } catch {
             throw CQLError(.server, "a row of \(tableName) can't be decoded: \(error)")
         }
-        do throws(CQLError) {
-            try appendSelected(request)
-        } catch {
-            // What was refused may be long, and the next read far off.
-            cells.removeAll(keepingAtMost: Self.keptSizeMax)
-            throw error
+        // Before the values are copied, and again for what functions have made of them.
+        if row.count >= StatementMemory.countedMin {
+            try memory?.requireRoom(forResult: min(decoder.values.reduce(0) { $0 + ($1?.count ?? 0) }, answerMax))
         }
+        try appendSelected(request)
+        if cells.count >= StatementMemory.countedMin { try memory?.requireRoom(forResult: cells.count) }
         return 1
     }
 
@@ -312,6 +323,7 @@ extension QueryProcessor {
             )
             if let rows { return completion(StatementOutcome(.success(.rows(rows)), kind: .read, figures: reader.figures)) }
         } catch {
+            if error.isOutOfMemory { return laterRead(statement, request, keyOf: builder, on: shard, completion).fail(error) }
             // Other replicas may have it. Without them it is a read that has failed, and measured as one.
             guard request.level != nil else { return completion(StatementOutcome(.failure(error), kind: .read)) }
         }

@@ -27,6 +27,8 @@ final class PointReadTrip: @unchecked Sendable {  // Owner: the shard that it is
     private var rows = RowsResult.none
     private var figures: ReadFigures = ReadFigures()
     private var hasFailed = false
+    /// The bytes of a long row, which count as a response until it is back.
+    private var countedBytes: Int = 0
     private var request: PointRequest?
 
     private let thereIndex: Int
@@ -72,7 +74,12 @@ final class PointReadTrip: @unchecked Sendable {  // Owner: the shard that it is
             }
             guard isInMemory else { return wait(request) }
             figures = reader.figures
+            if rows.byteCount >= StatementMemory.countedMin {
+                countedBytes = rows.byteCount
+                reader.memory?.answerSpace.take(countedBytes)
+            }
         } catch {
+            if error.isOutOfMemory { return wait(request, after: error) }
             // Other replicas may have it.
             guard request.level == nil else { return wait(request) }
             failure = error
@@ -81,8 +88,8 @@ final class PointReadTrip: @unchecked Sendable {  // Owner: the shard that it is
         home.execute { self.end() }
     }
 
-    /// The row has to come from the disk. That takes so long that another object for it doesn't matter.
-    private func wait(_ request: PointRequest) {
+    /// The row has to come from the disk, or to wait for memory. That takes so long that another object for it doesn't matter.
+    private func wait(_ request: PointRequest, after error: CQLError? = nil) {
         guard let statement, let completion else { return }
         let later = key.withView { view in
             LaterPointRead(
@@ -95,7 +102,7 @@ final class PointReadTrip: @unchecked Sendable {  // Owner: the shard that it is
                 completion
             )
         }
-        later.wait()
+        if let error { later.fail(error) } else { later.wait() }
     }
 
     private func end() {
@@ -110,6 +117,7 @@ final class PointReadTrip: @unchecked Sendable {  // Owner: the shard that it is
         } else {
             completion(StatementOutcome(.success(.rows(rows)), kind: .read, figures: figures))
         }
+        if countedBytes > 0 { reader?.memory?.answerSpace.giveBack(countedBytes) }
         reader = nil
         statement = nil
         if isKept { trips.keep(self, to: thereIndex) }

@@ -33,6 +33,10 @@ package final class PreparedStatement: Sendable {
     let shortPathSizeMax: Int
     /// The most bytes of a row that they give.
     private let answerMax: Int
+    /// Nil if rows need no room.
+    private let memory: StatementMemory?
+    /// The estimated bytes of its syntax tree and its plan.
+    let planSize: Int
     private let otherResults = Atomic(false)
     /// The same SELECT for roles without UNMASK, once one has run it.
     let masked = AtomicLazyReference<PreparedStatement>()
@@ -45,6 +49,7 @@ package final class PreparedStatement: Sendable {
         planned: Planner.Output,
         readerCount: Int,
         answerMax: Int,
+        memory: StatementMemory? = nil,
         explained: PreparedStatement? = nil
     ) {
         self.explained = explained
@@ -58,6 +63,8 @@ package final class PreparedStatement: Sendable {
         result = planned.result
         types = planned.types
         self.answerMax = answerMax
+        self.memory = memory
+        planSize = Footprint.of(parsed, planned) + (explained?.planSize ?? 0)
         let types = planned.bind.columns.columns.lazy.map(\.type)
         shortPathSizeMax = types.contains(where: \.hasDecimal) ? 4 << 10 : types.contains(where: \.isComposed) ? 128 << 10 : .max
         var short: SelectPlan?
@@ -80,6 +87,14 @@ package final class PreparedStatement: Sendable {
         writer.append(0)
         writer.append(utf8: text)
         return StatementID(Checksum.xxh3Wide(writer.view))
+    }
+
+    /// The estimated bytes that it takes in a cache, once `readerCount` shards have read rows for it.
+    func footprint(readerCount: Int) -> Int {
+        let readers: Int = isPointRead || slice != nil ? readerCount * (Footprint.reader + Footprint.column * result.count) : 0
+        let size: Int = planSize + Footprint.textCopies * text.utf8.count + readers
+        // Roles without UNMASK get a second plan.
+        return if case .select(let plan) = plan, !plan.table.masks.isEmpty { 2 * size } else { size }
     }
 
     /// The latest state of the schema for which it is known to hold.
@@ -119,7 +134,7 @@ package final class PreparedStatement: Sendable {
     @inline(never)
     private func makePointReader(at place: Int) -> PointReader {
         guard case .select(let plan) = plan else { invariantFailure("a statement that reads no row has no reader") }
-        return pointReaders.fill(place, with: PointReader(plan, answerMax: answerMax))
+        return pointReaders.fill(place, with: PointReader(plan, answerMax: answerMax, memory: memory))
     }
 
     /// Whether its markers stand for the same as those of another plan, which clients may know.

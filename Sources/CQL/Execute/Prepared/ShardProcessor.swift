@@ -38,7 +38,7 @@ package final class ShardProcessor: @unchecked Sendable {  // Owner: the shard's
         store = home.store
         clock = processor.clock
         trips = processor.trips[home.index]
-        slices = SliceReadPool(on: home, among: processor.node.shards, processor.limits)
+        slices = SliceReadPool(on: home, among: processor.node.shards, processor.limits, processor.memory)
         origin = StatementOrigin(shard: home)
         self.statements = statements
         builder = processor.builder(home)
@@ -76,7 +76,9 @@ package final class ShardProcessor: @unchecked Sendable {  // Owner: the shard's
                     endsAtEmptyPage: endsAtEmptyPage,
                     caller: caller
                 )
-                processor.execute(id, resultMetadataID: metadataID, parameters, origin, completion)
+                processor.waitingForMemory(on: home, completion) { [self] in
+                    processor.execute(id, resultMetadataID: metadataID, parameters, origin, $0)
+                }
             }
         }
         do throws(CQLError) {
@@ -112,6 +114,8 @@ package final class ShardProcessor: @unchecked Sendable {  // Owner: the shard's
     ) throws(CQLError) -> Bool {
         guard plan.plainKey != nil else { return false }
         let parameters = request.parameters
+        // The general path counts the copies of long values.
+        guard parameters.values.bytes.count < 256 << 10 else { return false }
         switch parameters.consistency {
         case .serial, .localSerial: return false
         default: break

@@ -15,18 +15,21 @@ final class SliceRead: @unchecked Sendable {  // Owner: the shard that it is on.
     private var cost: ReadCost = ReadCost()
     private var figures: ReadFigures = ReadFigures()
     private var hasSucceeded: Bool = false
+    /// The bytes of a long page, which count as a response until it is back.
+    private var countedBytes: Int = 0
     /// The statement and the node keep them.
     private unowned(unsafe) var reader: SliceReader?
     private unowned(unsafe) var store: ShardStore?
 
     private let home: any Executor
+    private let memory: StatementMemory
     /// Nil while it is in the pool, which would otherwise never be freed.
     private var pool: SliceReadPool?
     private var slice: PreparedSlice?
     private var completion: QueryProcessor.Completion?
     private var fallback: (@Sendable () -> Void)?
 
-    fileprivate init(from home: any Executor) { self.home = home }
+    fileprivate init(from home: any Executor, _ memory: StatementMemory) { (self.home, self.memory) = (home, memory) }
 
     fileprivate var isSmall: Bool { request.capacity + rows.byteCount <= SliceReader.keptSizeMax }
 
@@ -62,7 +65,12 @@ final class SliceRead: @unchecked Sendable {  // Owner: the shard that it is on.
     }
 
     private func readThere() {
-        if let reader, let store { _ = read(with: reader, from: store) }
+        if let reader, let store, read(with: reader, from: store), rows.byteCount >= StatementMemory.countedMin {
+            hasSucceeded = memory.hasRoom(forResult: rows.byteCount)
+            if !hasSucceeded { rows = .none }
+            countedBytes = rows.byteCount
+            memory.answerSpace.take(countedBytes)
+        }
         home.execute { self.end() }
     }
 
@@ -71,6 +79,8 @@ final class SliceRead: @unchecked Sendable {  // Owner: the shard that it is on.
         else { return }
         slice.noteAttempt(succeeded: hasSucceeded)
         if hasSucceeded { completion(outcome) } else { fallback() }
+        if countedBytes > 0 { memory.answerSpace.giveBack(countedBytes) }
+        countedBytes = 0
         pool.keep(self)
     }
 }
@@ -87,15 +97,17 @@ final class SliceReadPool: @unchecked Sendable {  // Owner: the shard's executor
     private let homeIndex: Int
     private let shards: [Destination]
     private let limits: QueryLimits
+    private let memory: StatementMemory
     private var idle: [SliceRead] = []
 
-    init(on home: Shard, among shards: [Shard], _ limits: QueryLimits) {
+    init(on home: Shard, among shards: [Shard], _ limits: QueryLimits, _ memory: StatementMemory) {
+        self.memory = memory
         homeIndex = home.index
         self.shards = shards.map { Destination(store: $0.store, executor: $0.executor) }
         self.limits = limits
     }
 
-    func next() -> SliceRead { idle.popLast() ?? SliceRead(from: shards[homeIndex].executor) }
+    func next() -> SliceRead { idle.popLast() ?? SliceRead(from: shards[homeIndex].executor, memory) }
 
     func keep(_ read: SliceRead) {
         if idle.count < Self.countMax, read.isSmall { idle.append(read) }

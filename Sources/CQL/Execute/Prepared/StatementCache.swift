@@ -13,51 +13,89 @@ import Synchronization
 final class StatementCache: Sendable {
     private let shared: Mutex<Statements>
     private let locals: [Local]
+    private let sharedSizeMax: Int
 
-    /// A cache of at most `countMax` statements whose texts have `textSizeMax` bytes together, and of what each of
-    /// `shardCount` shards has planned.
-    init(shardCount: Int, countMax: Int, textSizeMax: Int) {
-        shared = Mutex(Statements(countMax: countMax, textSizeMax: textSizeMax))
-        let partMax = StatementCache.partSizeMax(of: textSizeMax, shardCount: shardCount)
-        locals = (0..<shardCount).map { _ in Local(Statements(countMax: countMax, textSizeMax: partMax)) }
+    /// A cache of at most `countMax` statements that take `sizeMax` bytes: half for the shared ones, and half for the plans of
+    /// `shardCount` shards.
+    init(shardCount: Int, countMax: Int, sizeMax: Int, budget: MemoryBudget) {
+        sharedSizeMax = sizeMax / 2
+        shared = Mutex(Statements(countMax: countMax, sizeMax: sizeMax / 2, readerCount: 0, budget))
+        // Most drivers send a request to the shard of its row, so a plan has few readers even among many shards.
+        let (partMax, readerCount) = (sizeMax / 2 / shardCount, min(shardCount, 4))
+        locals = (0..<shardCount).map { _ in Local(Statements(countMax: countMax, sizeMax: partMax, readerCount: readerCount, budget)) }
     }
 
-    /// How many bytes the texts may have that one shard has planned: plans take many times as much as their texts, and stay.
-    /// However many shards there are, each has room for thousands of usual statements: to plan one takes longer than to execute it.
-    static func partSizeMax(of textSizeMax: Int, shardCount: Int) -> Int {
-        min(textSizeMax, max(textSizeMax / shardCount, 4 << 20))
+    /// Refuses a statement that the cache cannot hold, since its driver would prepare it again and again.
+    func requireRoom(for statement: PreparedStatement) throws(CQLError) {
+        let size: Int = statement.footprint(readerCount: 0)
+        guard size > sharedSizeMax else { return }
+        throw .invalid(
+            "the prepared statement needs \(size) bytes, and this node allows \(sharedSizeMax); bind long lists and values to one"
+                + " marker each, or raise the setting memory"
+        )
     }
 
     /// Statements by id, as many as may be kept. Clients prepare again what they are told is unknown.
     fileprivate struct Statements: Sendable {
-        private var byID: [StatementID: PreparedStatement] = [:]
-        private var textSize = 0
-        private let countMax: Int
-        private let textSizeMax: Int
+        /// Statements in the order of their eviction.
+        private struct Queue {
+            var ids: ArraySlice<StatementID> = []
+            var size: Int = 0
+        }
 
-        init(countMax: Int, textSizeMax: Int) {
+        /// Larger statements have a queue of their own, so that a flood of them cannot evict the usual ones.
+        private static let smallMax: Int = 64 << 10
+
+        private var byID: [StatementID: PreparedStatement] = [:]
+        private var queues: [Queue] = [Queue(), Queue()]
+        private let countMax: Int
+        private let sizeMax: Int
+        private let readerCount: Int
+        private let reservation: MemoryReservation
+
+        init(countMax: Int, sizeMax: Int, readerCount: Int, _ budget: MemoryBudget) {
             self.countMax = countMax
-            self.textSizeMax = textSizeMax
+            self.sizeMax = sizeMax
+            self.readerCount = readerCount
+            reservation = MemoryReservation(budget, .preparedStatements)
         }
 
         subscript(id: StatementID) -> PreparedStatement? { byID[id] }
 
+        /// Whether it can keep a statement without evicting most others.
+        func admits(_ statement: PreparedStatement) -> Bool { size(of: statement) <= sizeMax / 2 }
+
         mutating func remove(_ id: StatementID) {
             guard let old = byID.removeValue(forKey: id) else { return }
-            textSize -= old.text.utf8.count
+            let (size, queue) = (size(of: old), queue(of: old))
+            if queues[queue].ids.first == id { queues[queue].ids.removeFirst() } else { queues[queue].ids.removeAll { $0 == id } }
+            add(-size, to: queue)
         }
 
-        /// Adds a statement, in the place of others if there are too many.
-        mutating func put(_ statement: PreparedStatement) {
-            remove(statement.id)
-            let size = statement.text.utf8.count
-            while byID.count >= countMax || textSize + size > textSizeMax,
-                let victim = byID.first?.key
-            {
-                remove(victim)
+        /// Adds a statement, and evicts the oldest of the larger queue while there are too many.
+        mutating func put(_ statement: PreparedStatement, evicted: (StatementID) -> Void = { _ in }) {
+            let (size, queue) = (size(of: statement), queue(of: statement))
+            if byID[statement.id].map(self.size(of:)) != size {
+                remove(statement.id)
+                while byID.count >= countMax || reservation.size + size > sizeMax,
+                    let victim = queues[queues[0].size > queues[1].size ? 0 : 1].ids.first
+                {
+                    remove(victim)
+                    evicted(victim)
+                }
+                queues[queue].ids.append(statement.id)
+                add(size, to: queue)
             }
             byID[statement.id] = statement
-            textSize += size
+        }
+
+        private func size(of statement: PreparedStatement) -> Int { statement.footprint(readerCount: readerCount) }
+
+        private func queue(of statement: PreparedStatement) -> Int { size(of: statement) > Self.smallMax ? 1 : 0 }
+
+        private mutating func add(_ size: Int, to queue: Int) {
+            queues[queue].size += size
+            reservation.force(to: reservation.size + size)
         }
     }
 
@@ -85,8 +123,17 @@ final class StatementCache: Sendable {
             places[statement.id.place(among: places.count)] = statement
         }
 
+        fileprivate func keep(_ statement: PreparedStatement) {
+            statements.put(statement) { removeFromLatest($0) }
+            note(statement)
+        }
+
         fileprivate func remove(_ id: StatementID) {
             statements.remove(id)
+            removeFromLatest(id)
+        }
+
+        private func removeFromLatest(_ id: StatementID) {
             if latest(id) != nil { places[id.place(among: places.count)] = nil }
         }
     }
@@ -116,10 +163,11 @@ final class StatementCache: Sendable {
             return known
         }
         guard let known = shared.withLock({ $0[id] }) else { return nil }
+        guard local.statements.admits(known) else { return known }
         let own = try plan(known)
         guard own.binds(as: known) else { return known }
         own.follow(known)
-        keep(own, in: local)
+        local.keep(own)
         return own
     }
 
@@ -127,24 +175,18 @@ final class StatementCache: Sendable {
     func remember(_ statement: PreparedStatement, shard: Shard?) {
         // Only what was planned for the shard itself goes into its own part.
         let local = shard.flatMap { $0.executor.isCurrent ? locals[$0.index] : nil }
-        // It may still be among the latest when it has made room for others everywhere else.
-        let known = local.flatMap { $0.latest(statement.id) ?? $0.statements[statement.id] }
+        let known = local?.statements[statement.id]
         if let known { statement.follow(known) }
         shared.withLock { statements in
             if let older = statements[statement.id] { statement.follow(older) }
             statements.put(statement)
         }
-        if let local, known != nil { keep(statement, in: local) }
+        if let local, known != nil { local.keep(statement) }
     }
 
     /// Lets a shard use a plan that is not its own, since planning takes too long for it. On the shard's executor.
     func adopt(_ statement: PreparedStatement, on shard: Shard?) {
-        if let shard { keep(statement, in: locals[shard.index]) }
-    }
-
-    private func keep(_ statement: PreparedStatement, in local: Local) {
-        local.statements.put(statement)
-        local.note(statement)
+        if let shard, locals[shard.index].statements.admits(statement) { locals[shard.index].keep(statement) }
     }
 
     /// Forgets a statement that can't be planned any more, or only with other markers; but not one that was

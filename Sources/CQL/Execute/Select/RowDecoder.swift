@@ -133,9 +133,10 @@ final class RowDecoder {
 
     /// Gives back the memory of a long static row or collection. The current values become invalid.
     func trim() {
-        staticRow.removeAll(keepingAtMost: Self.keptSizeMax)
-        staticCollections.removeAll(keepingAtMost: Self.keptSizeMax)
-        collections.removeAll(keepingAtMost: Self.keptSizeMax)
+        visibleRow.removeAll(keepingAtMost: StatementMemory.countedMin)
+        staticRow.removeAll(keepingAtMost: StatementMemory.countedMin)
+        staticCollections.removeAll(keepingAtMost: StatementMemory.countedMin)
+        collections.removeAll(keepingAtMost: StatementMemory.countedMin)
     }
 
     // MARK: Rows

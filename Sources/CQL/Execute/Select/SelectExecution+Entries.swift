@@ -234,7 +234,7 @@ extension SelectExecution {
             cells.truncate(to: start)
             throw error
         }
-        if plan.isMerged { merged.append((try orderedPart(of: key), start)) }
+        if plan.isMerged { try addMerged(orderedPart(of: key), at: start) }
         try countSpace()
         rowCount += 1
         inPartition += 1

@@ -2,6 +2,7 @@
 
 internal import Bytes
 internal import CQLProtocol
+internal import Environment
 
 /// Aggregates and GROUP BY.
 extension SelectExecution {
@@ -39,7 +40,8 @@ extension SelectExecution {
         let start = cells.count
         try writeAggregates()
         groupIsOpen = false
-        if plan.isMerged { merged.append((groupOrder, start)) }
+        if plan.isMerged { try addMerged(groupOrder, at: start) }
+        (aggregateBytes, firstRowBytes) = (0, 0)
         try countSpace()
         remaining -= 1
         return remaining == 0 ? .limitReached : nil
@@ -68,8 +70,11 @@ extension SelectExecution {
                 row.append(try selector.fixed { (part) throws(CQLError) in try evaluator.evaluate(part) })
             }
             firstRow = row
+            firstRowBytes = evaluator.takenBytes
         }
         index = 0
+        aggregateBytes = size
+        if size + firstRowBytes >= AnswerSpace.step { try countSpace() }
     }
 
     /// The row of an aggregation or of a group; other selectors beside aggregates show the first row's values.

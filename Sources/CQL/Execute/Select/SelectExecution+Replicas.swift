@@ -3,6 +3,7 @@
 internal import Bytes
 internal import CQLProtocol
 internal import Cluster
+internal import Environment
 internal import Model
 internal import Node
 internal import Storage
@@ -26,6 +27,8 @@ struct ReplicaSource: Sendable {
 /// pieces that will likely be needed, the first stretches are asked for ahead.
 extension SelectExecution {
     private static let stretchBytesMax = 1 << 20
+    /// The same while the node lacks memory.
+    private static let shortStretchBytesMax: Int = 32 << 10
     private static let stretchRowsMax = 5000
     /// The most pieces that are asked for at once, and the bytes of those that come before their turn.
     private static let piecesMax = 16
@@ -52,13 +55,23 @@ extension SelectExecution {
         if let place, case .workDone = pause(behind: place) { return finish(hasMore: true) }
         vainStretchCount = resumeKey != nil && rowCount == rowCountBefore ? vainStretchCount + 1 : 0
         rowCountBefore = rowCount
+        if stretchReservation == nil { reserveStretches() }
         if !source.level.isSerial {
             if fetchRows(from: source) { return }
-            if pieces.count > 1 { askAhead(source) }
+            if pieces.count > 1, stretchReservation != nil { askAhead(source) }
         }
         if resumeKey == nil, let ahead, ahead.take(pieceIndex, { [self] in take($0, source) }) { return }
         if source.level.isSerial { return node.shards[piece.shard].run { [self] in fetchSerially(from: source, $0) } }
         ask(request(for: piece, source), piece, source) { [self] in take($0, source) }
+    }
+
+    /// Reserves memory for long answers, the rows that are merged from them, and the stretches that come ahead.
+    ///
+    /// Most answers are far shorter, so half of the share is left to those who know that they need it.
+    private func reserveStretches() {
+        let size: Int = 2 * Self.stretchBytesMax + (min(pieces.count, Self.piecesMax) - 1) * Self.aheadBytesMax
+        guard memory.budget.available(for: .documents) - size >= memory.budget.limit(of: .documents) / 2 else { return }
+        stretchReservation = try? memory.reserve(size, for: .documents)
     }
 
     /// Gets several rows together if all pieces are rows of one partition, as of `p = 1 AND c IN (1, 2, 3)`; false if they
@@ -213,7 +226,7 @@ extension SelectExecution {
             isReversed: plan.isReversed,
             wantsStatic: (isInside || !conditions.isEmpty) && !plan.table.statics.isEmpty,
             rowsMax: rowsWanted,
-            bytesMax: Self.stretchBytesMax,
+            bytesMax: stretchReservation == nil ? Self.shortStretchBytesMax : Self.stretchBytesMax,
             workMax: limits.pageWorkMax,
             now: now,
             timeout: timeout / 1000

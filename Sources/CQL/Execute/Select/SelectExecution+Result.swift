@@ -11,6 +11,11 @@ extension SelectExecution {
         guard isClosed || !(plan.isAggregate || groupIsOpen || plan.isMerged) else {
             return compute({ [self] () throws(CQLError) in try close() }, then: { [self] in finish(hasMore: hasMore) })
         }
+        do throws(CQLError) {
+            if countedBytes == 0 { try requireRoom(for: cells.count) }
+        } catch {
+            return complete(StatementOutcome(.failure(error)))
+        }
         // As in Cassandra, a page of an index that is full may be followed by an empty one: clients go on
         // until a page isn't full.
         let isFull =
@@ -30,6 +35,7 @@ extension SelectExecution {
             pagingState: state
         )
         let bytes = plan.isMerged ? mergedCells() : cells.array
+        cells = ByteWriter(capacity: 0)
         let rows = RowsResult(metadata: metadata, rowCount: rowCount, cells: bytes)
         cost.postings = indexScan.walkedCount
         var outcome = StatementOutcome(
@@ -65,6 +71,7 @@ extension SelectExecution {
             let end = index + 1 < merged.count ? merged[index + 1].start : cells.count
             sorted.append(cells.view[merged[index].start..<end])
         }
+        cells = ByteWriter(capacity: 0)
         return sorted.array
     }
 }

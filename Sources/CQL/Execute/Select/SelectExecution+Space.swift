@@ -10,25 +10,32 @@ extension SelectExecution {
     /// Counts the rows that are there, if they have become many bytes more. When the node has too many of them, a page ends; a
     /// read that has to give all its rows at once goes on until there is no room for the longest answer either.
     func countSpace() throws(CQLError) {
-        let grown = cells.count - countedBytes
-        guard grown >= AnswerSpace.step else { return }
-        let space = node.answerSpace
-        space.take(grown)
-        countedBytes += grown
-        isShortOfSpace = space.isFull()
-        if !hasPages { try SelectExecution.requireSpace(node, limits) }
+        let size = cells.count + aggregateBytes + firstRowBytes
+        guard size - countedBytes >= AnswerSpace.step else { return }
+        if countedBytes == 0 || !hasPages { try requireRoom(for: size) }
+        memory.answerSpace.take(size - countedBytes)
+        countedBytes = size
+        isShortOfSpace = memory.isShortOfAnswerSpace
     }
 
     func giveBackSpace() {
         guard countedBytes > 0 else { return }
-        node.answerSpace.giveBack(countedBytes)
+        memory.answerSpace.giveBack(countedBytes)
         countedBytes = 0
     }
 
     /// Refuses a read when it wasn't enough that pages end early.
-    static func requireSpace(_ node: Node, _ limits: QueryLimits) throws(CQLError) {
-        guard node.answerSpace.isFull(reserve: limits.answerBytesMax) else { return }
-        let text = "answers that are being made, or that clients haven't taken yet, have all the memory that they may"
-        throw CQLError(.overloaded, text + " (see answer_space); try again later, with fewer or smaller pages at once")
+    func requireRoom(for size: Int) throws(CQLError) {
+        // The system's tables tell what is wrong, and drivers ask them first.
+        if kind != nil { try memory.requireRoom(forResult: min(size, limits.answerBytesMax), counted: countedBytes) }
+    }
+
+    /// Notes where ORDER BY puts the row whose cells begin at `start`.
+    func addMerged(_ ending: [UInt8], at start: Int) throws(CQLError) {
+        mergedSize += Footprint.token + ending.count
+        if mergedSize > mergedReservation?.size ?? 0 {
+            try memory.resize(&mergedReservation, to: mergedSize + mergedSize / 16, for: .stages)
+        }
+        merged.append((ending, start))
     }
 }

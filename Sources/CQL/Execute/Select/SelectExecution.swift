@@ -50,6 +50,11 @@ final class SelectExecution: @unchecked Sendable {  // Handed from one executor 
     let seed: UInt64
     let skipMetadata: Bool
     let limits: QueryLimits
+    let memory: StatementMemory
+    /// The memory of the request's pieces.
+    private let keysReservation: MemoryReservation?
+    /// The memory for replicas' answers; without it they are asked for little.
+    var stretchReservation: MemoryReservation?
     private let completion: QueryProcessor.Completion
     /// Set when its client may be gone.
     let abandoned: StopSignal?
@@ -58,7 +63,7 @@ final class SelectExecution: @unchecked Sendable {  // Handed from one executor 
     /// As `StatementOrigin` has it.
     let endsAtEmptyPage: Bool
     /// Nil for a virtual table.
-    private let kind: StatementKind?
+    let kind: StatementKind?
     /// What others may ask too; nil when they get no answer of this read.
     private let question: ReadQuestion?
     private let sharedReads: [SharedReads]
@@ -125,13 +130,19 @@ final class SelectExecution: @unchecked Sendable {  // Handed from one executor 
     /// The ending of each row's key (of a group, its first row's) and where its cells begin, when partitions are merged.
     var merged: [(ending: [UInt8], start: Int)] = []
     let mergedLimit: Int
+    /// The memory of `merged`.
+    var mergedSize: Int = 0
+    var mergedReservation: MemoryReservation?
 
     // Output.
     var cells = ByteWriter(capacity: 256)
     var rowCount = 0
     /// How many bytes of the cells the node's answer space has counted.
     var countedBytes = 0
-    /// Whether it was full then.
+    /// The bytes that aggregates and the first row of the open group hold.
+    var aggregateBytes: Int = 0
+    var firstRowBytes: Int = 0
+    /// Whether the answer space was full when it last counted.
     var isShortOfSpace = false
     var lastKey = ByteWriter(capacity: 64)
     var lastInPartition = 0
@@ -161,8 +172,6 @@ final class SelectExecution: @unchecked Sendable {  // Handed from one executor 
         origin: StatementOrigin,
         completion: @escaping QueryProcessor.Completion
     ) throws(CQLError) {
-        // The system's tables tell what is wrong, and drivers ask them first.
-        if virtual == nil { try SelectExecution.requireSpace(processor.node, processor.limits) }
         let plan = request.plan
         abandoned = origin.abandoned
         running = origin.running
@@ -173,6 +182,8 @@ final class SelectExecution: @unchecked Sendable {  // Handed from one executor 
         self.question = question
         node = processor.node
         limits = processor.limits
+        memory = processor.memory
+        keysReservation = request.reservation
         sharedReads = processor.sharedReads
         slices = processor.slices
         rowOverhead = plan.decodesDecimals ? Self.chargeSize : 16 * plan.slots.count
@@ -283,7 +294,7 @@ final class SelectExecution: @unchecked Sendable {  // Handed from one executor 
         meter?.add(usage)
         outcome.figures = meter.map(\.figures) ?? usage.figures
         completion(outcome)
-        for follower in followers { follower(outcome) }
+        for follower in followers { follower(memory.sharing(outcome)) }
         // What is being sent counts by itself.
         giveBackSpace()
     }

@@ -3,6 +3,7 @@
 internal import Bytes
 internal import CQLProtocol
 internal import Cluster
+internal import Environment
 internal import Model
 internal import Storage
 
@@ -20,6 +21,8 @@ struct SelectRequest {
     let rowConditions: [RowCondition]
     let pieces: [SelectExecution.Piece]
     let scanEndings: [EndingRange]?
+    /// The memory of the pieces or endings, if there are many.
+    let reservation: MemoryReservation?
     let limit: Int
     let perPartitionLimit: Int
     let pageSize: Int
@@ -36,7 +39,8 @@ struct SelectRequest {
         _ bindings: borrowing Bindings,
         _ parameters: QueryParameters,
         _ shardMap: ShardMap,
-        _ replicaMap: ReplicaMap? = nil
+        _ replicaMap: ReplicaMap?,
+        _ memory: StatementMemory
     ) throws(CQLError) {
         self.plan = plan
         selectors = plan.bindsSelectors ? try plan.selectors.bound(bindings) : plan.selectors
@@ -83,10 +87,12 @@ struct SelectRequest {
         }
         if plan.restrictions.namesPartitions {
             scanEndings = nil
-            pieces = try Self.named(plan, bindings, shardMap)
+            (pieces, reservation) = try Self.named(plan, bindings, shardMap, memory)
         } else {
             scanEndings = plan.restrictions.restrictsClustering
                 ? try plan.restrictions.endings(plan.table, bindings, isRead: true) : nil
+            let size: Int = scanEndings?.reduce(0) { $0 + Footprint.keyRange + $1.lower.count + $1.upper.count } ?? 0
+            reservation = try memory.reserve(size, for: .plans)
             pieces = try Self.scan(plan, bindings, shardMap, replicaMap)
         }
     }
@@ -152,8 +158,9 @@ struct SelectRequest {
     private static func named(
         _ plan: SelectPlan,
         _ bindings: borrowing Bindings,
-        _ shardMap: ShardMap
-    ) throws(CQLError) -> [SelectExecution.Piece] {
+        _ shardMap: ShardMap,
+        _ memory: StatementMemory
+    ) throws(CQLError) -> ([SelectExecution.Piece], MemoryReservation?) {
         var pieces: [SelectExecution.Piece] = []
         let endings = try plan.restrictions.endings(plan.table, bindings, isRead: true)
         let tokens = try plan.restrictions.token.isEmpty
@@ -163,10 +170,12 @@ struct SelectRequest {
         }
         let partitionBytes = partitions.reduce(0) { $0 + $1.count }
         let endingBytes = endings.reduce(0) { $0 + $1.lower.count + $1.upper.count }
-        var size = CombinationSize()
+        var size = CombinationSize(bindings)
         try size.multiply(by: partitions.count, bytes: 2 * partitionBytes, "partitions")
         try size.multiply(by: endings.count, bytes: endingBytes, "rows", countMax: piecesMax)
         try charge(size.work)
+        let reservation = try memory.reserve(partitions.count * endings.count * Footprint.keyRange + size.bytes, for: .plans)
+        pieces.reserveCapacity(partitions.count * endings.count)
         for partition in partitions {
             try charge(32 + 16 * endings.count)
             let shard = partition.withView { shardMap.shard(of: Key.token(of: $0)) }
@@ -186,7 +195,7 @@ struct SelectRequest {
                 )
             }
         }
-        return pieces
+        return (pieces, reservation)
     }
 
     /// The pieces of a scan, in token order: every shard's runs of tokens, as far as they have the same replicas.

@@ -44,6 +44,15 @@ final class WriteBuilder: @unchecked Sendable {  // Owner: a shard's executor, o
 
     deinit { places.deallocate() }
 
+    /// Frees what a large write has taken, between two requests.
+    func trim() {
+        let keptSizeMax: Int = 2 << 20
+        guard max(mutation.bytes.capacity, value.capacity, elements.capacity) > keptSizeMax else { return }
+        mutation = MutationWriter(capacity: 512)
+        value.removeAll(keepingAtMost: keptSizeMax)
+        elements.removeAll(keepingAtMost: keptSizeMax)
+    }
+
     /// What a request gives for a statement's markers, if that is a value for each, without names; else nil.
     ///
     /// Does what `QueryProcessor.bind` does. Most requests are such, and to bind them in the general way costs more than all

@@ -44,7 +44,10 @@ struct WriteExecution: Sendable {
         if plan.restrictions.namesOnePartition {
             return try writeOnePartition(plan, statement, parameters, origin)
         }
-        try processor.compute(listing: (statement, consistency), origin, completion, encoder(plan, statement, parameters)) { write($0) }
+        try processor.compute(listing: (statement, consistency), origin, completion, encoder(plan, statement, parameters)) {
+            (mutations) throws(CQLError) in
+            try completing(with: processor.memory.holding(mutations, completion)).write(mutations)
+        }
     }
 
     /// What makes the mutations of a write that reads nothing.

@@ -67,7 +67,7 @@ extension Restrictions {
         _ bindings: borrowing Bindings
     ) throws(CQLError) -> [[UInt8]] {
         var combinations: [[[UInt8]]] = [[]]
-        var size = CombinationSize()
+        var size = CombinationSize(bindings)
         for (choice, column) in zip(partition, table.partitionKey) {
             let values = try choice.values([column], bindings)
             try size.multiply(by: values, "partitions")
@@ -110,7 +110,7 @@ extension Restrictions {
         guard restrictsClustering else { return [.all] }
         var prefixes: [[UInt8]] = [[]]
         var longest = 0
-        var size = CombinationSize()
+        var size = CombinationSize(bindings)
         for choice in clustering {
             let values = try choice.choice.values(choice.columns, bindings)
             longest += values.map { $0.reduce(0) { $0 + $1.count } }.max() ?? 0
@@ -204,7 +204,10 @@ struct CombinationSize {
     static let bytesMax = 64 << 20
 
     private var count = 1
-    private var bytes = 0
+    private(set) var bytes = 0
+    private let limit: Int
+
+    init(_ bindings: borrowing Bindings) { limit = bindings.keyBytesMax }
 
     /// The units of `Work` for making all combinations.
     var work: Int { 16 * count + bytes / 16 }
@@ -227,10 +230,10 @@ struct CombinationSize {
         guard count <= countMax else {
             throw .invalid("the IN restrictions name more than \(countMax) \(what)")
         }
-        guard bytes <= CombinationSize.bytesMax else {
+        guard bytes <= limit else {
             throw .invalid(
                 "the keys of the \(count) \(what) that the IN restrictions name have more than"
-                    + " \(CombinationSize.bytesMax) bytes"
+                    + " \(limit) bytes" + (limit < CombinationSize.bytesMax ? "; name fewer, or raise the setting memory" : "")
             )
         }
     }

@@ -18,7 +18,7 @@ package enum CQLParser {
         }
         var parser = try Parser(text, limits: limits)
         let statement = try parser.wholeStatement()
-        return ParsedStatement(statement: statement, markers: parser.markers)
+        return ParsedStatement(statement: statement, markers: parser.markers, tokenCount: parser.tokenCount)
     }
 
     /// Parses the one statement that `text` holds; a semicolon may follow it, nothing else.

@@ -15,6 +15,7 @@ struct Parser {
     var markers: [BindMarker] = []
     /// How many terms have begun.
     var termCount = 0
+    private(set) var tokenCount: Int = 0
     /// How many rules that contain themselves are under way.
     var depth = 0
     /// How many terms the tallest one that was read joins one above the other, as in chains of operators.
@@ -38,6 +39,7 @@ struct Parser {
     /// Goes on to the next token.
     @inline(__always)
     mutating func advance() throws(SyntaxError) {
+        tokenCount += 1
         token = try lexer.next()
         if token.end > chargedEnd { try chargeText() }
     }
