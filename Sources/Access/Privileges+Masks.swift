@@ -15,6 +15,16 @@ extension Privileges {
         !table.masks.isEmpty && !allows(.unmask, on: table.governing(in: schema()))
     }
 
+    /// Whether it may see a table's keys and values as they are stored.
+    package func readsStoredRows(of table: TableSchema, in schema: Schema) -> Bool {
+        allows(.select, on: table.governing(in: schema)) && !seesMasks(of: table, in: schema)
+    }
+
+    /// The same for all tables: for what may quote any of them, such as the log.
+    package func readsAllStoredRows(in schema: Schema) -> Bool {
+        allows(.select, on: .allKeyspaces) && !schema.tables.contains { seesMasks(of: $0, in: schema) }
+    }
+
     /// Throws unless it has UNMASK on every table with masks in the resource's keyspace, or in all: for access to stored rows.
     package func requireUnmask(in resource: Resource, _ schema: Schema) throws(AccessDenied) {
         for table in schema.tables where !table.masks.isEmpty && resource.keyspace ?? table.keyspace == table.keyspace {

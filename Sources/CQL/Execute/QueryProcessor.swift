@@ -372,8 +372,8 @@ package final class QueryProcessor: Sendable {
 
     func statement(of id: StatementID) -> PreparedStatement? { prepared.statement(of: id) }
 
-    private var systemTables: SystemTables {
-        SystemTables(
+    private func systemTables(_ origin: StatementOrigin) -> SystemTables {
+        var tables: SystemTables = SystemTables(
             context: system,
             tasks: node.tasks,
             clock: node.environment.clock,
@@ -382,6 +382,8 @@ package final class QueryProcessor: Sendable {
             progress: { [node] index, table in node.progress(of: index, table) },
             viewProgress: { [node] view in node.viewBuilder.progress(of: view) }
         )
+        tables.showsKeys = { [gate] in gate.showsKeys(of: $0, origin) }
+        return tables
     }
 
     /// The scratch memory of the shard that a statement comes from; new one if it comes from none.
@@ -642,7 +644,7 @@ package final class QueryProcessor: Sendable {
         if SizeEstimates.isTable(plan.table) { return SizeEstimates.read(request, self, origin, completion) }
         let virtual = SystemSchema.isVirtual(plan.table)
             ? SlowStatements(self).memtable(for: plan.table, origin)
-                ?? systemTables.memtable(for: plan.table, schema: schema(origin), within: request.pieces.map(\.bounds))
+                ?? systemTables(origin).memtable(for: plan.table, schema: schema(origin), within: request.pieces.map(\.bounds))
             : nil
         var question = remote == nil && origin.meter == nil && plan.isShareable && plan.restrictions.namesPartitions
             && request.pieces.count <= ReadQuestion.piecesMax

@@ -4,6 +4,7 @@ internal import Access
 internal import CQLProtocol
 internal import Model
 internal import Node
+internal import Storage
 
 /// Checks statements against the caller's permissions, and writes refusals and changes to the audit log.
 final class AccessGate: Sendable {
@@ -43,6 +44,18 @@ final class AccessGate: Sendable {
         if case .unrestricted = origin.caller.principal { return nil }
         guard let table = MaskedRequest.table(of: statement), !table.masks.isEmpty else { return nil }
         return privileges(origin).seesMasks(of: table, in: origin.shard?.schema ?? node.schema) ? MaskedRequest(table: table) : nil
+    }
+
+    /// Whether the caller may read the table whose keys a damaged block holds.
+    func showsKeys(of damage: Quarantine.Damage, _ origin: StatementOrigin) -> Bool {
+        let (privileges, schema): (Privileges, Schema) = (privileges(origin), origin.shard?.schema ?? node.schema)
+        // A folder keeps its name when a collection is renamed, so its table is found by its id.
+        let folder: Substring = damage.error.path.split(separator: "/").dropLast().last ?? ""
+        let id: Substring = folder.split(separator: "-").last ?? ""
+        guard let table = schema.tables.first(where: { $0.storageID.description.filter { $0 != "-" } == id }),
+            !table.isHiddenFromCQL, !MaskPermissions.holdsRawRows(table)
+        else { return privileges.readsAllStoredRows(in: schema) }
+        return privileges.readsStoredRows(of: table, in: schema)
     }
 
     /// Repeats the check on the schema that a change is about to be applied to: other changes may have come first.

@@ -16,6 +16,8 @@ struct SystemTables {
     let coordinator: Coordinator?
     /// What is known to be damaged.
     let damages: [Quarantine.Damage]
+    /// Whether the caller may see the keys of a damaged block.
+    var showsKeys: (Quarantine.Damage) -> Bool = { _ in true }
     /// How far an index is built.
     let progress: @Sendable (IndexSchema, TableSchema) -> IndexBuilds.Progress
     /// How far a view is built.
@@ -203,6 +205,7 @@ struct SystemTables {
         ]
         // What isn't known is null.
         if error.length > 0 { row["block_length"] = ValueCoding.int64(Int64(error.length)) }
+        guard showsKeys(damage) else { return row }
         row["first_key"] = error.keys?.first
         row["last_key"] = error.keys?.last
         return row

@@ -34,7 +34,7 @@ enum OperationCommands {
         for entry in invocation.service.admissionControl.running.all {
             let summary: RequestSummary = entry.request.summary
             guard !isOwnOnly || summary.requester.role == invocation.connection.principal.name else { continue }
-            listed.append(describe(entry, summary, invocation.service))
+            listed.append(describe(entry, summary, invocation.service, showsValues: showsValues(of: entry, to: invocation)))
         }
         if !isOwnOnly { listed += invocation.service.activity.monitors.all }
         return ["inprog": .array(try await invocation.operation.context.matches(of: filter, among: listed).map(Value.document))]
@@ -56,8 +56,24 @@ enum OperationCommands {
         return ["info": "attempting to kill op"]
     }
 
-    private static func describe(_ entry: RunningRequests.Entry, _ summary: RequestSummary, _ service: DocumentService) -> Document
-    {
+    /// The values in another user's command are stored ones, so they need the permission to read its collection.
+    private static func showsValues(of entry: RunningRequests.Entry, to viewer: Invocation) -> Bool {
+        guard let check = viewer.permissions, let running = entry.request as? Invocation,
+            running.connection.principal.name != viewer.connection.principal.name
+        else { return true }
+        let schema: Schema = check.node.schema
+        guard let table = running.subject.asString.flatMap({ schema.table(running.database, $0) }) else {
+            return check.privileges.readsAllStoredRows(in: schema)
+        }
+        return check.privileges.readsStoredRows(of: table, in: schema)
+    }
+
+    private static func describe(
+        _ entry: RunningRequests.Entry,
+        _ summary: RequestSummary,
+        _ service: DocumentService,
+        showsValues: Bool
+    ) -> Document {
         let microseconds: Int = Int((service.clock.monotonicNanoseconds() - entry.start) / 1000)
         var result: DocumentBuilder = DocumentBuilder()
         result.append(contentsOf: [
@@ -74,18 +90,19 @@ enum OperationCommands {
         }
         result.append(contentsOf: [
             "desc": .string("conn\(invocation.connection.id)"), "connectionId": .integer(invocation.connection.id),
-            "op": .string(kinds[invocation.arguments.owner] ?? "command"), "command": .document(command(of: invocation)),
+            "op": .string(kinds[invocation.arguments.owner] ?? "command"),
+            "command": .document(command(of: invocation, showsValues: showsValues)),
         ])
         if invocation.working.isKilled { result.append("killPending", true) }
         return result.finish()
     }
 
-    private static func command(of invocation: Invocation) -> Document {
+    private static func command(of invocation: Invocation, showsValues: Bool) -> Document {
         let body: Document = invocation.arguments.body
         guard invocation.isShown else {
             return Document([(invocation.arguments.owner, .int32(1)), ("$db", .string(invocation.database))])
         }
-        guard body.size > commandSizeMax else { return body }
+        guard body.size > commandSizeMax || !showsValues else { return body }
         let comment: [(String, Value)] =
             body["comment"]?.asString.map { [("comment", .string(StatementShape.shortened($0)))] } ?? []
         return Document([("$truncated", .string(invocation.summary.shape))] + comment)

@@ -3,6 +3,7 @@
 internal import Bytes
 internal import CQLProtocol
 internal import Model
+internal import Node
 internal import Storage
 
 extension SelectExecution {
@@ -133,7 +134,7 @@ extension CQLError {
     init(storage error: StorageError) {
         switch error {
         case .corruption, .file, .unsupported:
-            self.init(.readFailure(Answers(.one, 0, 1), Failures(count: 1), dataPresent: false), error.description)
+            self.init(.readFailure(Answers(.one, 0, 1), Failures(count: 1), dataPresent: false), error.descriptionForClients)
         default: self.init(.server, error.description)
         }
     }

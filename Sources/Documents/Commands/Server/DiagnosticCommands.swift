@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import Access
 internal import BSON
 internal import Environment
 internal import Model
@@ -69,6 +70,13 @@ enum DiagnosticCommands {
         switch try invocation.arguments.require("getLog", invocation.arguments.string("getLog")) {
         case "*": return ["names": ["global", "startupWarnings"]]
         case "global":
+            if let check = invocation.permissions {
+                try check.require(
+                    check.privileges.readsAllStoredRows(in: check.node.schema),
+                    to: "read the log, which quotes stored values; that needs SELECT on all keyspaces and UNMASK on tables with masks",
+                    resource: nil
+                )
+            }
             return [
                 "totalLinesWritten": .integer(total), "log": .array(lines.map { entry($0.text, "I", at: .date($0.milliseconds)) }),
             ]
