@@ -88,7 +88,10 @@ extension Setting {
 }
 
 extension Configuration {
-    /// What is unprotected on the addresses that other machines can reach.
+    /// Whether clients must log in while nodes need not prove who they are. On loopback, any local account can join.
+    var isStoragePortOpen: Bool { authenticator == .password && seeds != nil && internodeEncryption == .none }
+
+    /// What is unprotected on the port between nodes, and on the addresses that other machines can reach.
     var exposureWarnings: [String] {
         let listeners: [(name: String, host: String, isOpen: Bool)] = [
             ("CQL", rpcAddress, true), ("documents", documentHost, documentPort.number > 0), ("admin", adminHost, adminPort > 0),
@@ -96,8 +99,7 @@ extension Configuration {
         let exposed: String = listeners.filter { $0.isOpen && !HostName.isLoopback($0.host) }.map { "\($0.name) on \($0.host)" }
             .joined(separator: ", ")
         var warnings: [String] = []
-        if authenticator == .password, seeds != nil, internodeEncryption == .none, !HostName.isLoopback(listenAddress ?? rpcAddress)
-        {
+        if isStoragePortOpen {
             warnings.append(
                 "Warning: anyone who can reach storage_port can act as a node, without a login; set internode_encryption"
             )

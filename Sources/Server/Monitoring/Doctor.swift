@@ -165,6 +165,14 @@ struct Doctor {
         case .disabled: add("not_ready", .warning, "This node's client ports are disabled.", "Run 'tholos admin enablebinary'.")
         case .ended: add("not_ready", .warning, "This node has left the cluster or is stopping.", "Stop it, and use another node.")
         }
+        if context.monitoring.isStoragePortOpen {
+            add(
+                "internode_open",
+                .warning,
+                "Clients must log in, but anyone who can reach storage_port can join as a node and read all data.",
+                "Set internode_encryption: all on every node, with internode_certificate, internode_key and internode_authority."
+            )
+        }
         if case let open = context.openBreakerCount, open > 0 {
             add(
                 "circuit_breaker_open",

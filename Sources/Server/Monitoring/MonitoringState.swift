@@ -12,11 +12,14 @@ final class MonitoringState: Sendable {
     let connections: ConnectionQuota
     /// In seconds since 1970.
     let startTime: Int64
+    /// As `Configuration` has it.
+    let isStoragePortOpen: Bool
     /// How many `toppartitions` commands are sampling.
     let samplings: Atomic<Int> = Atomic(0)
 
     init(_ configuration: Configuration, connections: ConnectionQuota, clock: any Clock) {
         tablesMax = configuration.metricsTablesMax
+        isStoragePortOpen = configuration.isStoragePortOpen
         self.connections = connections
         startTime = clock.secondsSinceEpoch()
     }
