@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import Bytes
 internal import Environment
 internal import Model
 package import Storage
@@ -15,7 +16,7 @@ package enum RestoreError: Error, Sendable, CustomStringConvertible {
 
     /// A refusal that lists all problems found before anything was changed.
     package static func conflicts(_ texts: [String]) -> RestoreError {
-        .refused("nothing was restored:" + Set(texts).sorted().map { "\n  \($0)" }.joined())
+        .refused("nothing was restored:" + Set(texts).sorted().map { "\n  \(TerminalText.escaped($0))" }.joined())
     }
 
     package init(_ error: SchemaChangeError<RestoreError>) {

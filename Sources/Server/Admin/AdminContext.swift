@@ -123,7 +123,7 @@ final class AdminContext: Sendable {
     }
 
     private static func missing(_ what: String, _ name: String, _ all: [String]) -> AdminFailure {
-        let shown = all.prefix(20).joined(separator: ", ") + (all.count > 20 ? ", …" : "")
+        let shown = all.prefix(20).map { TerminalText.escaped($0) }.joined(separator: ", ") + (all.count > 20 ? ", …" : "")
         return AdminFailure(
             .badRequest,
             "there is no \(what) \(AdminService.quoted(name)); "

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import Bytes
 internal import CQLProtocol
 import ShellLanguage
 
@@ -8,32 +9,47 @@ extension ShellSession {
     func showDescription(_ rows: ShellRows) {
         if rows.index(of: "create_statement") != nil {
             for row in rows.rows {
-                let text = rows.text(row, "create_statement") ?? ""
+                let text = shown(statement: rows.text(row, "create_statement") ?? "")
                 writeData("\n" + text + (text.hasSuffix("\n") ? "" : "\n"))
             }
             if !rows.rows.isEmpty { writeData("\n") }
         } else if rows.index(of: "cluster") != nil {
             showCluster(rows)
         } else if rows.columns.count == 1, let column = rows.columns.first {
-            let names = rows.rows.compactMap { rows.text($0, column.name) }
+            let names = rows.rows.compactMap { rows.text($0, column.name).map(shown) }
             writeData("\n" + TableLayout.columns(names, width: console.width) + "\n")
         } else if rows.rows.allSatisfy({ rows.text($0, "type") == "keyspace" }),
             rows.index(of: "type") != nil
         {
-            let names = rows.rows.compactMap { rows.text($0, "name") }
+            let names = rows.rows.compactMap { rows.text($0, "name").map(shown) }
             writeData("\n" + TableLayout.columns(names, width: console.width) + "\n")
         } else {
             showNames(rows)
         }
     }
 
+    /// A name as it is shown: on a terminal, its line feeds and tabs must not pass for the layout.
+    private func shown(_ name: String) -> String { writesToTerminal ? TerminalText.escaped(name) : name }
+
+    /// The same for the quoted names and strings of a statement.
+    private func shown(statement: String) -> String {
+        guard writesToTerminal else { return statement }
+        var text: String = ""
+        var quote: Unicode.Scalar?
+        for scalar in statement.unicodeScalars {
+            if scalar == "\"" || scalar == "'" { quote = quote == nil ? scalar : quote == scalar ? nil : quote }
+            text += quote == nil ? String(scalar) : TerminalText.escaped(String(scalar))
+        }
+        return text
+    }
+
     /// Names under the keyspaces that they belong to, without the heading inside one keyspace.
     private func showNames(_ rows: ShellRows) {
         var groups: [(keyspace: String, names: [String])] = []
         for row in rows.rows {
-            let keyspace = rows.text(row, "keyspace_name") ?? ""
+            let keyspace = shown(rows.text(row, "keyspace_name") ?? "")
             if groups.last?.keyspace != keyspace { groups.append((keyspace, [])) }
-            groups[groups.count - 1].names.append(rows.text(row, "name") ?? "")
+            groups[groups.count - 1].names.append(shown(rows.text(row, "name") ?? ""))
         }
         for group in groups {
             writeData("\n")
@@ -48,9 +64,9 @@ extension ShellSession {
 
     private func showCluster(_ rows: ShellRows) {
         guard let row = rows.rows.first else { return }
-        writeData("\nCluster: \(rows.text(row, "cluster") ?? "")\n")
-        writeData("Partitioner: \(rows.text(row, "partitioner") ?? "")\n")
-        writeData("Snitch: \(rows.text(row, "snitch") ?? "")\n\n")
+        writeData("\nCluster: \(shown(rows.text(row, "cluster") ?? ""))\n")
+        writeData("Partitioner: \(shown(rows.text(row, "partitioner") ?? ""))\n")
+        writeData("Snitch: \(shown(rows.text(row, "snitch") ?? ""))\n\n")
         guard let index = rows.index(of: "range_ownership"), let ranges = row[index] else { return }
         let type = rows.columns[index].type
         writeData("Range ownership:\n \(ValueText.plain(ranges, type))\n\n")

@@ -25,7 +25,7 @@ extension ShellSession {
             case .void: break
             case .keyspace(let name):
                 (settings.keyspace, documents.database) = (name, database ?? name)
-                if let database, console.isInteractive { console.write("switched to db \(database)\n") }
+                if let database, console.isInteractive { console.write("switched to db \(ValueText.escaped(database))\n") }
             case .schemaChange: catalog.isStale = true
             case .rows(let rows):
                 try await show(rows, of: statement, kind: kind, options: &options)
@@ -39,7 +39,7 @@ extension ShellSession {
                 return false
             }
             (settings.keyspace, documents.database) = (database, database)
-            if console.isInteractive { console.write("switched to db \(database)\n") }
+            if console.isInteractive { console.write("switched to db \(ValueText.escaped(database))\n") }
             return true
         }
         showTime(since: started)

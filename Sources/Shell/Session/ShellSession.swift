@@ -260,7 +260,7 @@ package final class ShellSession {
 
     func answer(_ text: String) { console.write(TerminalText.escaped(text, keepingLayout: true) + "\n") }
     func note(_ text: String) { console.writeError(TerminalText.escaped(text, keepingLayout: true) + "\n") }
-    func warn(_ text: String) { note("Warning: " + text) }
+    func warn(_ text: String) { note("Warning: " + TerminalText.escaped(text)) }
 
     /// Whether results go to a terminal now.
     var writesToTerminal: Bool { console.isTerminal && capture == nil }
