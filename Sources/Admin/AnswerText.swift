@@ -102,6 +102,13 @@ enum AnswerText {
             add("  in program code", size(memory.program))
             add("  in stacks and other", size(memory.other))
         }
+        if let memory = answer.requestMemory {
+            add("Request Memory", "\(size(memory.used)) of \(size(memory.limit))")
+            for part in memory.kinds {
+                add("  " + String(part.kind.map { $0 == "_" ? " " : $0 }), "\(size(part.used)) of \(size(part.limit))")
+            }
+            add("Requests in Flight", "\(size(memory.requestsInFlight.used)) of \(size(memory.requestsInFlight.limit))")
+        }
         add("Memtables", size(answer.memtableBytes))
         add("Data Center", answer.dataCenter)
         add("Rack", answer.rack)

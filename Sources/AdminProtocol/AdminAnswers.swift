@@ -190,6 +190,8 @@ package struct NodeFacts: Codable, Sendable, Equatable {
     package var memtableBytes = 0
     /// Nil from an older node.
     package var memory: MemoryFacts?
+    /// Nil from an older node.
+    package var requestMemory: RequestMemoryFacts?
     package var blockCacheEntries = 0
     package var blockCacheSize = 0
     package var blockCacheCapacity = 0

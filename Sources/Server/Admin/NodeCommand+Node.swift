@@ -75,6 +75,7 @@ extension NodeCommand {
             }, done: { _ in continuation.resume() })
         }
         facts.memory = ProcessMemory()?.account(limit: node.options.memory, memtables: memtables.value, blockCache: cache.usedCount)
+        facts.requestMemory = await context.requestMemory()
         facts.isDrained = context.isDrained
         for admission in node.tasks.admissions where !admission.reason.isEmpty {
             facts.writeNotices.append("shard \(admission.shard): \(admission.reason)")

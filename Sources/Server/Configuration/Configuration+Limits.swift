@@ -2,9 +2,9 @@
 
 /// Sizes the settings that are `auto` from the node's memory and disk.
 ///
-/// At their limits the memtables take 3/16 of the memory and keep 1/16 for reuse, the block cache takes 1/8, responses 1/16,
-/// requests 1/32 on each port, and vector indexes 1/4. The rest is for the program, copies of requests and responses on their
-/// way, the indexes and filters of SSTables, flushes and compactions.
+/// At their limits the memtables take 3/16 of the memory and keep 1/16 for reuse, the block cache takes 1/8, requests in
+/// flight 1/32 on each port, and vector indexes 1/4. All else that clients control, responses included, shares the 1/4 of the
+/// `MemoryBudget`. The rest is for the program, connections, the indexes and filters of SSTables, flushes and compactions.
 extension Configuration {
     /// Fills in the sizes that were not set.
     ///

@@ -40,8 +40,9 @@ extension Configuration {
             - Sizes take B, KiB, MiB, GiB or TiB, and durations ms, s, m, h or d. `null` selects `auto`, `none` or the default.
             - Unknown names and invalid values stop the start, and are all reported with their lines.
             - Names are Cassandra's where the meaning is the same. For its other names, the error says what to use instead.
-            - `memory` is a budget, not a hard limit: sorts and groups of documents may take an eighth of it, and each connection
-              and SSTable needs a little. `tholos admin info` shows where the memory is.
+            - Requests share a quarter of `memory`: responses, cursors, prepared statements, plans, sorts, groups and large values.
+              When it is short, pages end early, caches evict, stages spill and requests wait; [only then are they refused](overload.md).
+            - Each connection and SSTable needs a little memory beyond the settings. `tholos admin info` shows where the memory is.
             - With less than 2GiB, MongoDB drivers are told to send smaller batches, and get smaller ones.
             - A node that starts on a full disk serves reads, and accepts writes again when there is space.
 

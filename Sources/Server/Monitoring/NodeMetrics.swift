@@ -29,6 +29,7 @@ struct NodeMetrics {
         metrics.addLimits()
         metrics.addTables()
         metrics.addMemory()
+        metrics.addRequestMemory(await context.requestMemory())
         metrics.addCompaction()
         metrics.addDisk()
         metrics.addPeers()
@@ -146,6 +147,14 @@ struct NodeMetrics {
         text.gauge("tholos_block_cache_limit_bytes", state.shards.sum(\.cache.capacity), "Capacity of the block cache.")
         text.counter("tholos_block_cache_hits_total", state.shards.sum(\.cache.hitCount), "Blocks found in the cache.")
         text.counter("tholos_block_cache_misses_total", state.shards.sum(\.cache.missCount), "Blocks read from files.")
+    }
+
+    private mutating func addRequestMemory(_ memory: RequestMemoryFacts) {
+        let parts: [RequestMemoryFacts.Part] = memory.kinds + [memory.requestsInFlight]
+        text.begin("tholos_request_memory_bytes", .gauge, "Memory that requests hold.")
+        for part in parts { text.sample(part.used, Labels(["kind": part.kind])) }
+        text.begin("tholos_request_memory_limit_bytes", .gauge, "The most memory that requests may hold for one purpose.")
+        for part in parts { text.sample(part.limit, Labels(["kind": part.kind])) }
     }
 
     private mutating func addCompaction() {

@@ -46,6 +46,13 @@ final class ServedClients: Sendable {
     /// What they do, by shard; empty while none are served.
     func facts() async -> [CQLShardFacts] { await server?.facts() ?? [] }
 
+    /// The bytes of the requests in flight on both ports, and their limit.
+    func requestMemory() async -> (used: Int, limit: Int) {
+        let cql: (used: Int, limit: Int) = await server?.requestMemory() ?? (0, 0)
+        let documents: (used: Int, limit: Int) = await state.withLock { $0.documentServer }?.requestMemory() ?? (0, 0)
+        return (cql.used + documents.used, cql.limit + min(documents.limit, .max - cql.limit))
+    }
+
     /// The port for MongoDB clients; nil while it is closed.
     var documentPort: Int? { state.withLock { $0.documentServer?.port } }
 
