@@ -12,7 +12,8 @@ package struct ShellError: Error, Sendable, Equatable, CustomStringConvertible {
     /// An error with the code that the native protocol gives it (specification, section 9).
     package init(code: Int32, message: String) {
         self.name = ShellError.names[code] ?? "Error 0x" + String(code, radix: 16)
-        self.message = message
+        // A server's message is one line, whatever the names in it are.
+        self.message = ValueText.escaped(message)
         self.isConnectionLost = false
     }
 

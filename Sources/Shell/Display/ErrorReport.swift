@@ -22,7 +22,8 @@ package enum ErrorReport {
         place: String,
         width: Int = .max
     ) -> String {
-        var text = place + ValueText.escaped(error.description) + "\n"
+        let lines = error.description.split(separator: "\n", omittingEmptySubsequences: false)
+        var text = place + lines.map { ValueText.escaped(String($0)) }.joined(separator: "\n") + "\n"
         if let statement, let position = position(in: error.message) {
             // The indent and an ellipsis at either end take four columns.
             let widthMax = max(8, min(excerptWidthMax, width - 4))

@@ -87,5 +87,5 @@ package struct OperationRunner {
 }
 
 extension ShellError {
-    package init(_ failure: ServerFailure) { self.init(name: failure.name, message: failure.description) }
+    package init(_ failure: ServerFailure) { self.init(name: failure.name, message: ValueText.escaped(failure.description)) }
 }
