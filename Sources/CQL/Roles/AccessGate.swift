@@ -52,7 +52,7 @@ final class AccessGate: Sendable {
         // A folder keeps its name when a collection is renamed, so its table is found by its id.
         let folder: Substring = damage.error.path.split(separator: "/").dropLast().last ?? ""
         let id: Substring = folder.split(separator: "-").last ?? ""
-        guard let table = schema.tables.first(where: { $0.storageID.description.filter { $0 != "-" } == id }),
+        guard let table = schema.tables.first(where: { $0.storageID.digits == id }),
             !table.isHiddenFromCQL, !MaskPermissions.holdsRawRows(table)
         else { return privileges.readsAllStoredRows(in: schema) }
         return privileges.readsStoredRows(of: table, in: schema)

@@ -69,7 +69,7 @@ package enum ProxyError: Error, Sendable, CustomStringConvertible {
 
     package var description: String {
         switch self {
-        case .storage(let error): error.description
+        case .storage(let error): error.descriptionForClients
         case .write(let error): error.description
         case .overloaded(let text): text
         case .largeRow(let size): "this node has no memory free for a row of \(size) bytes; try again"

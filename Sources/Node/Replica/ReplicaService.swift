@@ -381,7 +381,7 @@ extension RequestFailure {
     /// What a coordinator is told of a read that failed here.
     init(_ error: StorageError) {
         switch error {
-        case .corruption: self.init(.corruption, error.description)
+        case .corruption: self.init(.corruption, error.descriptionForClients)
         default: self.init(.unknown, error.description)
         }
     }
