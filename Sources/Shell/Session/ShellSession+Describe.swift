@@ -9,7 +9,7 @@ extension ShellSession {
     func showDescription(_ rows: ShellRows) {
         if rows.index(of: "create_statement") != nil {
             for row in rows.rows {
-                let text = shown(statement: rows.text(row, "create_statement") ?? "")
+                let text = shownStatement(rows.text(row, "create_statement") ?? "")
                 writeData("\n" + text + (text.hasSuffix("\n") ? "" : "\n"))
             }
             if !rows.rows.isEmpty { writeData("\n") }
@@ -32,7 +32,7 @@ extension ShellSession {
     private func shown(_ name: String) -> String { writesToTerminal ? TerminalText.escaped(name) : name }
 
     /// The same for the quoted names and strings of a statement.
-    private func shown(statement: String) -> String {
+    private func shownStatement(_ statement: String) -> String {
         guard writesToTerminal else { return statement }
         var text: String = ""
         var quote: Unicode.Scalar?
