@@ -55,6 +55,8 @@ import Testing
             error 17276
         {'$setDifference':[[1,1.0,4,4],'$a']}
             [4]
+        {'$convert':{'input':'ff','to':{'type':'binData','subtype':2},'format':'hex'}}
+            {'$binary':{'base64':'/w==','subType':'02'}}
         {'$convert':{'input':'$s','to':'int','onError':-1}}
             -1
         {'$dateToString':{'date':'$t','format':'%G-W%V-%u %H:%M %z','timezone':'Asia/Kolkata'}}

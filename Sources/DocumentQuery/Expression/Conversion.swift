@@ -33,7 +33,7 @@ struct Conversion: Sendable {
             case .string: try string(value).map(Value.string)
             case .date: try date(value).map(Value.date)
             case .objectID: value.type == .objectID ? value : value.asString.flatMap(ObjectID.init(hex:)).map(Value.objectID)
-            case .binary: try bytes(value).map { .binary(subtype: subtype, $0) }
+            case .binary: try bytes(value).map { value.type == .binary ? value : binary($0) }
             default: nil
             }
         guard let result else {
@@ -44,6 +44,11 @@ struct Conversion: Sendable {
             )
         }
         return result
+    }
+
+    /// The old subtype 2 repeats its length, and is malformed without it.
+    private func binary(_ bytes: [UInt8]) -> Value {
+        .binary(subtype: subtype, subtype == 2 ? withUnsafeBytes(of: Int32(bytes.count).littleEndian, Array.init) + bytes : bytes)
     }
 
     private func integer(_ value: Value, sizeMax: Int) -> Int64? {
