@@ -11,11 +11,11 @@ package struct RequestMemoryFacts: Codable, Sendable, Equatable {
         package init(kind: String, used: Int, limit: Int) { (self.kind, self.used, self.limit) = (kind, used, limit) }
     }
 
-    /// The budget that `kinds` share. Their limits add up to more.
+    /// The budget that `kinds` share, whose limits add up to more.
     package var limit: Int
     package var used: Int
     package var kinds: [Part]
-    /// The messages of both client ports that have no answer yet. They have a limit of their own.
+    /// The messages of both client ports that have no answer yet, which have a limit of their own.
     package var requestsInFlight: Part
 
     package init(limit: Int, kinds: [Part], requestsInFlight: Part) {
