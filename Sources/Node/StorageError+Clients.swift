@@ -3,7 +3,7 @@
 package import Storage
 
 extension StorageError {
-    /// The description without the keys of a damaged block, which a client may not be allowed to see. The log has them.
+    /// The description without the keys of a damaged block, which a client may not be allowed to see.
     package var descriptionForClients: String {
         guard case .corruption(let error) = self else { return description }
         return CorruptionError(

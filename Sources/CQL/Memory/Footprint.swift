@@ -31,7 +31,7 @@ enum Footprint {
             + token * parsed.markers.count + planned.result.encodedCount + planned.bind.columns.encodedCount
     }
 
-    /// The same before a text is parsed. It stops counting above `limit`.
+    /// The same before a text is parsed; it stops counting above `limit`.
     static func of(text: String, limit: Int) -> Int {
         var text: String = text
         return text.withUTF8 { bytes in

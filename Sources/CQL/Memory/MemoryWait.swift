@@ -18,7 +18,7 @@ extension QueryProcessor {
 private final class MemoryWait: @unchecked Sendable {  // Owner: the running attempt.
     typealias Request = @Sendable (@escaping QueryProcessor.Completion) -> Void
 
-    /// The processor keeps it. Shards that counted references to it for each request would contend for its cache line.
+    /// The processor keeps it; shards that counted references to it for each request would contend for its cache line.
     private unowned(unsafe) let memory: StatementMemory
     private let shard: Shard
     private let completion: QueryProcessor.Completion

@@ -67,7 +67,11 @@ final class NearestSelect: @unchecked Sendable {  // Immutable; the request has 
                 try processor.compute(origin, completion) { [self] (_) throws(CQLError) in
                     try rows(of: result.matches)
                 } then: { [request] rows in
-                    var outcome: StatementOutcome = StatementOutcome(.success(.rows(rows)), kind: kind, figures: result.usage?.figures)
+                    var outcome: StatementOutcome = StatementOutcome(
+                        .success(.rows(rows)),
+                        kind: kind,
+                        figures: result.usage?.figures
+                    )
                     if result.matches.count > request.pageSize {
                         outcome.warnings.append(
                             "Top-K queries do not support paging; the page size \(request.pageSize) was raised to the LIMIT"

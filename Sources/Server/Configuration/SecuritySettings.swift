@@ -88,7 +88,7 @@ extension Setting {
 }
 
 extension Configuration {
-    /// Whether clients must log in while nodes need not prove who they are. On loopback, any local account can join.
+    /// Whether clients must log in while nodes need not prove who they are, which matters on loopback too.
     var isStoragePortOpen: Bool { authenticator == .password && seeds != nil && internodeEncryption == .none }
 
     /// What is unprotected on the port between nodes, and on the addresses that other machines can reach.

@@ -73,7 +73,7 @@ enum DiagnosticCommands {
             if let check = invocation.permissions {
                 try check.require(
                     check.privileges.readsAllStoredRows(in: check.node.schema),
-                    to: "read the log, which quotes stored values; that needs SELECT on all keyspaces and UNMASK on tables with masks",
+                    to: "read the log, which quotes stored values, without SELECT on all keyspaces and UNMASK on masked tables",
                     resource: nil
                 )
             }
