@@ -11,7 +11,9 @@ package struct PipelineSample: Sendable {
     /// `{name: operand}`; for a window function also its window.
     package var call: Value
 
-    /// At least one for each operator in the language's tables. An operator without a line of its own gets one number.
+    /// At least one for each operator in the language's tables.
+    ///
+    /// An operator without a line of its own gets one number.
     package static let all: [PipelineSample] = OperatorKind.allCases.flatMap { kind in
         let lines: [(names: [Substring], operand: Substring)] = operands(of: kind).split(separator: "\n").map { line in
             let end: Substring.Index = line.firstIndex(of: "=") ?? line.endIndex
@@ -276,7 +278,9 @@ extension Value {
     /// How many values it has, itself included.
     package var partCount: Int { children.reduce(1) { $0 + $1.partCount } }
 
-    /// The value with one part replaced. Parts are numbered in the order of the text, and part 0 is the whole.
+    /// The value with one part replaced.
+    ///
+    /// Parts are numbered in the order of the text, and part 0 is the whole.
     package func replacingPart(_ number: Int, with new: (Value) -> Value) -> Value {
         guard number > 0 else { return new(self) }
         var (parts, rest): ([Value], Int) = (children, number - 1)

@@ -8,7 +8,9 @@ import Glibc
 import TestEffort
 import Testing
 
-/// No operator traps, whatever its arguments are. `PipelineTrial` also checks each result and the memory budget.
+/// No operator traps, whatever its arguments are.
+///
+/// `PipelineTrial` also checks each result and the memory budget.
 ///
 /// With THOLOS_TRACE set, each request is printed before it runs.
 @Suite struct ExtremeArgumentTests {

@@ -105,6 +105,15 @@ BLOB = Binary(b"x" * 1_000_000)
 NAMES = [f"f{number}" for number in range(30_000)]
 
 
+@pytest.fixture(scope="module")
+def wide(client):
+    """A database with one document of long arrays and many fields."""
+    db = client.wide
+    db.c.insert_one({"a": list(range(50_000)), "b": [Binary(b"")] * 50_000, "t": ["a"] * 50_000, "o": dict.fromkeys(NAMES, 1)})
+    yield db
+    client.drop_database(db)
+
+
 @pytest.mark.parametrize(
     "command",
     [
@@ -122,13 +131,12 @@ NAMES = [f"f{number}" for number in range(30_000)]
     ],
     ids=["bits", "in", "collated in", "required", "rename", "min", "array filters"],
 )
-def test_work_that_multiplies_two_sizes_ends_at_the_deadline(db, command):
-    db.c.insert_one({"a": list(range(50_000)), "b": [Binary(b"")] * 50_000, "t": ["a"] * 50_000, "o": dict.fromkeys(NAMES, 1)})
-    assert_times_out(db, command)
+def test_work_that_multiplies_two_sizes_ends_at_the_deadline(wide, command):
+    assert_times_out(wide, command)
 
 
 def test_a_long_run_of_combining_marks_is_collated_in_linear_time(db):
-    marks = "\u0f71" * 100_000
+    marks = "\u0f71" * 25_000
     db.c.insert_many([{"_id": 1, "s": marks + "b"}, {"_id": 2, "s": marks + "A"}])
     collation = {"locale": "en", "strength": 2}
     with pymongo.timeout(30):

@@ -6,7 +6,9 @@ internal import Bytes
 ///
 /// It does not parse the pattern. Where a character may be syntax or a literal, it assumes the more costly one.
 struct PatternCost: Sendable {
-    /// The cost of testing one character. A class is a list, which is searched from its start.
+    /// The cost of testing one character.
+    ///
+    /// A class is a list, which is searched from its start.
     private(set) var characterWeight: Int = 1
     /// Whether one item may pass over the whole text.
     private(set) var repeats: Bool = false
@@ -64,7 +66,9 @@ struct PatternCost: Sendable {
         return isEscape || " \t".utf8.contains(first) ? all : 0
     }
 
-    /// The cost of one character of `text`. At each regional indicator, `\X` counts those before it.
+    /// The cost of one character of `text`.
+    ///
+    /// At each regional indicator, `\X` counts those before it.
     func characterWeight(in text: ByteView) -> Int {
         guard hasClusters else { return characterWeight }
         var (index, run, longest): (Int, Int, Int) = (0, 0, 0)

@@ -19,7 +19,9 @@ final class PatternMatcher {
     }
 
     private static let heapKibibytesMax: UInt32 = 256 << 10
-    /// PCRE2 keeps its backtracking frames with the match data. More bytes are freed after the match.
+    /// PCRE2 keeps its backtracking frames with the match data.
+    ///
+    /// More bytes are freed after the match.
     private static let keptSizeMax: Int = 128 << 10
 
     private static let key: pthread_key_t = {
@@ -93,7 +95,9 @@ final class PatternMatcher {
         return Work.charge(rates.item + abs(next - position) * rates.distance / 8 + heapSize >> 14)
     }
 
-    /// Returns the result of `pcre2_match`. Call `finish` after the last match.
+    /// Returns the result of `pcre2_match`.
+    ///
+    /// Call `finish` after the last match.
     ///
     /// - Parameter pairs: how many `ranges` are wanted.
     /// - Parameter steps: the most backtracking steps at each start position.
