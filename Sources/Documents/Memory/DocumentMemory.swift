@@ -42,7 +42,9 @@ final class DocumentMemory: Sendable {
     /// How many turns have ended, and how many commands are in line.
     var progress: (endedCount: Int, lineLength: Int) { state.withLock { ($0.endedCount, $0.line.count) } }
 
-    /// The bytes of a turn for documents of `size` bytes. They always fit, so one such command can run with any `memory`.
+    /// The bytes of a turn for documents of `size` bytes.
+    ///
+    /// They always fit, so one such command can run with any `memory`.
     func turnSize(for size: Int) -> Int { min(Self.copyCount * size, 3 * quarter) }
 
     func hasTurn(_ share: Share) -> Bool { state.withLock { _ in share.turnSize > 0 } }

@@ -7,7 +7,9 @@ internal import Model
 internal import Node
 internal import Synchronization
 
-/// What an operation holds in memory. It allocates nothing as long as its documents and replies are small.
+/// What an operation holds in memory.
+///
+/// It allocates nothing as long as its documents and replies are small.
 struct OperationMemory: ~Copyable, Sendable {
     struct Reserved {
         var share: DocumentMemory.Share?
@@ -83,7 +85,9 @@ extension Operation: LargeRowGate {
             let time: UInt64 = service.clock.monotonicNanoseconds() - start
             if isHeldByReaders { withoutReaders += time } else { withoutProgress += time }
             if case let count = turns.progress.endedCount, count != endedCount { (endedCount, withoutProgress) = (count, 0) }
-            guard max(withoutProgress, withoutReaders) >= Self.patience, !memory.hasHadTurn.load(ordering: .relaxed) else { continue }
+            guard max(withoutProgress, withoutReaders) >= Self.patience, !memory.hasHadTurn.load(ordering: .relaxed) else {
+                continue
+            }
             let kind: MemoryBudget.Kind = isHeldByReaders ? .responses : .documents
             throw DocumentError(pool.memory.shortage(of: min(turns.turnSize(for: size), pool.memory.limit(of: kind)), for: kind))
         }
@@ -117,7 +121,9 @@ extension Operation: LargeRowGate {
         return rows
     }
 
-    /// Ends its turn and gives back what it has for pages and its reply. Call it when it holds no documents.
+    /// Ends its turn and gives back what it has for pages and its reply.
+    ///
+    /// Call it when it holds no documents.
     func releaseMemory() {
         let reserved: OperationMemory.Reserved = memory.reserved.withLock { exchange(&$0, with: OperationMemory.Reserved()) }
         memory.pageSize.store(0, ordering: .relaxed)
@@ -184,7 +190,9 @@ extension Operation {
 }
 
 extension DocumentBuilder {
-    /// Ends the reply of a command that has reserved its memory. A large one gets its `ok` here, which saves copying it.
+    /// Ends the reply of a command that has reserved its memory.
+    ///
+    /// A large one gets its `ok` here, which saves copying it.
     consuming func finishReply() -> Document {
         if size > Operation.freeReplySize { append("ok", 1.0) }
         return finish()

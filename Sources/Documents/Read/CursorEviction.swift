@@ -47,7 +47,9 @@ struct CursorEviction {
         let target: Int = size > limit ? max(limit / 8 * 7, activeSize + limit / 4) : .max
         var ids: [Int64] = []
         for candidate in candidates
-        where size > (candidate.isActive ? limit / 2 * 3 : target) || candidate.querySize > 0 && querySize > Self.querySizeMax(budget) {
+        where size > (candidate.isActive ? limit / 2 * 3 : target)
+            || candidate.querySize > 0 && querySize > Self.querySizeMax(budget)
+        {
             ids.append(candidate.id)
             (size, querySize) = (size - candidate.size, querySize - candidate.querySize)
         }
@@ -58,7 +60,8 @@ struct CursorEviction {
     var victimsOfShortage: [Int64] {
         var querySize: Int = candidates.reduce(0) { $0 + $1.querySize }
         var ids: [Int64] = []
-        for candidate in candidates where querySize > budget.size / 16 && !candidate.isActive && candidate.idleTime > 1_000_000_000 {
+        for candidate in candidates where querySize > budget.size / 16 && !candidate.isActive && candidate.idleTime > 1_000_000_000
+        {
             ids.append(candidate.id)
             querySize -= candidate.querySize
         }
