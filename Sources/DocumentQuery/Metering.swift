@@ -38,7 +38,8 @@ extension DocumentError {
 
     /// Drivers back off and retry if the shortage is temporary.
     package init(_ shortage: MemoryShortage) {
-        self.init(shortage.isTemporary ? .temporarilyUnavailable : .exceededMemoryLimit, shortage.description)
+        let code: ErrorCode = shortage.isTemporary ? .temporarilyUnavailable : .exceededMemoryLimit
+        self.init(code, shortage.description, details: ["memoryKind": .string(shortage.kind.name)])
     }
 
     package init(wrapping error: any Error) {

@@ -104,7 +104,8 @@ package final class DocumentService: Sendable {
             return reply.finish()
         } catch {
             let isRepeatable: Bool = invocation.map { $0.isRepeatableRead || $0.isUnappliedWrite } ?? false
-            if error.code == .temporarilyUnavailable, cursors.evictForShortage(), isRepeatable {
+            let mayBeCursors: Bool = [MemoryBudget.Kind.stages, .plans].contains { error.details["memoryKind"] == .string($0.name) }
+            if error.code == .temporarilyUnavailable, mayBeCursors, cursors.evictForShortage(), isRepeatable {
                 invocation = nil
                 return await run(request, connection: connection)
             }

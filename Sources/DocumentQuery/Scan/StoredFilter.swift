@@ -74,6 +74,9 @@ package final class StoredFilter: Sendable {
             }
         }
         if isDecided { return true }
-        return try root.matches(Document(borrowing: document))
+        let isMatch: Bool = try root.matches(Document(borrowing: document))
+        // A condition may have taken a stop for a mismatch.
+        try charge(0)
+        return isMatch
     }
 }

@@ -64,6 +64,7 @@ struct IndexBuild {
         }
         while true {
             try operation.checkDeadline()
+            defer { operation.releaseMemory() }
             let page = try await operation.reading { (proxy) throws(ProxyError) in try await proxy.scan(request) }
             let documents: [Document] = page.rows.compactMap { $0.fragment.withView(ScanContext.document) }
             do throws(DocumentError) {

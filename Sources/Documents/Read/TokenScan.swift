@@ -87,6 +87,8 @@ final class TokenScan: DocumentStream {
         lanes = unfinished
         hasLargeRows = results.last?.size ?? 0 > SideGate.sizeMax
         if fold == nil { scan.operation.notePage(size: results.reduce(0) { $0 + $1.size }) }
+        // A page that was folded leaves no document in memory, so others can have their turn.
+        if fold != nil, !hasLargeRows, scan.operation.hasTurn { scan.operation.releaseMemory() }
         return results
     }
 

@@ -53,7 +53,9 @@ package struct StorageProxy: Sendable {
         let isDurable: Bool = durable || level.isSerial
         let read = KeyRead(proxy: self, keys: keys, table: table, level: level, isDurable: isDurable, bytesMax: bytesMax)
         let batch = ShardedBatch<Result<[UInt8]?, ProxyError>>(count: keys.count) { rows in
-            let end: Int? = rows.dropFirst().firstIndex { if case .failure(.largeRow) = $0 { true } else { false } }
+            // A caller without a limit expects a row for each key.
+            let end: Int? =
+                bytesMax == .max ? nil : rows.dropFirst().firstIndex { if case .failure(.largeRow) = $0 { true } else { false } }
             let rows: ArraySlice<KeyRead.Row> = rows[..<(end ?? rows.count)]
             completion(Result { () throws(ProxyError) in try rows.map { (row) throws(ProxyError) in try row.get() } })
         }

@@ -64,6 +64,7 @@ struct ValidateCommand {
         request.rowsMax = 512
         while true {
             try operation.checkDeadline()
+            defer { operation.releaseMemory() }
             let page = try await operation.reading { (proxy) throws(ProxyError) in try await proxy.scan(request) }
             var documents: [Document] = []
             for row in page.rows {
