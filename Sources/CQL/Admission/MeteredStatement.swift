@@ -93,7 +93,9 @@ extension QueryProcessor {
         try computeOffShard(listing: statement, origin, completion, body, then: next)
     }
 
-    /// Runs `body` off the shard, and `next` back on it. Their errors go to `completion`.
+    /// Runs `body` off the shard, and `next` back on it.
+    ///
+    /// Their errors go to `completion`.
     ///
     /// - Parameters:
     ///   - statement: a write, which operators can see and cancel meanwhile.

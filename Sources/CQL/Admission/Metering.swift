@@ -13,7 +13,9 @@ func charge(_ units: Int) throws(CQLError) {
 }
 
 extension CQLError {
-    /// Ends a computation that `Work` has stopped. No client sees it.
+    /// Ends a computation that `Work` has stopped.
+    ///
+    /// No client sees it.
     static var stopped: CQLError { CQLError(.server, "the computation was stopped") }
 }
 

@@ -9,7 +9,9 @@ internal import Node
 ///
 /// The row is copied and taken again in a later turn. If a whole slice does not suffice for it, it is taken off the shard.
 extension SelectExecution {
-    /// What is left of a step. It needs neither the cursor nor the shard, and may be stopped and called again.
+    /// What is left of a step.
+    ///
+    /// It needs neither the cursor nor the shard, and may be stopped and called again.
     typealias Postponed = @Sendable () throws(CQLError) -> Outcome
 
     /// Rows are charged for together when they have so many bytes, so that a plain row does not pay for it.
@@ -70,7 +72,9 @@ extension SelectExecution {
         }
     }
 
-    /// Runs `body` within the call if one time slice suffices, and else off the shard. An error ends the read.
+    /// Runs `body` within the call if one time slice suffices, and else off the shard.
+    ///
+    /// An error ends the read.
     func compute<Output: Sendable>(
         _ body: @escaping @Sendable () throws(CQLError) -> Output,
         then next: @escaping @Sendable (Output) -> Void

@@ -20,7 +20,9 @@ struct ListContents {
 
     private(set) var count: Int
     private let original: Original
-    /// The elements in the order of their paths. No chunk is empty.
+    /// The elements in the order of their paths.
+    ///
+    /// No chunk is empty.
     private var chunks: [[RowImage.Element]]
     /// The paths to which changes have written each value.
     private var written: [[UInt8]: [[UInt8]]] = [:]
@@ -43,7 +45,9 @@ struct ListContents {
         return nil
     }
 
-    /// The paths that hold any of the values, in order. The caller removes them.
+    /// The paths that hold any of the values, in order.
+    ///
+    /// The caller removes them.
     mutating func pathsToRemove(_ values: [ByteView]) throws(CQLError) -> [[UInt8]] {
         var found: Set<[UInt8]> = []
         for view in values {
