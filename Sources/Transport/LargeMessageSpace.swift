@@ -16,14 +16,18 @@ final class LargeMessageSpace: Sendable {
     }
 
     private let sizeMax: Int
+    /// A message counts as no more than this, so that a slow one leaves room for smaller ones.
+    private var shareMax: Int { sizeMax / 4 * 3 }
     private let state: Mutex<(used: Int, waiting: [Waiter])> = Mutex((0, []))
 
     init(sizeMax: Int) { self.sizeMax = sizeMax }
 
     /// Takes `size` bytes and returns true, or else calls `start` on any thread once it has taken them.
     func take(_ size: Int, for connection: UInt64, orLater start: @escaping @Sendable () -> Void) -> Bool {
-        state.withLock { state in
-            guard state.waiting.isEmpty, fits(size, beside: state.used) else {
+        let size: Int = min(size, shareMax)
+        return state.withLock { state in
+            // It may pass the line within the quarter that the first in line does not need.
+            guard state.waiting.isEmpty || state.used >= shareMax, fits(size, beside: state.used) else {
                 state.waiting.append(Waiter(connection: connection, size: size, start: start))
                 return false
             }
@@ -35,7 +39,7 @@ final class LargeMessageSpace: Sendable {
     /// Gives back what a connection has taken, and ends its wait.
     func leave(_ connection: UInt64, givingBack size: Int) {
         let admitted: [Waiter] = state.withLock { state in
-            state.used -= size
+            state.used -= min(size, shareMax)
             state.waiting.removeAll { $0.connection == connection }
             var admitted: [Waiter] = []
             while let first = state.waiting.first, fits(first.size, beside: state.used) {
@@ -47,5 +51,5 @@ final class LargeMessageSpace: Sendable {
         for waiter in admitted { waiter.start() }
     }
 
-    private func fits(_ size: Int, beside used: Int) -> Bool { used == 0 || size <= sizeMax - used }
+    private func fits(_ size: Int, beside used: Int) -> Bool { size <= sizeMax - used }
 }

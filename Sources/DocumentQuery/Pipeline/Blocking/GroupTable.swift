@@ -109,15 +109,18 @@ final class GroupTable {
         {
             return 0
         }
-        let argument: Value? = try column.argument.finalValue(in: document)
-        if collator != nil { try charge(ordering: ValueLimits.shallowSize(of: argument), collator: collator) }
+        func argument() throws -> Value? {
+            let value: Value? = try column.argument.finalValue(in: document)
+            if collator != nil { try charge(ordering: ValueLimits.shallowSize(of: value), collator: collator) }
+            return value
+        }
         let before: Int = accumulator.size
         // Also after a stop, since some accumulators keep what they had added.
         defer { valueBytes += accumulator.size - before }
         if column.retention == nil {
-            try accumulator.add(argument)
+            try accumulator.add(argument())
         } else {
-            try unsafeDowncast(accumulator, to: PositionedAccumulator.self).add(argument, at: position.view)
+            try unsafeDowncast(accumulator, to: PositionedAccumulator.self).add(argument(), at: position.view)
         }
         return accumulator.size - before
     }

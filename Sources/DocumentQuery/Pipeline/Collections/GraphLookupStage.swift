@@ -113,16 +113,22 @@ struct GraphLookupStage: Stage {
             }
             try ask(for: stage.source.values(in: document, collator: stage.context.collator))
             let added = document.footprint + 96 + (try 2 * ValueLimits.size(of: id))
-            try lease.require(size + added)
+            try require(added)
             visited.insert(id.detached)
             found.append(.document(stage.depthPath?.setting(.int64(depth), in: document) ?? document))
             (foundSize, size) = (foundSize + document.size, size + added)
         }
 
+        /// The stage's limit is on the documents and keys, as in MongoDB, while the budget also counts their overhead.
+        private func require(_ added: Int) throws {
+            try lease.require(foundSize + 96 * (asked.values.count + found.count))
+            try lease.hold(size + added)
+        }
+
         private func ask(for values: [Value]) throws {
             for value in values where try !asked.meteredContains(value) {
                 let added = JoinTable.keyOverhead + (try 2 * ValueLimits.size(of: value))
-                try lease.require(size + added)
+                try require(added)
                 asked.insert(value.detached)
                 size += added
             }
