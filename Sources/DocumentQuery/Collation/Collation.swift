@@ -11,6 +11,8 @@ package final class Collation: Collator, @unchecked Sendable {  // After `init`,
     /// It does not say which ICU is in use.
     private static let compatibleVersion = "57.1"
     private static let markCountMax: Int = 64
+    /// Up to this many pairs of marks, as in one run of 1,000, a text keeps the sort key that indexes may have stored for it.
+    private static let markPairsMax: Int = 500_000
 
     /// An option, with each of its values as MongoDB and as ICU have it.
     private struct Option {
@@ -167,6 +169,7 @@ package final class Collation: Collator, @unchecked Sendable {  // After `init`,
         guard wideCount > 2 * markCountMax else { return nil }
         let scalars = String(decoding: text.buffer, as: UTF8.self).unicodeScalars
         var (result, copied, run): (String?, String.Index, Int) = (nil, scalars.startIndex, 0)
+        var (wholeRun, pairCount): (Int, Int) = (0, 0)
         for position in scalars.indices {
             let scalar: Unicode.Scalar = scalars[position]
             // Three Tibetan vowels have no combining class themselves, but decompose into marks.
@@ -174,13 +177,14 @@ package final class Collation: Collator, @unchecked Sendable {  // After `init`,
                 scalar.value >= 0x300
                 && (scalar.properties.canonicalCombiningClass != .notReordered || scalar == "\u{F73}" || scalar == "\u{F75}"
                     || scalar == "\u{F81}")
-            run = isMark ? run + 1 : 0
+            (run, wholeRun) = isMark ? (run + 1, wholeRun + 1) : (0, 0)
+            if wholeRun > markCountMax { pairCount += wholeRun }
             guard run > markCountMax else { continue }
             var broken: String = result.take() ?? ""
             broken += String(scalars[copied..<position]) + "\u{34F}"
             (result, copied, run) = (broken, position, 1)
         }
-        return result.map { $0 + String(scalars[copied...]) }
+        return pairCount > markPairsMax ? result.map { $0 + String(scalars[copied...]) } : nil
     }
 
     package func sortKey(_ text: ByteView) -> [UInt8] {
