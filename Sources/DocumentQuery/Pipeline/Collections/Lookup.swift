@@ -193,7 +193,7 @@ final class UnwoundLookupStream: DocumentStream {
     }
 
     private func addResults(to batch: inout Batch) throws {
-        if let document { (template, self.document) = (try step(on: document) { unwind.template(of: document) }, nil) }
+        if let document { (template, self.document) = (try step(on: document) { try unwind.template(of: document) }, nil) }
         guard let template else { return }
         while !batch.isFull, let match = pending.first {
             let size: Int = template.size + ValueLimits.shallowSize(of: match)

@@ -54,15 +54,15 @@ struct UnwindStage: Stage {
                 return Unwound(stage: self, whole: isKept ? indexed(document, .null) : nil)
             }
             if array.isEmpty { return Unwound(stage: self, whole: result(withoutElements: document)) }
-            try allocate(2 * (document.size - array.size))
-            return Unwound(stage: self, template: template(of: document), elements: array.makeIterator())
+            return Unwound(stage: self, template: try template(of: document, arraySize: array.size), elements: array.makeIterator())
         }
     }
 
     /// What the results of a document have in common: null stands in place of the array.
-    func template(of document: Document) -> Document {
-        let template = path.setting(.null, in: document)
-        return template.size < Self.prunedSizeMin ? template : kept.pruned(template)
+    func template(of document: Document, arraySize: Int = 0) throws -> Document {
+        let pruned = document.size - arraySize < Self.prunedSizeMin ? document : kept.pruned(document)
+        try allocate(pruned.size - arraySize)
+        return path.setting(.null, in: pruned)
     }
 
     func result(_ element: Value, at index: Int64, in template: Document) -> Document {
