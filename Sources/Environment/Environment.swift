@@ -21,7 +21,7 @@ package struct Environment: Sendable {
     package let flushing: any Executor
     /// Where compactions run that aren't, for hours maybe: threads of low priority.
     package let compacting: any Executor
-    /// Where requests compute that would hold a shard for too long (`ComputePool`): threads of the lowest priority.
+    /// Where requests compute that would hold a shard for too long (`ComputePool`): threads of low priority.
     package let computing: any Executor
     /// Bugs that are there on purpose; none but in the simulator.
     package let planted: PlantedBugs

@@ -10,11 +10,9 @@ package enum ThreadPriority: Sendable {
     /// Half the weight of a normal thread: 3 nice levels below the process. Any lower, and a busy neighbour starves the thread,
     /// along with every shard that waits for a mutex it holds.
     case low
-    /// A tenth of the weight, for threads that may be many and share no mutex with a shard for long.
-    case lowest
 
     /// Lowers the calling thread's priority to this one. That the system refuses does no harm.
     func giveToCurrentThread() {
-        if self != .normal { _ = nice(self == .low ? 3 : 10) }
+        if self == .low { _ = nice(3) }
     }
 }

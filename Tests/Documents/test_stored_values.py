@@ -7,7 +7,6 @@ import subprocess
 import threading
 
 import pytest
-from cassandra import Unauthorized
 from cassandra.auth import PlainTextAuthProvider
 from cassandra.cluster import Cluster
 from nodes import Node, wait_for
@@ -69,13 +68,6 @@ def test_the_log_needs_the_permission_to_read_everything(node):
                 client.admin.command("getLog", "global")
     with node.connect(username="cassandra", password=PASSWORD) as client:
         assert client.admin.command("getLog", "global")["totalLinesWritten"] >= 0
-
-
-def test_the_system_keyspace_shows_no_rows_of_other_tables(node):
-    with cql(node, "monitor") as session:
-        for table in ["paxos", "batches"]:
-            with pytest.raises(Unauthorized):
-                session.execute(f"SELECT * FROM system.{table}")
 
 
 def test_running_commands_show_their_values_only_to_readers(node):

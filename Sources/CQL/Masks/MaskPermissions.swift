@@ -16,8 +16,6 @@ struct MaskPermissions {
         switch statement.plan {
         case .select(let plan):
             if Self.holdsRawRows(plan.table) { try privileges.requireUnmask(in: .allKeyspaces, schema()) }
-            // A grant on the keyspace `system` is meant for monitoring, and must not open the rows of all other tables.
-            if Self.holdsRawRows(plan.table), plan.table.keyspace == "system" { try privileges.require(.select, on: .allKeyspaces) }
             guard !plan.table.masks.isEmpty else { return }
             guard case .select(let select) = statement.statement else {
                 return try check(plan.table.columns, of: plan.table, schema())

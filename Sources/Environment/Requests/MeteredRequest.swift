@@ -93,10 +93,10 @@ extension MeteredRequest {
             switch scope.stop {
             case .memory(let needed):
                 guard isRepeatable else { throw pool.memory.shortage(of: needed, for: .values) }
-                // Asking for more than last time bounds the number of attempts.
-                let limit: Int = pool.memory.limit(of: .values)
+                // Asking for more than it lacked spares further attempts.
+                let obtainable: Int = pool.memory.available(for: .values) + reservation.size
                 waitStart = waitStart ?? pool.clock.monotonicNanoseconds()
-                try await wait(for: reservation, size: needed > limit ? needed : min(2 * needed, limit), since: waitStart)
+                try await wait(for: reservation, size: max(needed, min(2 * needed, obtainable)), since: waitStart)
             case .deadline, .tooCostly: try checkDeadline()
             case nil: if let result { return try result.get() }
             }

@@ -208,7 +208,7 @@ package final class NodeServer: Sendable {
             ThreadPoolExecutor(threads: max(8, shardCount * 4), name: "reading"),
             ThreadPoolExecutor(threads: max(1, shardCount / 2), name: "flush", priority: .low),
             // The spare threads run the short steps of large commands.
-            ThreadPoolExecutor(threads: 1, threadsMax: ComputePool.threadCount + 8, name: "compute", priority: .lowest),
+            ThreadPoolExecutor(threads: 1, threadsMax: ComputePool.threadCount + 8, name: "compute", priority: .low),
         ]
         let environment = Environment(
             fileSystem: POSIXFileSystem(closing: pools[2], readableFilesMax: descriptors.readableFiles),
