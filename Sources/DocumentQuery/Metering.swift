@@ -33,7 +33,9 @@ package func allocate(_ size: Int) throws(DocumentError) {
 }
 
 extension DocumentError {
-    /// Ends a computation that `Work` has stopped. No client sees it.
+    /// Ends a computation that `Work` has stopped.
+    ///
+    /// No client sees it.
     package static var stopped: DocumentError { DocumentError(.interrupted, "the computation was stopped") }
 
     /// Drivers back off and retry if the shortage is temporary.

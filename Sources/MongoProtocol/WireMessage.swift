@@ -17,7 +17,9 @@ package struct WireMessage: Sendable {
     ///
     /// It bounds the work of looking for duplicate names.
     private static let sequencesMax = 8
-    /// More than any command takes. A list of the smallest documents needs five times their bytes.
+    /// More than any command takes.
+    ///
+    /// A list of the smallest documents needs five times their bytes.
     private static let sequenceLengthMax: Int = 200_000
 
     /// Decodes one whole message.

@@ -29,7 +29,9 @@ struct StatementAdmission {
         self.origin = origin
     }
 
-    /// Adds a statement of the request. It has no side effects.
+    /// Adds a statement of the request.
+    ///
+    /// It has no side effects.
     mutating func add(_ statement: PreparedStatement, _ values: BoundValues) throws(CQLError) {
         guard statement.plan.hasTimeoutOrPartitionLimit else { return }
         try processor.bind(statement, values, timestamp: nil, nowInSeconds: nil, time: processor.clock.now()) {

@@ -41,7 +41,9 @@ extension ValueBoundary: Comparable {
 struct ValueInterval: Sendable, Equatable {
     var lower: ValueBoundary
     var upper: ValueBoundary
-    /// If set, only these values count. Ignoring it gives a superset, which is always safe to scan.
+    /// If set, only these values count.
+    ///
+    /// Ignoring it gives a superset, which is always safe to scan.
     var list: ValueList?
 
     static let all = ValueInterval(lower: ValueInterval(point: .minKey).lower, upper: ValueInterval(point: .maxKey).upper)

@@ -3,13 +3,17 @@
 internal import BSON
 internal import DocumentQuery
 
-/// Refuses a document that indexes cannot hold. Storage cannot, since it extracts terms after the commit log has the write.
+/// Refuses a document that indexes cannot hold.
+///
+/// Storage cannot, since it extracts terms after the commit log has the write.
 ///
 /// It charges `Work`.
 enum TermCheck {
     /// The most bytes of one document's entries in all indexes.
     static let sizeMax: Int = 128 << 20
-    /// The bytes of an entry besides its key. It has the `_id` twice: in its term, and in the key of its row.
+    /// The bytes of an entry besides its key.
+    ///
+    /// It has the `_id` twice: in its term, and in the key of its row.
     private static func overhead(idSize: Int) -> Int { 2 * idSize + 16 }
 
     /// False if a document of this size is surely within the limit, in indexes of one plain field.

@@ -4,7 +4,9 @@ internal import Synchronization
 
 /// The threads and memory for requests that compute too long to stay on a shard; one for each node.
 package final class ComputePool: Sendable {
-    /// So many requests compute at once. `Environment.computing` needs as many threads.
+    /// So many requests compute at once.
+    ///
+    /// `Environment.computing` needs as many threads.
     package static let threadCount: Int = 32
 
     package let memory: MemoryBudget

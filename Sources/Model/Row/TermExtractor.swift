@@ -58,7 +58,9 @@ package struct TermList: ~Copyable {
     ///
     /// If a cell has different terms and no bit is set, all fields count as multikey.
     package var multikeyFields: UInt32 = 0
-    /// The work that extractors may still do, in units of roughly 10 ns. They subtract what they do.
+    /// The work that extractors may still do, in units of roughly 10 ns.
+    ///
+    /// They subtract what they do.
     package var credit: Int = .max
     /// Whether the last cell had too costly terms, so that the list is empty.
     package private(set) var isAbandoned: Bool = false

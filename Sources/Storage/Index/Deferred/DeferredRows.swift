@@ -7,7 +7,9 @@ struct DeferredRows {
         let index: UInt32
     }
 
-    /// With serial numbers, ascending. A row stays here until all its postings are added.
+    /// With serial numbers, ascending.
+    ///
+    /// A row stays here until all its postings are added.
     private(set) var queue: ArraySlice<(row: Row, serial: Int)> = []
     /// The rows that have not been read yet, for which another write needs no entry.
     private var unread: Set<Row> = []

@@ -37,7 +37,9 @@ package final class SeenRows: Sendable {
         }
     }
 
-    /// Forgets the rows behind the position at which a scan resumes. Call it before each page.
+    /// Forgets the rows behind the position at which a scan resumes.
+    ///
+    /// Call it before each page.
     ///
     /// - Parameter closes: whether other nodes read the page, which do not report their rows here.
     package func rewind(to scan: OrderedScan, closes: Bool = false) {
