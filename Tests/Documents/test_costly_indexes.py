@@ -161,7 +161,7 @@ def test_errors_show_no_stored_values_to_a_role_that_may_not_read(secure):
     options = {"tls": True, "tlsCAFile": str(secure.authority.file)}
     with secure.connect(username="cassandra", password=secure.password, **options) as root:
         shop = root.withheld
-        shop.create_collection("people", validator={"$expr": {"$ne": ["$ssn", "$copy"]}})
+        shop.create_collection("people", validator={"copy": {"$not": {"$type": "string"}}})
         shop.people.insert_many([{"_id": i, "ssn": SECRET, "language": SECRET, "n": i} for i in range(2)])
         shop.people.create_index([("ssn", 1), ("n", 1)], unique=True)
         shop.people.create_index([("ssn", -1)], prepareUnique=True)
@@ -187,7 +187,7 @@ def test_errors_show_no_stored_values_to_a_role_that_may_not_read(secure):
             for code, command in failures:
                 shown, withheld = error(shop, command), error(clerk.withheld, command)
                 assert (shown["code"], withheld["code"]) == (code, code)
-                assert SECRET in str(shown) or shown["violations"]
+                assert SECRET in str(shown) or shown.get("violations"), shown
                 assert SECRET not in str(withheld)
                 assert not withheld.get("violations")
         shop.command("dropUser", "clerk")

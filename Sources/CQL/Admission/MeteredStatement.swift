@@ -39,7 +39,7 @@ final class MeteredStatement: MeteredRequest {
         }
         guard running == nil, let timeLimit, elapsed >= timeLimit else { return }
         throw .invalid(
-            "the statement was not executed: preparing it took more than \(timeLimit / 1_000_000) ms (range_request_timeout);"
+            "the statement was not executed: preparing it took more than \(timeLimit / 1_000_000) ms;"
                 + " split it into smaller ones"
         )
     }
@@ -77,7 +77,8 @@ extension QueryProcessor {
             node.computePool,
             running: origin.running,
             abandoned: origin.abandoned,
-            timeLimit: admission.settings.readTimeLimit
+            // A short limit for scans must not refuse writes that need a moment.
+            timeLimit: admission.settings.readTimeLimit.map { max($0, 10_000_000_000) }
         )
     }
 
