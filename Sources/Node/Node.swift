@@ -70,7 +70,7 @@ package final class Node: Sendable {
         timestampBound = parts.timestampBound
         writeClock = WriteClock(parts.environment.clock, parts.timestampBound)
         memory = MemoryBudget(size: (parts.options.memory ?? 8 << 30) / 4)
-        computePool = ComputePool(parts.environment, memory: memory)
+        computePool = ComputePool(parts.environment, memory: memory, parallelism: parts.shards.count)
         answerSpace = AnswerSpace(sizeMax: parts.options.answerSpaceMax, budget: memory)
         audit = AuditLog(parts.environment, parts.options.security.audit)
         loginMemory = LoginMemory(hashing: parts.options.security.hashing ?? parts.environment.background)

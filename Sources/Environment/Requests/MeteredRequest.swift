@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import Glibc
 internal import Synchronization
 
 /// The threads and memory for requests that compute too long to stay on a shard; one for each node.
@@ -14,9 +15,22 @@ package final class ComputePool: Sendable {
     fileprivate let executor: any Executor
     fileprivate let timer: any Executor
     fileprivate let runningCount: Atomic<Int> = Atomic(0)
+    private let parallelism: Int
 
-    package init(_ environment: Environment, memory: MemoryBudget) {
+    /// - Parameter parallelism: how many CPUs the computations share.
+    package init(_ environment: Environment, memory: MemoryBudget, parallelism: Int = 1) {
+        self.parallelism = parallelism
         (self.memory, clock, executor, timer) = (memory, environment.clock, environment.computing, environment.background)
+    }
+
+    /// Sleeps at the end of each turn, so long that on average `parallelism` computations run at once.
+    ///
+    /// Otherwise a shard that wakes would queue behind all of them, whatever their priority.
+    func giveWay(after turnEnd: inout UInt64) {
+        let (turn, excess): (Int, Int) = (1_000_000, runningCount.load(ordering: .relaxed) - parallelism)
+        guard excess > 0, clock.monotonicNanoseconds() >= turnEnd else { return }
+        if turnEnd != 0 { usleep(UInt32(turn / 1000 * excess / parallelism)) }
+        turnEnd = clock.monotonicNanoseconds() + UInt64(turn)
     }
 
     fileprivate func pause() async {

@@ -22,7 +22,7 @@ package enum Work {
         let request: (any MeteredRequest)?
         /// Nil on a shard.
         let reservation: MemoryReservation?
-        /// When its time on a shard ends; 0 before the first check.
+        /// When its time on a shard ends, or off a shard its turn; 0 before the first check.
         var end: UInt64 = 0
         /// The units until the next check.
         var credit: Int = Work.checkInterval
@@ -107,8 +107,9 @@ package enum Work {
             let now: UInt64 = request.pool.clock.monotonicNanoseconds()
             if scope.end == 0 { scope.end = now + slice - min(UInt64(request.addShardTime(0)), slice) }
             guard units <= stepMax, now < scope.end else { return end(&scope, .tooCostly) }
-        } else if (try? request.checkDeadline()) == nil {
-            return end(&scope, .deadline)
+        } else {
+            request.pool.giveWay(after: &scope.end)
+            if (try? request.checkDeadline()) == nil { return end(&scope, .deadline) }
         }
         scope.credit = checkInterval
         return true
