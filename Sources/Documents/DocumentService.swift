@@ -91,7 +91,7 @@ package final class DocumentService: Sendable {
             if let session = started.session { cursors.refresh(session) }
             defer { started.operation.releaseMemory() }
             let result = try await admission.run(started)
-            let hasOK: Bool = result.size > Operation.freeReplySize && result.field("ok") != nil
+            let hasOK: Bool = result.field("ok") != nil
             let concernError: DocumentError? = started.writeConcern.unsatisfiable ?? started.operation.writeConcernError
             if hasOK, concernError == nil { return result }
             if result.size > Operation.freeReplySize, !hasOK, started.isRepeatableRead {

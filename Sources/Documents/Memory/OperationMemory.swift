@@ -192,9 +192,9 @@ extension Operation {
 extension DocumentBuilder {
     /// Ends the reply of a command that has reserved its memory.
     ///
-    /// A large one gets its `ok` here, which saves copying it.
+    /// It gets its `ok` here, which saves copying it.
     consuming func finishReply() -> Document {
-        if size > Operation.freeReplySize { append("ok", 1.0) }
+        append("ok", 1.0)
         return finish()
     }
 }

@@ -56,12 +56,14 @@ final class Cursor: @unchecked Sendable {  // Owner: the task that took it from 
     }
 
     /// Reads ahead, and tells about how many bytes the first `count` documents of that take in a reply.
+    @inline(__always)
     func prepare(count: Int, sizeMax: Int) async throws(DocumentError) -> Int {
         if buffer.isEmpty, count > 0, remaining > 0 { try await read(count: count, room: sizeMax) }
         // A large document must not be copied again for the few bytes behind it.
         return min(buffer.prefix(count).reduce(0) { $0 + $1.size + 8 }, max(1 << 20, (buffer.first?.size ?? 0) + 256))
     }
 
+    @inline(__always)
     private func read(count: Int, room: Int) async throws(DocumentError) {
         try operation.checkDeadline()
         operation.memory.batchRoom.store(room / 2, ordering: .relaxed)
@@ -72,6 +74,7 @@ final class Cursor: @unchecked Sendable {  // Owner: the task that took it from 
     /// Appends up to `count` documents, and up to `sizeMax` bytes but at least one, as the elements of an array.
     ///
     /// - Parameter mayShrink: whether the batch ends earlier when memory is short, since another can follow.
+    @inline(__always)
     func fill(_ reply: inout DocumentBuilder, count: Int, sizeMax: Int, mayShrink: Bool) async throws(DocumentError) {
         var (added, reserved, lastSize): (Int, Int, Int) = (0, Operation.freeReplySize, 0)
         while added < count, remaining > 0 {

@@ -110,6 +110,7 @@ final class CursorRegistry: Sendable {
     /// For looking at its constant properties; another task may be using it.
     func cursor(_ id: Int64) -> Cursor? { state.withLock { $0.entries[id]?.cursor } }
 
+    @inline(__always)
     private func reply(
         _ cursor: Cursor,
         _ batchName: String,

@@ -40,7 +40,7 @@ final class ScanContext: Sendable {
 
     /// Tests rows on their shard, before they are copied.
     ///
-    /// It lets those pass that take too long, and `matches(in:)` tests them later.
+    /// It lets those pass that take too long, and `matches(among:untested:)` tests them later.
     var predicate: (@Sendable (ByteView, ByteView) -> Bool)? {
         guard !filter.isEmpty else { return nil }
         let stored = StoredFilter(filter)
@@ -68,8 +68,8 @@ final class ScanContext: Sendable {
         return true
     }
 
-    /// The documents of a page that was read with `predicate`, or without a filter.
-    func matches(in page: IndexPage) async throws(DocumentError) -> [Document] {
+    /// The documents of a page, and the addresses of those that `predicate` has not tested.
+    func documents(in page: IndexPage) -> (documents: [Document], untested: Set<UnsafeRawPointer>) {
         var documents: [Document] = []
         documents.reserveCapacity(page.rows.count)
         let keys: Set<[UInt8]> = pageEnd.exchange(0, ordering: .relaxed) == 0 ? [] : untested.withLock { exchange(&$0, with: []) }
@@ -79,8 +79,11 @@ final class ScanContext: Sendable {
             if !keys.isEmpty, keys.contains(row.key.array) { open.insert(document.bytes.base) }
             documents.append(document)
         }
-        guard !open.isEmpty else { return documents }
-        return try await operation.context.compactMap(documents) {
+        return (documents, open)
+    }
+
+    func matches(among documents: [Document], untested open: Set<UnsafeRawPointer>) async throws(DocumentError) -> [Document] {
+        try await operation.context.compactMap(documents) {
             try !open.contains($0.bytes.base) || filter.matches($0) ? $0 : nil
         }
     }
@@ -164,7 +167,8 @@ final class IndexStream: DocumentStream {
         case .multikey(let fields): return .multikey(fields: fields)
         case .notBuilt: return .notBuilt
         case .page(let page):
-            let documents: [Document] = try await scan.matches(in: page)
+            var (documents, untested) = scan.documents(in: page)
+            if !untested.isEmpty { documents = try await scan.matches(among: documents, untested: untested) }
             try scan.note(keys: page.keysExamined, documents: page.rowsExamined, matches: documents.count)
             self.page = documents
             guard let next = page.next else { return nil }
@@ -178,7 +182,7 @@ final class IndexStream: DocumentStream {
     }
 
     func next(wanted: Int) async throws(DocumentError) -> [Document]? {
-        guard page == nil, try await start(wanted: wanted) != nil else { return page.take() }
+        guard page == nil, request != nil, try await start(wanted: wanted) != nil else { return page.take() }
         throw DocumentError(.queryPlanKilled, "the index was dropped, or is being rebuilt; run the query again")
     }
 }
