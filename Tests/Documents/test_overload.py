@@ -23,7 +23,7 @@ KEYS = ", ".join(map(str, range(300)))
 SLOW_SELECT = f"SELECT count(*) FROM k.t WHERE p IN ({KEYS}) AND c IN ({KEYS}) USING TIMEOUT 1h"
 PAIRS = [{"$match": {"$expr": {"$eq": [{"$add": ["$v", "$$v"]}, 0]}}}]
 SLOW_PIPELINE = [{"$lookup": {"from": "t", "let": {"v": "$c"}, "pipeline": PAIRS, "as": "found"}}, {"$count": "n"}]
-# This one never yields.
+# This one reads nothing.
 ENDLESS = {"$reduce": {"input": {"$range": [0, 30000]}, "initialValue": 0, "in": {"$size": {"$range": [0, 300]}}}}
 SLOW_FILTER = {"$expr": {"$map": {"input": {"$range": [0, 1000]}, "in": ENDLESS}}}
 

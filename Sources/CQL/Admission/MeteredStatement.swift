@@ -77,8 +77,7 @@ extension QueryProcessor {
             node.computePool,
             running: origin.running,
             abandoned: origin.abandoned,
-            // A short limit for scans must not refuse writes that need a moment.
-            timeLimit: admission.settings.readTimeLimit.map { max($0, 10_000_000_000) }
+            timeLimit: admission.settings.readTimeLimit.map { max($0, RunningStatement.planningTimeMin) }
         )
     }
 

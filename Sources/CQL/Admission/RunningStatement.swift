@@ -96,7 +96,13 @@ final class RunningStatement: RunningRequest {
 
     func noteFetch() { lastFetch.store(admission.clock.monotonicNanoseconds(), ordering: .relaxed) }
 
-    private var timeLimit: UInt64? { timeout ?? admission.settings.readTimeLimit }
+    /// In nanoseconds, since a short limit for scans must not refuse writes that need a moment.
+    static let planningTimeMin: UInt64 = 10_000_000_000
+
+    private var timeLimit: UInt64? {
+        if case .select = statement.plan { return timeout ?? admission.settings.readTimeLimit }
+        return timeout ?? admission.settings.readTimeLimit.map { max($0, Self.planningTimeMin) }
+    }
 
     private var table: TableSchema? {
         switch statement.plan {
