@@ -78,9 +78,17 @@ def test_a_killed_import_neither_loses_nor_duplicates(tools):
     state = tools.folder / f"{tools.database}.c.import-state"
     reject_file = tools.folder / f"{tools.database}.c.rejects.csv"
     arguments = ["--batch-rows", "20", "in.json"]
+
+    def reject_lines():
+        # A resumed import replaces the file.
+        try:
+            return reject_file.read_text().count("\n")
+        except FileNotFoundError:
+            return 0
+
     for rejected in [2, 5]:
         with subprocess.Popen(tools.load_command(*arguments), cwd=tools.folder, stdout=subprocess.DEVNULL) as process:
-            while not reject_file.exists() or reject_file.read_text().count("\n") <= rejected:
+            while reject_lines() <= rejected:
                 assert process.poll() is None
                 time.sleep(0.002)
             process.kill()
