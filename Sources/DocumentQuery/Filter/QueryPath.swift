@@ -4,7 +4,7 @@ internal import BSON
 internal import Bytes
 
 /// A dotted path in a filter, a sort order or an index key.
-struct QueryPath: Sendable, Equatable {
+package struct QueryPath: Sendable, Equatable {
     static let depthMax = 200
 
     /// The UTF-8 of the names between the dots.

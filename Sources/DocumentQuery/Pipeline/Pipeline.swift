@@ -9,7 +9,20 @@ package struct Pipeline: Sendable {
     static let stageCountMax = 1000
     private static let depthMax = 20
 
-    package private(set) var leading: (filter: Filter?, sort: SortOrder?, skip: Int, limit: Int?) = (nil, nil, 0, nil)
+    /// The first stages, as a query.
+    package struct Leading: Sendable {
+        package var filter: Filter?
+        package var sort: SortOrder?
+        package var skip: Int = 0
+        package var limit: Int?
+        /// If set, only the first document for each value of this path affects the result, or any one if there is no sort.
+        ///
+        /// The query may yield others too. Values are those of `$group`: an array is one value, a missing field is null, and
+        /// strings compare by the collation. There is no skip or limit then.
+        package var firstOfEach: QueryPath?
+    }
+
+    package private(set) var leading: Leading = Leading()
     private let source: SourceStage?
     private var stages: [any Stage]
     /// How many of `stages` are in `leading`.
@@ -130,5 +143,32 @@ package struct Pipeline: Sendable {
         let skip = take(SkipStage.self)?.count ?? 0
         let limit = take(LimitStage.self)?.count ?? sort?.limit.map { max($0 - skip, 1) }
         (leading.sort, leading.skip, leading.limit) = (sort?.order, skip, limit)
+        if let group = try leadingGroup(), case .first = group.choice { leading.firstOfEach = group.path }
+    }
+
+    private func leadingGroup() throws -> FirstOfEach? {
+        guard let group = laterStages.first as? GroupStage, leading.skip == 0, leading.limit == nil, leading.sort?.isPlain != false,
+            leading.filter?.needsIndex != true
+        else { return nil }
+        return try FirstOfEach(group, after: leading.filter)
+    }
+
+    /// Sets `leading.firstOfEach` for a `$group` of `$last`, `$top` and the like, if an index has the order that this needs.
+    ///
+    /// Without the index, that sort would cost more than it saves.
+    package mutating func sortForFirstOfEach(by indexes: @autoclosure () -> [PlannerIndex]) throws(DocumentError) {
+        guard source == nil, leading.firstOfEach == nil else { return }
+        try withDocumentError {
+            guard let group = try leadingGroup() else { return }
+            for index in indexes() {
+                guard let order = try group.order(in: index, filter: leading.filter, sort: leading.sort) else { continue }
+                if case .last = group.choice {
+                    stages[leadingCount - 1] = try SortStage(.document(order.source), context)
+                    stages[leadingCount] = try group.reversedStage()
+                }
+                (leading.sort, leading.firstOfEach) = (order, group.path)
+                return
+            }
+        }
     }
 }

@@ -2,6 +2,7 @@
 
 internal import BSON
 internal import DocumentQuery
+internal import Synchronization
 
 /// Runs a pipeline.
 ///
@@ -17,7 +18,7 @@ struct Aggregate {
     let namespace: Namespace
     /// What the leading stages read.
     let input: QueryStream
-    private let pipeline: Pipeline
+    private var pipeline: Pipeline
     private let specifications: [Value]
     private let ownInput: (any DocumentStream)?
     private let access: DatabaseAccess
@@ -35,15 +36,19 @@ struct Aggregate {
         access = DatabaseAccess(invocation: invocation, context: context)
         ownInput = try pipeline.ownInput(of: hasCollection ? namespace.collection : nil, access: access)
         let all = try Query(filter: nil, hint: arguments.value("hint"), context: context)
+        let source: Catalog.Source? = ownInput == nil ? try invocation.service.catalog.source(namespace) : nil
+        if all.hint == nil, case .collection(let collection)? = source {
+            try pipeline.sortForFirstOfEach(
+                by: collection.indexes.map {
+                    PlannerIndex(definition: $0.definition, multikeyFields: $0.multikeyFields.load(ordering: .relaxed))
+                }
+            )
+        }
         var query = Query(pipeline.leading.filter ?? all.filter, context: context)
         query.hint = all.hint
         (query.sort, query.skip, query.limit) = (pipeline.leading.sort, pipeline.leading.skip, pipeline.leading.limit)
         query.needsOrder = pipeline.needsOrder
-        input = QueryStream(
-            query,
-            on: ownInput == nil ? try invocation.service.catalog.source(namespace) : nil,
-            invocation.operation
-        )
+        input = QueryStream(query, on: source, invocation.operation)
     }
 
     /// The first of the later stages, if the shards can run it.
