@@ -16,7 +16,6 @@ package struct ErrorCode: Hashable, Sendable, ExpressibleByIntegerLiteral {
     package static let noSuchKey: ErrorCode = 4
     package static let graphContainsCycle: ErrorCode = 5
     package static let hostUnreachable: ErrorCode = 6
-    package static let unknownError: ErrorCode = 8
     package static let failedToParse: ErrorCode = 9
     package static let userNotFound: ErrorCode = 11
     package static let unauthorized: ErrorCode = 13
@@ -30,7 +29,6 @@ package struct ErrorCode: Hashable, Sendable, ExpressibleByIntegerLiteral {
     package static let namespaceNotFound: ErrorCode = 26
     package static let indexNotFound: ErrorCode = 27
     package static let pathNotViable: ErrorCode = 28
-    package static let invalidPath: ErrorCode = 30
     package static let roleNotFound: ErrorCode = 31
     package static let conflictingUpdateOperators: ErrorCode = 40
     package static let cursorNotFound: ErrorCode = 43
@@ -49,7 +47,6 @@ package struct ErrorCode: Hashable, Sendable, ExpressibleByIntegerLiteral {
     package static let indexAlreadyExists: ErrorCode = 68
     package static let invalidOptions: ErrorCode = 72
     package static let invalidNamespace: ErrorCode = 73
-    package static let noReplicationEnabled: ErrorCode = 76
     package static let unknownReplWriteConcern: ErrorCode = 79
     package static let indexOptionsConflict: ErrorCode = 85
     package static let indexKeySpecsConflict: ErrorCode = 86
@@ -57,7 +54,6 @@ package struct ErrorCode: Hashable, Sendable, ExpressibleByIntegerLiteral {
     package static let shutdownInProgress: ErrorCode = 91
     package static let operationFailed: ErrorCode = 96
     package static let unsatisfiableWriteConcern: ErrorCode = 100
-    package static let writeConflict: ErrorCode = 112
     package static let commandNotSupported: ErrorCode = 115
     package static let conflictingOperationInProgress: ErrorCode = 117
     package static let documentValidationFailure: ErrorCode = 121
@@ -69,19 +65,15 @@ package struct ErrorCode: Hashable, Sendable, ExpressibleByIntegerLiteral {
     package static let cannotIndexParallelArrays: ErrorCode = 171
     package static let queryPlanKilled: ErrorCode = 175
     package static let invalidIndexSpecificationOption: ErrorCode = 197
-    package static let invalidUUID: ErrorCode = 207
     package static let queryFeatureNotAllowed: ErrorCode = 224
     package static let transactionTooOld: ErrorCode = 225
-    package static let cursorKilled: ErrorCode = 237
     package static let notImplemented: ErrorCode = 238
     package static let conversionFailure: ErrorCode = 241
-    package static let noSuchTransaction: ErrorCode = 251
     package static let exceededTimeLimit: ErrorCode = 262
     package static let indexBuildAborted: ErrorCode = 276
     package static let noQueryExecutionPlans: ErrorCode = 291
     package static let queryExceededMemoryLimitNoDiskUseAllowed: ErrorCode = 292
     package static let apiVersionError: ErrorCode = 322
-    package static let apiStrictError: ErrorCode = 323
     package static let mechanismUnavailable: ErrorCode = 334
     package static let unsupportedOpQueryCommand: ErrorCode = 352
     package static let cannotConvertIndexToUnique: ErrorCode = 359

@@ -206,13 +206,6 @@ extension ByteWriter {
         append(view)
     }
 
-    /// Appends [short bytes] of at most 65,535 bytes.
-    package mutating func appendShortBytes(_ bytes: [UInt8]) {
-        invariant(bytes.count <= Int(UInt16.max), "[short bytes] are at most 65535 bytes")
-        appendBigEndian(UInt16(truncatingIfNeeded: bytes.count))
-        append(bytes)
-    }
-
     /// Appends a [string list] of at most 65,535 strings.
     package mutating func appendStringList(_ list: [String]) {
         let part = list.prefix(Int(UInt16.max))

@@ -50,7 +50,6 @@ package final class EventLog {
 
 /// Spans of virtual time, in nanoseconds.
 package enum SimulatedTime {
-    package static let microsecond: UInt64 = 1000
     package static let millisecond: UInt64 = 1_000_000
     package static let second: UInt64 = 1_000_000_000
     package static let minute: UInt64 = 60_000_000_000
