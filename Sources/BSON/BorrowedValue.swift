@@ -91,28 +91,45 @@ extension OrderedKey {
         return true
     }
 
-    /// The length of the key at the start of `bytes`; nil if it is incomplete, or of a container or a rare type.
+    /// The length of the key at the start of `bytes`; nil if it is incomplete.
     package static func length(of bytes: ByteView, descending: Bool) -> Int? {
         let mask: UInt8 = descending ? 0xFF : 0
-        guard !bytes.isEmpty else { return nil }
-        let length: Int
-        switch bytes[0] ^ mask {
-        case BSONType.null.rank, BSONType.undefined.rank: length = 1
-        case BSONType.bool.rank: length = 2
-        case BSONType.date.rank, BSONType.timestamp.rank: length = 9
-        case BSONType.objectID.rank: length = 13
-        case BSONType.double.rank:
-            guard bytes.count >= 10, [0, 0xFF].contains(bytes[9]) else { return nil }
-            length = 10
+        guard !bytes.isEmpty, case let end = payloadEnd(rank: bytes[0] ^ mask, in: bytes, from: 1, mask) else { return nil }
+        return end <= bytes.count ? end : nil
+    }
+
+    /// Beyond the end of `bytes` if the payload is incomplete.
+    private static func payloadEnd(rank: UInt8, in bytes: ByteView, from start: Int, _ mask: UInt8) -> Int {
+        func end(ofRank rank: UInt8, from start: Int) -> Int { payloadEnd(rank: rank, in: bytes, from: start, mask) }
+        var offset: Int = start
+        switch rank {
+        case BSONType.bool.rank: return start + 1
+        case BSONType.date.rank, BSONType.timestamp.rank: return start + 8
+        case BSONType.objectID.rank: return start + 12
+        // A number that is no double has its decimal exponent and digits too.
+        case BSONType.double.rank: return start + 8 < bytes.count && bytes[start + 8] &+ 1 <= 1 ? start + 9 : start + 27
         case BSONType.binary.rank:
-            guard bytes.count >= 5 else { return nil }
-            length = 6 + Int(bytes.loadBigEndian(1, as: UInt32.self) ^ (descending ? .max : 0))
-        case BSONType.string.rank:
-            var end: Int = 1
-            while end + 1 < bytes.count, bytes[end] != mask || bytes[end + 1] != mask { end += 1 }
-            length = end + 2
-        default: return nil
+            guard start + 4 <= bytes.count else { return start + 5 }
+            return start + 5 + Int(bytes.loadBigEndian(start, as: UInt32.self) ^ (mask == 0 ? 0 : .max))
+        case BSONType.string.rank, BSONType.code.rank:
+            while offset + 1 < bytes.count, bytes[offset] != mask || bytes[offset + 1] != mask { offset += 1 }
+            return offset + 2
+        case BSONType.regex.rank: return end(ofRank: BSONType.string.rank, from: end(ofRank: BSONType.string.rank, from: start))
+        case BSONType.dbPointer.rank: return end(ofRank: BSONType.binary.rank, from: start) + 12
+        case BSONType.codeWithScope.rank:
+            return end(ofRank: BSONType.document.rank, from: end(ofRank: BSONType.string.rank, from: start))
+        case BSONType.document.rank, BSONType.array.rank:
+            while offset < bytes.count, case let inner = bytes[offset] ^ mask, inner != 0 {
+                offset += 1
+                if rank == BSONType.document.rank {
+                    while offset < bytes.count, bytes[offset] != mask { offset += 1 }
+                    offset += 1
+                }
+                offset = end(ofRank: inner, from: offset)
+            }
+            return offset + 1
+        case BSONType.minKey.rank, BSONType.undefined.rank, BSONType.null.rank, BSONType.maxKey.rank: return start
+        default: return bytes.count + 1
         }
-        return length <= bytes.count ? length : nil
     }
 }

@@ -24,16 +24,13 @@ import Testing
 
     @Test(arguments: [false, true]) func theLengthOfAKeyIsExactOrUnknown(descending: Bool) {
         var values: RandomValues = RandomValues(generator: SplitMix64(seed: 29))
-        var known: Int = 0
         for _ in 0..<1500 {
             var key: [UInt8] = []
             OrderedKey.append(values.value(), descending: descending, to: &key)
             let followed: [UInt8] = key + OrderedKey.encode(values.value())
             let length: Int? = followed.withView { OrderedKey.length(of: $0, descending: descending) }
-            #expect(length == nil || length == key.count)
+            #expect(length == key.count)
             #expect(key.withView { OrderedKey.length(of: $0.prefix($0.count - 1), descending: descending) } == nil)
-            if length != nil { known += 1 }
         }
-        #expect(known > 500)
     }
 }

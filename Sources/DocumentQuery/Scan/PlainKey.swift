@@ -45,8 +45,6 @@ package final class PlainKey: Sendable {
     }
 
     /// Whether some bytes are a value for each field and nothing more.
-    ///
-    /// It may say no to rare types.
     package func isWhole(_ bytes: ByteView) -> Bool {
         var rest: ByteView = bytes
         for descending in isDescending {

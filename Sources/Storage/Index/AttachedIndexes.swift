@@ -149,11 +149,11 @@ final class PostingSectionCursor {
     }
 
     /// About how many postings there are in a range, as the index says of the blocks: of the first and
-    /// the last of them all are counted.
+    /// the last of them, the share of their bytes in the range counts.
     func estimatedCount(in range: KeyBounds) throws(StorageError) -> Int {
         try range.lower.withView { (lower) throws(StorageError) in try seek(atOrAfter: lower) }
         guard isValid, isBelow(key, range.upper) else { return 0 }
-        var count = 0
+        var count = -(try postingsBeforeInBlock().before)
         while true {
             repeat {
                 let listed = try IndexEntry.read(index) { _ in malformed(indexHandle) }
@@ -172,8 +172,17 @@ final class PostingSectionCursor {
             guard index.seekToFirst() else { throw malformed(indexHandle) }
         }
         guard !top.isMalformed else { throw malformed(indexes.topHandle) }
+        try range.upper.withView { (upper) throws(StorageError) in try seek(atOrAfter: upper) }
+        if isValid, isBelow(index.key, range.upper) { count -= try postingsBeforeInBlock().rest }
         isValid = false
-        return count
+        return max(count, 1)
+    }
+
+    /// About how many postings of its block are before the current one, and how many are not.
+    private func postingsBeforeInBlock() throws(StorageError) -> (before: Int, rest: Int) {
+        let count: Int = try IndexEntry.read(index) { _ in malformed(indexHandle) }.entryCount
+        let before: Int = Int(Double(count) * Double(data.entryOffset) / Double(max(data.entriesEnd, 1)))
+        return (before, count - before)
     }
 
     private func isBelow(_ key: ByteView, _ bound: [UInt8]) -> Bool {

@@ -25,11 +25,15 @@ package final class MemtablePostings {
     var backlog: (shard: PostingBacklog, table: UUID)?
     /// The rows whose postings are still missing.
     var deferred: DeferredRows = DeferredRows()
+    /// Kept only for indexes with extracted terms.
+    private(set) var unsettled: UnsettledRows = UnsettledRows()
+    private let hasExtractedTerms: Bool
 
     /// No postings yet; nil for a table without indexes. Arenas grow up to `arenaCapacity` bytes.
     package init?(_ table: TableSchema, arenaCapacity: Int, extractors: TermExtractorFactory? = nil) {
         guard !table.indexes.isEmpty else { return nil }
         indexes = table.indexes
+        hasExtractedTerms = indexes.contains { $0.definition != nil }
         builder = PostingBuilder(table, extractors: extractors)
         covered = Set(builder.covered)
         self.arenaCapacity = arenaCapacity
@@ -47,7 +51,12 @@ package final class MemtablePostings {
     func multikeyFields(of index: UInt32) -> UInt32 { builder.multikeyFields(of: index) }
 
     /// The bytes that the postings take.
-    var byteCount: Int { arenas.reduce(0) { $0 + $1.used } }
+    var byteCount: Int { arenas.reduce(unsettled.byteCount) { $0 + $1.used } }
+
+    /// Call it after `add`, before the memtable merges the entry.
+    func note(key: ByteView, value: ByteView, isRewrite: Bool) {
+        if hasExtractedTerms { unsettled.note(key: key, value: value, isRewrite: isRewrite) }
+    }
 
     /// Adds the postings of an entry of a mutation.
     func add(key: ByteView, value: ByteView) throws(MalformedBytes) {

@@ -28,6 +28,8 @@ final class PostingCursor {
         case nowhere
     }
     private var place: Place
+    /// Tells it from the other cursors of a merge.
+    var number: Int = 0
 
     init(_ source: PostingSource) {
         switch source {

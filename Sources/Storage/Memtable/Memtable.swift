@@ -151,6 +151,7 @@ package final class Memtable: @unchecked Sendable {  // Owner: the shard; read-o
         // What is deleted stays so by another deletion.
         if !deletedRuns.isEmpty, !SSTableCursor.isDeletedRow(value, at: nil) { deletedRuns.end(before: key, in: rows) }
         let slot = rows.slot(key)
+        postings?.note(key: key, value: value, isRewrite: slot.isTaken)
         guard slot.isTaken else {
             if value[0] & EntryHeader.partitionDeletion != 0 { partitionDeletionCount += 1 }
             rows.insert(key, value, at: slot)

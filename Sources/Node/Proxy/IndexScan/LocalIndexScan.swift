@@ -26,9 +26,15 @@ struct LocalIndexScan: Sendable {
     func start(on node: Node, completion: @escaping @Sendable (Outcome) -> Void) {
         let batch = ShardedBatch<Outcome>(count: node.shards.count) { completion(merge($0)) }
         scan.seen?.rewind(to: scan)
-        let part = scan.share(1 / Double(node.shards.count), deviations: 1.5)
+        var part = scan.share(1 / Double(node.shards.count), deviations: 1.5)
         for shard in node.shards {
-            let page: @Sendable () -> Void = { read(part, on: shard) { outcome in batch.finish([shard.index]) { _ in outcome } } }
+            if !scan.afterInShards.isEmpty { part.after = scan.afterInShards[shard.index] }
+            let page: @Sendable () -> Void = { [part] in
+                guard scan.afterInShards.isEmpty || part.after != nil else {
+                    return batch.finish([shard.index]) { _ in .success(.page(IndexPage())) }
+                }
+                read(part, on: shard) { outcome in batch.finish([shard.index]) { _ in outcome } }
+            }
             // Most reads end with their first page, which therefore does not wait behind long scans.
             if scan.after == nil { shard.executor.execute(page) } else { shard.executor.yield(to: page) }
         }
@@ -95,6 +101,7 @@ struct LocalIndexScan: Sendable {
         }
         var page = IndexPage(merging: pages, of: scan)
         guard multikey == 0 else { return .success(.multikey(fields: multikey | page.multikeyFields)) }
+        if scan.output == .count { page.nextInShards = pages.map(\.next) }
         page.truncate(to: scan)
         return .success(.page(page))
     }

@@ -118,6 +118,7 @@ struct ReplicaPageMerge: Sendable {
     private func finished(_ merged: IndexPage) -> OrderedScanResult {
         var page = merged
         if let seen = scan.seen { page.rows.removeAll { seen.contains($0.key) } }
+        if let test = scan.termTest { page.rows.removeAll { !test.admits($0.position) } }
         if let predicate = scan.predicate { page.rows.removeAll { !predicate($0.key, $0.fragment) } }
         page.truncate(to: scan)
         return .page(page)

@@ -27,6 +27,9 @@ extension StorageProxy {
                 return local.start(on: node, completion: completion)
             }
             if let refusal = refusal(ofScanning: table, on: shard) { return completion(.failure(refusal)) }
+            // Replicas are compared by their rows.
+            var scan: OrderedScan = scan
+            scan.output = .rows
             ReplicaIndexScan(scan, of: table, at: level, self, coordinator, owner: shard, completion: completion).start()
         }
     }

@@ -56,6 +56,12 @@ package struct IndexPage: Sendable {
     package var next: [UInt8]?
     /// The postings that were looked at, stale ones included.
     package var keysExamined = 0
+    /// Those of them whose rows were not read.
+    package var keysUnread: Int = 0
+    /// The rows that a scan has counted instead of giving them.
+    package var tally: Int = 0
+    /// Where each shard resumes a count, since none waits for another; nil for one that is done.
+    package var nextInShards: [[UInt8]?] = []
     /// The live rows that were found by them, before the predicate.
     package var rowsExamined = 0
     /// The multikey fields (`TermList.multikeyFields`) of the data that was scanned.
@@ -70,6 +76,8 @@ package struct IndexPage: Sendable {
         rows.reserveCapacity(pages.reduce(0) { $0 + $1.rows.count })
         for page in pages {
             keysExamined += page.keysExamined
+            keysUnread += page.keysUnread
+            tally += page.tally
             rowsExamined += page.rowsExamined
             multikeyFields |= page.multikeyFields
             rows += page.rows

@@ -8,6 +8,9 @@ package import Model
 /// Each posting's row is read and its terms are extracted again. The row is given out only if the posting has its first term
 /// in the scan, which drops stale postings and multikey duplicates. `FirstTerms` and `SeenRows` spare costly rows a repetition of
 /// that. Runs of stale postings are noted in `DeadTerms`, and skipped from then on.
+///
+/// A row is not read if its term fails the scan's test, if its group has been given, or if only its position is wanted and
+/// `PostingCurrency` vouches for the posting.
 package final class OrderedIndexCursor: @unchecked Sendable {  // Owner: the shard's executor.
     /// A page ends after this many bytes of rows read, so that other requests get their turn.
     private static let examinedBytesMax = 8 << 20
@@ -19,6 +22,10 @@ package final class OrderedIndexCursor: @unchecked Sendable {  // Owner: the sha
     private static let rowWorkMax: Int = 1 << 17
     /// A page ends after this much.
     private static let pageWorkMax: Int = 1 << 18
+    /// A multikey row that takes more is not extracted once for each of its groups.
+    private static let groupedRowWorkMax: Int = 4096
+    /// After so many terms that fail the test, a seek is cheaper than going on.
+    private static let failuresBeforeSeek: Int = 16
 
     private let scan: OrderedScan
     private let tokens: [TokenRange]
@@ -31,6 +38,10 @@ package final class OrderedIndexCursor: @unchecked Sendable {  // Owner: the sha
     private var deadRun = DeadRun()
     private var hasMetLivePosting = false
     private var work: Int = 0
+    private var failureCount: Int = 0
+    /// The prefix of the last group of which a row was given.
+    private var givenGroup: [UInt8] = []
+    private var isGroupingRefused: Bool = false
     /// Whether the turn has ended at a row that is too costly for the shard.
     private var isStopped: Bool = false
     /// If `read` sets it, its result means nothing: pass the row to `ShardStore.extract`, and then call `read` again.
@@ -72,12 +83,18 @@ package final class OrderedIndexCursor: @unchecked Sendable {  // Owner: the sha
         let sources = try table.postingSources(of: scan.index, in: scan.ranges, terms)
         var postings = try PostingMerge(sources, index: scan.index, ranges: ranges, isReversed: scan.isReversed)
         let dead = table.deadTerms.ranges(of: scan.index, at: now)
+        // Only its terms tell at which of several postings in the scan a row belongs.
+        let hasOnePosting: Bool =
+            scan.output != .rows && (fields == 0 || (scan.ranges.count == 1 && terms.isOneKey(scan.ranges[0])))
+        let currency: PostingCurrency? = hasOnePosting ? PostingCurrency(sources, of: table) : nil
+        let batchSize: Int = currency == nil && scan.grouping == nil ? PostingBatch.countMax : 1
         // A write may come before the next turn.
         defer { endDeadRun(table) }
         var batch = PostingBatch()
         var hasMore = try postings.next()
         while hasMore, !isFull {
             if postings.term.count >= PostingMerge.termLengthMax {
+                if scan.grouping != nil, source.isMultikey { return .multikey(fields: fields) }
                 endDeadRun(table)
                 guard let goesOn = try takeOverlong(&postings, source) else { break }
                 hasMore = goesOn
@@ -88,15 +105,22 @@ package final class OrderedIndexCursor: @unchecked Sendable {  // Owner: the sha
                 postings.skip(dead[place])
                 hasMore = try postings.next()
             } else {
+                let isAdmitted: Bool = admits(postings.term)
+                if try takeUnread(&postings, isAdmitted: isAdmitted, currency, source) {
+                    hasMore = try postings.next()
+                    continue
+                }
                 batch.removeAll()
                 repeat {
                     batch.append(term: postings.term, key: postings.place, rangeNumber: postings.rangeNumber)
                     hasMore = try postings.next()
-                } while hasMore && batch.count < min(rowsLeft, PostingBatch.countMax)
+                } while hasMore && isAdmitted && batch.count < min(rowsLeft, batchSize)
                     && postings.term.count < PostingMerge.termLengthMax && dead.place(of: postings.term) == nil
-                if try !take(&batch, source) { hasMore = true }
+                    && admits(postings.term)
+                if try !take(&batch, isAdmitted: isAdmitted, source) { hasMore = true }
             }
         }
+        if isGroupingRefused { return .multikey(fields: fields) }
         page.next = hasMore ? position.array : end
         return .page(page)
     }
@@ -111,8 +135,10 @@ package final class OrderedIndexCursor: @unchecked Sendable {  // Owner: the sha
 
     private var isFull: Bool {
         guard position.count > 0, !isStopped else { return isStopped }
+        // A posting alone costs about an eighth of one with its row.
+        let discount: Int = page.keysUnread == 0 || scan.termTest?.isCostly == true ? 0 : page.keysUnread * 7 / 8
         return page.rows.count >= max(scan.rowsMax, 1) || buffer.byteCount >= max(scan.bytesMax, 1)
-            || page.keysExamined >= scan.keysMax || examinedBytes >= Self.examinedBytesMax || work >= Self.pageWorkMax
+            || page.keysExamined - discount >= scan.keysMax || examinedBytes >= Self.examinedBytesMax || work >= Self.pageWorkMax
     }
 
     private func withPosition<Result>(_ body: (ByteView?) -> Result) -> Result {
@@ -123,14 +149,51 @@ package final class OrderedIndexCursor: @unchecked Sendable {  // Owner: the sha
 
     private var rowsLeft: Int { max(scan.rowsMax - page.rows.count, 1) }
 
+    private func admits(_ term: ByteView) -> Bool { scan.termTest?.admits(term) ?? true }
+
+    /// Takes the current posting without reading its row; false if that has to be read.
+    @inline(__always)
+    private func takeUnread(
+        _ postings: inout PostingMerge,
+        isAdmitted: Bool,
+        _ currency: PostingCurrency?,
+        _ source: Source
+    ) throws(StorageError) -> Bool {
+        let term: ByteView = postings.term
+        failureCount = isAdmitted ? 0 : failureCount + 1
+        if !isAdmitted {
+            // Stale postings that fail the test would otherwise break every dead run.
+            guard hasMetLivePosting, deadRun.isEmpty else { return false }
+            if failureCount % Self.failuresBeforeSeek == 0, let bound = scan.termTest?.nextBound(term) {
+                postings.skip(KeyBounds(lower: bound, upper: bound))
+            }
+        } else if !givenGroup.isEmpty, givenGroup.withView({ term.hasPrefix($0) }) {
+            postings.skip(KeyBounds(lower: givenGroup, upper: givenGroup + [0xFF]))
+        } else if let currency, isAsked(postings.place), try currency.isCurrent(postings.place, in: postings.sourceNumber) {
+            hasMetLivePosting = true
+            give(term, key: postings.place, fragment: .empty, expecting: rowsLeft)
+        } else {
+            return false
+        }
+        endDeadRun(source.table)
+        page.keysUnread += 1
+        move(to: term, source)
+        return true
+    }
+
     /// Takes the postings of a batch; false if the page is full before its end.
-    private func take(_ batch: inout PostingBatch, _ source: Source) throws(StorageError) -> Bool {
+    private func take(_ batch: inout PostingBatch, isAdmitted: Bool, _ source: Source) throws(StorageError) -> Bool {
         if batch.count > 1, let rows = source.table.active?.rows { batch.prefetchRows(in: rows) }
         for number in 0..<batch.count {
             guard !isFull else { return false }
             let isStale: Bool
             do throws(StorageError) {
-                isStale = try take(batch.term(number), key: batch.key(number), source, expecting: batch.count - number)
+                isStale = try take(
+                    batch.term(number),
+                    key: batch.key(number),
+                    source,
+                    expecting: isAdmitted ? batch.count - number : nil
+                )
             } catch .wouldBlock {
                 // The other rows ask for their blocks too, so that the disk reads them all at once.
                 for later in number + 1..<batch.count where isAsked(batch.key(later)) { _ = try? row(batch.key(later), source) }
@@ -149,9 +212,9 @@ package final class OrderedIndexCursor: @unchecked Sendable {  // Owner: the sha
 
     /// Adds a row to the page if `term` is its first one, and moves the position there.
     ///
-    /// - Parameter expecting: how many rows are likely to come, this one included.
+    /// - Parameter expecting: how many rows are likely to come, this one included; nil if the term fails the scan's test.
     /// - Returns: whether the posting is known to be stale.
-    private func take(_ term: ByteView, key: ByteView, _ source: Source, expecting: Int = 1) throws(StorageError) -> Bool {
+    private func take(_ term: ByteView, key: ByteView, _ source: Source, expecting: Int?) throws(StorageError) -> Bool {
         let isAsked = isAsked(key)
         // At the head of the scan, rows that other replicas answer for are read too, so that they don't break a dead run.
         let isStale =
@@ -164,6 +227,7 @@ package final class OrderedIndexCursor: @unchecked Sendable {  // Owner: the sha
     ///
     /// - Parameter expecting: nil if the row is not asked for.
     private func judge(_ term: ByteView, key: ByteView, _ source: Source, expecting: Int?) throws(StorageError) -> Bool {
+        if source.isMultikey, scan.grouping != nil { return try judgeInGroup(term, key: key, source, expecting: expecting) }
         if scan.seen?.contains(key) == true { return false }
         let mayBeSeen: Bool = scan.seen?.isOpen == true
         let cached: UInt64? = source.isMultikey && !mayBeSeen ? source.table.firstTerms.term(of: key, in: scan) : nil
@@ -200,6 +264,17 @@ package final class OrderedIndexCursor: @unchecked Sendable {  // Owner: the sha
         return false
     }
 
+    /// `judge` for a multikey row that counts at each of its terms, since the scan may have jumped over its first.
+    private func judgeInGroup(_ term: ByteView, key: ByteView, _ source: Source, expecting: Int?) throws(StorageError) -> Bool {
+        guard let fragment = try row(key, source) else { return true }
+        examinedBytes += fragment.count
+        let hasTerms: Bool = try firstTerm(key, fragment, source, credit: Self.groupedRowWorkMax) != nil
+        if source.terms.isAbandoned { (isGroupingRefused, isStopped) = (true, true) }
+        guard hasTerms, source.terms.lastRowHas(term) else { return !isStopped }
+        if let expecting { add(term, key: key, fragment: fragment, expecting: expecting) }
+        return false
+    }
+
     /// The first term of a row that is too costly for the shard; nil, with the turn stopped, if it has yet to be extracted.
     ///
     /// - Returns: also the version of the row that has the term, if the row has been written since.
@@ -224,6 +299,12 @@ package final class OrderedIndexCursor: @unchecked Sendable {  // Owner: the sha
     private func add(_ term: ByteView, key: ByteView, fragment: ByteView, expecting: Int) {
         page.rowsExamined += 1
         guard scan.predicate?(key, fragment) ?? true else { return }
+        if let length = scan.grouping?(term, fragment) { givenGroup.refill(term.prefix(length)) }
+        give(term, key: key, fragment: scan.output == .rows ? fragment : .empty, expecting: expecting)
+    }
+
+    private func give(_ term: ByteView, key: ByteView, fragment: ByteView, expecting: Int) {
+        guard scan.output != .count else { return page.tally += 1 }
         if page.rows.isEmpty {
             page.rows.reserveCapacity(expecting)
             buffer.reserve(min((term.count + key.count + fragment.count + 32) * expecting, 32 << 10))
@@ -309,7 +390,9 @@ package final class OrderedIndexCursor: @unchecked Sendable {  // Owner: the sha
         for row in rows {
             if isFull { return nil }
             try row.term.withView { (term) throws(StorageError) in
-                try row.key.withView { (key) throws(StorageError) in _ = try take(term, key: key, source) }
+                try row.key.withView { (key) throws(StorageError) in
+                    _ = try take(term, key: key, source, expecting: admits(term) ? 1 : nil)
+                }
             }
         }
         return limit == nil && !isStopped ? hasMore : nil

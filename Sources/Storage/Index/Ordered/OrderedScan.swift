@@ -12,6 +12,18 @@ package struct OrderedScan: Sendable {
     /// Gets its whole key and its fragment, both borrowed; called on any shard.
     package typealias Predicate = @Sendable (_ key: ByteView, _ fragment: ByteView) -> Bool
 
+    /// Gives the length of the prefix that the terms of a row's group share; nil if the row cannot stand for its group.
+    package typealias Grouping = @Sendable (_ term: ByteView, _ fragment: ByteView) -> Int?
+
+    /// What the caller needs of the rows. Replicas always send them whole.
+    package enum Output: Sendable {
+        case rows
+        /// Rows may come without their fragment. There must be no predicate.
+        case positions
+        /// Rows may be left out, and added to `IndexPage.tally`. There must be no predicate.
+        case count
+    }
+
     /// A page stays within a window of this many ranges.
     package static let windowSize: Int = 1024
 
@@ -38,6 +50,14 @@ package struct OrderedScan: Sendable {
     /// were written during the scan can be missed then.
     package var singleKeyFields: UInt32 = 0
     package var predicate: Predicate?
+    package var termTest: TermTest?
+    package var output: Output = .rows
+    /// Resumes a count: `IndexPage.nextInShards`.
+    package var afterInShards: [[UInt8]?] = []
+    /// Set it if one row of each group of terms is enough: the scan may then jump to the next group.
+    ///
+    /// A multikey row may come once for each group. If one has too many terms for that, the page is refused as multikey.
+    package var grouping: Grouping?
     /// Set it if the predicate alone decides and the order does not matter: rows may then come at stale postings.
     package var seen: SeenRows?
     /// A hash of the index, the ranges and the direction.
@@ -95,7 +115,7 @@ package struct OrderedScan: Sendable {
     }
 
     /// What is left of a window behind a position, in scan direction.
-    func rest(of ranges: [KeyBounds], after position: ByteView?) -> [KeyBounds] {
+    package func rest(of ranges: [KeyBounds], after position: ByteView?) -> [KeyBounds] {
         guard let position else { return isReversed ? ranges.reversed() : ranges }
         if isReversed {
             let count = ranges.prefixCount { range in range.lower.withView { $0.compare(position) < 0 } }

@@ -32,8 +32,9 @@ struct PostingMerge: ~Copyable {
         self.isReversed = isReversed
         guard let first = ranges.first else { return }
         cursors.reserveCapacity(sources.count)
-        for source in sources {
-            let cursor = PostingCursor(source)
+        for number in sources.indices {
+            let cursor = PostingCursor(sources[number])
+            cursor.number = number
             try seek(cursor, to: first)
             insert(cursor)
         }
@@ -43,6 +44,8 @@ struct PostingMerge: ~Copyable {
     var term: ByteView { current.view[Self.indexLength..<placeOffset - 1] }
     /// The key of its row.
     var place: ByteView { current.view.dropFirst(placeOffset) }
+    /// Which of the sources has it.
+    var sourceNumber: Int { cursors[cursors.count - 1].number }
 
     /// Moves to the next posting; false at the end.
     mutating func next() throws(StorageError) -> Bool {

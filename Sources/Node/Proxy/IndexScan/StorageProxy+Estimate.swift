@@ -1,0 +1,27 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Environment
+package import Model
+package import Storage
+
+extension StorageProxy {
+    /// Estimates what a scan of a few bounded ranges of an index would read on this node; nil if it cannot tell.
+    ///
+    /// Rows are spread by hash, so the caller's shard is a fair sample, and asking it costs no message.
+    package func estimate(_ ranges: [KeyBounds], of index: UInt32, in table: TableSchema) async -> IndexEstimate? {
+        let owner: Shard = node.shards.first { $0.executor.isCurrent } ?? node.shards[0]
+        var sample: IndexEstimate? = await withUnsafeContinuation { continuation in
+            owner.run { shard in
+                shard.store.read { () throws(StorageError) -> IndexEstimate? in
+                    try shard.store.table(storageID: table.storageID)?.estimate(ranges, of: index)
+                } done: {
+                    // The scan reports a failure, if it meets it too.
+                    continuation.resume(returning: try? $0.get())
+                }
+            }
+        }
+        sample?.postingCount *= Double(node.shards.count)
+        sample?.rowCount *= Double(node.shards.count)
+        return sample
+    }
+}

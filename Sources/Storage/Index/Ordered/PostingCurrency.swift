@@ -1,0 +1,90 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Bytes
+internal import Model
+
+/// Tells which postings are current without reading their rows.
+///
+/// A posting is current if its source has one live version of the row, and no source that may be as new has another. Use it
+/// within one turn of the shard.
+final class PostingCurrency {
+    private struct Origin {
+        var memtable: MemtablePostings?
+        var sstable: LiveSSTable?
+        /// The other sources, whose writes may be as new.
+        var rivalMemtables: [Memtable] = []
+        var rivalFiles: [LiveSSTable] = []
+    }
+
+    /// By the number of the source; nil if its rows may have expired or been deleted with their partition.
+    private let origins: [Origin?]
+    private let blocks: ShardBlocks
+
+    init(_ sources: [PostingSource], of table: TableStore) {
+        let memtables: [Memtable] = table.memtables.filter { !$0.isEmpty }
+        let hasRangeDeletions: Bool = memtables.contains { $0.partitionDeletionCount > 0 || $0.markers.count > 0 }
+        blocks = table.blocks
+        origins = sources.map { source in
+            guard !hasRangeDeletions else { return nil }
+            var origin: Origin = Origin()
+            let oldest: Int64
+            switch source {
+            case .memtable(let postings, _):
+                origin.memtable = postings
+                oldest = memtables.first { $0.postings === postings }?.minTimestamps.write ?? .min
+            case .sstable(let reader, _):
+                let facts: SSTableStatistics = reader.statistics
+                guard facts.expiringCellCount + facts.partitionDeletionCount + facts.rangeMarkerCount == 0 else { return nil }
+                origin.sstable = table.sstables.first { $0.reader === reader }
+                oldest = facts.minTimestamp
+            }
+            origin.rivalMemtables = memtables.filter { $0.postings !== origin.memtable }
+            origin.rivalFiles = table.byTimestamp.prefix { $0.reader.statistics.maxTimestamp >= oldest }
+                .filter { $0.reader !== origin.sstable?.reader }
+            return origin
+        }
+    }
+
+    /// False means that only the row can tell.
+    func isCurrent(_ key: ByteView, in source: Int) throws(StorageError) -> Bool {
+        guard let origin = origins[source] else { return false }
+        let token: Token = Key.token(of: key)
+        guard origin.memtable?.unsettled.mayContain(token) != true, origin.sstable?.mayHold(token) != false else { return false }
+        for memtable in origin.rivalMemtables where memtable.rows.find(key).isValid { return false }
+        guard !origin.rivalFiles.isEmpty else { return true }
+        let hash: UInt64 = PartitionFilter.hash(partition: Key.partition(of: key))
+        for file in origin.rivalFiles where file.mayHold(token) {
+            if try file.reader.mayContain(hash, through: blocks) { return false }
+        }
+        return true
+    }
+}
+
+/// The rows of a memtable whose postings may be stale: they were written again, are deleted, or expire.
+///
+/// It is a Bloom filter of their tokens with one probe.
+struct UnsettledRows {
+    private static let wordCount: Int = 4096
+
+    /// Empty until the first insertion.
+    private var words: [UInt64] = []
+
+    var byteCount: Int { 8 * words.count }
+
+    func mayContain(_ token: Token) -> Bool {
+        !words.isEmpty && words[Int(token.biased >> 6) % Self.wordCount] >> (token.biased & 63) & 1 == 1
+    }
+
+    /// Call it for each write, before the memtable merges it.
+    mutating func note(key: ByteView, value: ByteView, isRewrite: Bool) {
+        guard isRewrite || !Self.isLasting(value), key.count >= 8, case let token = Key.token(of: key) else { return }
+        if words.isEmpty { words = Array(repeating: 0, count: Self.wordCount) }
+        words[Int(token.biased >> 6) % Self.wordCount] |= 1 << (token.biased & 63)
+    }
+
+    private static func isLasting(_ value: ByteView) -> Bool {
+        guard var row = try? RowFragment(value), row.deletion == nil else { return false }
+        while let cell = try? row.nextCell() { if cell.flags.contains(.expiring) { return false } }
+        return true
+    }
+}

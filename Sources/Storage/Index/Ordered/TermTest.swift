@@ -1,0 +1,23 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import Bytes
+
+/// Conditions that an `OrderedScan` tests on terms, before it reads their rows.
+///
+/// All terms of a row must get the same answer. The closures are called on any thread, with borrowed bytes.
+package final class TermTest: Sendable {
+    /// False if the term's row does not belong in the scan.
+    package let admits: @Sendable (_ term: ByteView) -> Bool
+    /// For a term that is not admitted: a bound in scan direction, up to which no other is; nil if none is known.
+    let nextBound: @Sendable (_ term: ByteView) -> [UInt8]?
+    /// Whether a test may take as long as reading a row.
+    let isCostly: Bool
+
+    package init(
+        isCostly: Bool,
+        admits: @escaping @Sendable (ByteView) -> Bool,
+        nextBound: @escaping @Sendable (ByteView) -> [UInt8]?
+    ) {
+        (self.isCostly, self.admits, self.nextBound) = (isCostly, admits, nextBound)
+    }
+}
