@@ -46,6 +46,7 @@ package final class DocumentService: Sendable {
     let slowQueries: SlowQueryLog
     let admission: CommandAdmission
     let temporaries: TemporaryCollections
+    let reservations: Reservations = Reservations()
     package let indexMaintenance = IndexMaintenance()
     private let nextID: Atomic<UInt64>
 

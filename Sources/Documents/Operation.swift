@@ -42,6 +42,8 @@ final class Operation: MeteredRequest {
     private let planReservation: Mutex<MemoryReservation?> = Mutex(nil)
     /// The operation of the command that runs this one, as `explain` and `$merge` do; its limits apply too.
     let outer: Operation?
+    /// Whether it is one of several reads ahead, which fail rather than take a turn for a large document.
+    let isSpeculative: Bool
     let memory: OperationMemory
     private let written: Atomic<Bool> = Atomic(false)
     private let unconfirmed = Mutex<DocumentError?>(nil)
@@ -59,9 +61,11 @@ final class Operation: MeteredRequest {
         bypassesValidation: Bool = false,
         connection: ConnectionState? = nil,
         permissions: PermissionCheck? = nil,
-        outer: Operation? = nil
+        outer: Operation? = nil,
+        isSpeculative: Bool = false
     ) {
         self.outer = outer
+        self.isSpeculative = isSpeculative
         memory = OperationMemory(isWrite: isWrite)
         self.connection = connection
         self.permissions = permissions
@@ -74,6 +78,17 @@ final class Operation: MeteredRequest {
         self.bypassesValidation = bypassesValidation
         self.isWrite = isWrite
         deadline = Atomic(timeLimit.map { service.clock.monotonicNanoseconds() + $0 } ?? .max)
+    }
+
+    convenience init(readingAheadOf write: Operation) {
+        self.init(
+            write.service,
+            isDurable: write.isDurable,
+            isWrite: true,
+            connection: write.connection,
+            outer: write,
+            isSpeculative: true
+        )
     }
 
     deinit { releaseMemory() }

@@ -44,6 +44,9 @@ struct DocumentRow: Sendable {
         self = try fragment.withView { (view) throws(DocumentError) in try DocumentRow(view, knownVersion: knownVersion) }
     }
 
+    /// A row of which only the document is known, as a query gives it.
+    init(unversioned document: Document?) { self.document = document }
+
     /// The document's bytes within a merged row fragment; nil if there is none.
     static func bytes(in fragment: ByteView) -> ByteView? {
         guard var row = try? RowFragment(fragment), let cell = try? row.nextCell(),

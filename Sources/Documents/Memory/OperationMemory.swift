@@ -63,7 +63,7 @@ extension Operation: LargeRowGate {
         memory.returnsDocuments.load(ordering: .relaxed) && service.node.answerSpace.isFull() && !hasTurn
     }
 
-    func admits(rowsOf size: Int) -> Bool { takeTurn(for: size, waits: false) }
+    func admits(rowsOf size: Int) -> Bool { !isSpeculative && takeTurn(for: size, waits: false) }
 
     private func takeTurn(for size: Int, waits: Bool) -> Bool {
         guard !waitsForReaders, service.documentMemory.takeTurn(for: size, share, waits: waits) else { return false }
@@ -73,6 +73,7 @@ extension Operation: LargeRowGate {
 
     /// Returns once the operation may hold documents of `size` bytes, which lasts until `releaseMemory`.
     func waitForTurn(size: Int) async throws(DocumentError) {
+        guard !isSpeculative else { throw DocumentError(.exceededMemoryLimit, "a read ahead met a document of \(size) bytes") }
         let turns: DocumentMemory = service.documentMemory
         var (endedCount, withoutProgress, withoutReaders): (Int, UInt64, UInt64) = (turns.progress.endedCount, 0, 0)
         defer { turns.stepAside(share) }

@@ -12,6 +12,11 @@ struct WriteResult: Sendable {
     var upsertedID: Value?
     /// The document that `findAndModify` returns.
     var image: Document?
+
+    mutating func add(_ other: WriteResult) {
+        count += other.count
+        modified += other.modified
+    }
 }
 
 /// A write of one document that is decided from its current state, atomically.

@@ -19,7 +19,7 @@ final class DocumentWriter {
         /// Another attempt of the same statement has taken over.
         case stopped
 
-        fileprivate var error: DocumentError? {
+        var error: DocumentError? {
             switch self {
             case .failed(let error), .repeated(.failure(let error)): error
             default: nil
@@ -35,7 +35,7 @@ final class DocumentWriter {
     /// The bytes of old and new documents at which a batch ends.
     private static let batchSizeMax = 32 << 20
     /// What the receipts of `skip` say, with MongoDB's code CallbackCanceled.
-    private static let skipped: DocumentError = DocumentError(90, "an earlier statement of the ordered batch failed")
+    static let skipped: DocumentError = DocumentError(90, "an earlier statement of the ordered batch failed")
 
     init(_ collection: Collection, _ operation: Operation) {
         self.collection = collection
@@ -59,7 +59,9 @@ final class DocumentWriter {
             try operation.checkDeadline()
             let batch = try await applyBatch(changes[outcomes.count...].prefix(size), isOrdered: isOrdered)
             if isOrdered, let failed = batch.firstIndex(where: { $0.error != nil }) {
-                if batch[failed].error?.endsCommand == false { try await skip(changes[(outcomes.count + batch.count)...]) }
+                if batch[failed].error?.endsCommand == false, !changes[outcomes.count + failed].isTentative {
+                    try await skip(changes[(outcomes.count + batch.count)...])
+                }
                 return outcomes + batch[...failed] + batch[(failed + 1)...].prefix { $0.error?.code != Self.skipped.code }
             }
             if batch.count == changes.count { return batch }

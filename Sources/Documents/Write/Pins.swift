@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import BSON
+internal import Environment
 internal import Model
 internal import Node
 
@@ -9,7 +10,7 @@ internal import Node
 /// The statement records the document that it chose under its session before it writes. An attempt that finds such a pin
 /// looks for the receipt in that document's partition. If there is none, it leaves one that stops the earlier attempt, and
 /// only then pins its own choice. A statement that matches nothing, or fails, pins `noDocument` and leaves its receipt there.
-struct Pins {
+final class Pins {
     enum Outcome: Sendable {
         /// Go on with this attempt.
         case pinned(Attempt)
@@ -29,6 +30,8 @@ struct Pins {
     private let isDeletion: Bool
     /// The version of the pin whose attempt is known not to be applied, ever.
     private var settled: Int64?
+    /// That of its own latest pin.
+    private var generation: Int = 0
 
     init(_ attempt: Attempt, _ operation: Operation, isDeletion: Bool = false) {
         self.attempt = attempt
@@ -39,12 +42,48 @@ struct Pins {
     /// A partition key of the session that no document has, and that is not that of its pins.
     var noDocument: [UInt8] { [0xFF] + attempt.id.session.bytes + [0] }
 
-    /// Pins the document `id`.
+    /// Pins a document for each of some statements of one command, in one write.
     ///
-    /// Call it again only when the attempt that it returned has certainly not been applied.
-    mutating func pin(_ id: [UInt8], in collection: Collection) async throws(DocumentError) -> Outcome {
+    /// Call it again for a statement only when the attempt that it returned has certainly not been applied.
+    static func pin(
+        _ choices: [(pins: Pins, id: [UInt8])],
+        in collection: Collection,
+        _ operation: Operation
+    ) async throws(DocumentError) -> [Outcome] {
+        let found: [Found] = try await operation.perform(choices.map { $0.pins.pinning($0.id, in: collection) })
+        let stops: [RowUpdate<StatementRunner.Outcome?>] = zip(choices, found).compactMap { choice, found in
+            guard case .earlier(let id, let generation, _) = found else { return nil }
+            return choice.pins.stopping(generation, at: id, in: collection)
+        }
+        var results: ArraySlice<StatementRunner.Outcome?> = stops.isEmpty ? [] : try await operation.perform(stops)[...]
+        return zip(choices, found).map { choice, found in
+            switch found {
+            case .own(let generation, let version):
+                (choice.pins.settled, choice.pins.generation) = (version, generation)
+                var pinned = choice.pins.attempt
+                pinned.generation = generation
+                return .pinned(pinned)
+            case .earlier(_, _, let version):
+                if let result = results.removeFirst() { return .repeated(result) }
+                choice.pins.settled = version
+                return .cleared
+            }
+        }
+    }
+
+    /// Leaves the receipt of a statement that has pinned `noDocument`.
+    ///
+    /// The value is the statement's result, which another attempt may have decided, or nil if one has stopped this attempt.
+    func ending(with result: StatementRunner.Outcome, in collection: Collection) -> RowUpdate<StatementRunner.Outcome?> {
+        let receipt: Receipt? =
+            operation.service.planted.contains(.allowLateAttempt) ? nil : Receipt(number: attempt.id.number, result: result)
+        return leaving(receipt, giving: result, generation: generation, at: noDocument, in: collection)
+    }
+
+    private func pinning(_ id: [UInt8], in collection: Collection) -> RowUpdate<Found> {
         let (attempt, settled) = (attempt, settled)
-        let update = RowUpdate<Found>(row: Self.row(attempt, collection), lifetime: Attempt.lifetime, isDeletion: isDeletion) {
+        return RowUpdate(row: Self.row(attempt, collection), lifetime: Attempt.lifetime, isDeletion: isDeletion, isOfSession: true)
+        {
             (row, version) throws(DocumentError) in
             var generation = 0
             if let pin = row.document, try attempt.isSame(as: pin["txn"]?.asExactInt64 ?? 0) {
@@ -57,17 +96,6 @@ struct Pins {
                 "txn": .int64(attempt.id.number), "generation": .integer(generation + 1), "id": .binary(subtype: 0, id),
             ]
             return (.put(pin), .own(generation: generation + 1, version: version))
-        }
-        switch try await operation.perform(update) {
-        case .own(let generation, let version):
-            self.settled = version
-            var pinned = attempt
-            pinned.generation = generation
-            return .pinned(pinned)
-        case .earlier(let id, let generation, let version):
-            if let result = try await stop(generation, at: id, in: collection) { return .repeated(result) }
-            self.settled = version
-            return .cleared
         }
     }
 
@@ -86,27 +114,35 @@ struct Pins {
         )
     }
 
-    /// Returns the result if the attempt has left one at the document; otherwise it will never be applied.
-    private func stop(
-        _ generation: Int,
+    /// Its value is the result if the attempt has left one at the document; otherwise it will never be applied.
+    private func stopping(_ generation: Int, at id: [UInt8], in collection: Collection) -> RowUpdate<StatementRunner.Outcome?> {
+        let receipt: Receipt = Receipt(number: attempt.id.number, result: nil, stoppedGeneration: generation)
+        return leaving(receipt, giving: nil, generation: generation, at: id, in: collection)
+    }
+
+    /// Writes a receipt beside a document, unless one there has a result or has stopped `generation`.
+    private func leaving(
+        _ new: Receipt?,
+        giving result: StatementRunner.Outcome?,
+        generation: Int,
         at id: [UInt8],
         in collection: Collection
-    ) async throws(DocumentError) -> Result<WriteResult, DocumentError>? {
+    ) -> RowUpdate<StatementRunner.Outcome?> {
         let attempt = attempt
-        let update = RowUpdate<Result<WriteResult, DocumentError>?>(
+        return RowUpdate(
             row: RowKey(collection.receipts, attempt.receiptKey(besides: DocumentRow.key(id))),
             orderedBy: RowKey(collection.table, DocumentRow.key(id)),
             lifetime: Attempt.lifetime,
-            isDeletion: isDeletion
+            isDeletion: isDeletion,
+            isOfSession: id == noDocument
         ) { (row, _) throws(DocumentError) in
             if let receipt = row.document.map(Receipt.init), try attempt.isSame(as: receipt.number),
                 receipt.result != nil || receipt.stoppedGeneration >= generation
             {
                 return (.keep, receipt.result)
             }
-            return (.put(Receipt(number: attempt.id.number, result: nil, stoppedGeneration: generation).document), nil)
+            return (new.map { .put($0.document) } ?? .keep, result)
         }
-        return try await operation.perform(update)
     }
 
     /// No encoded `_id` starts with 0xFF.

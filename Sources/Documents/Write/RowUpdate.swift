@@ -14,27 +14,39 @@ struct RowUpdate<Value: Sendable>: Sendable {
     var lifetime: UInt32 = 0
     /// Whether it is a step of a deletion, which a full disk accepts.
     var isDeletion: Bool = false
+    /// Whether it is one of the rows in a session's partition. One call of `perform` updates all those in one compare-and-set.
+    var isOfSession: Bool = false
     /// Gets the row, and the version that a write would give it.
     let decide: @Sendable (DocumentRow, Int64) throws(DocumentError) -> (DocumentChange.Effect, Value)
 
     /// The value of the compare-and-set.
     fileprivate final class Box: Sendable {
-        let result: Result<Value, DocumentError>
+        let result: Result<[Value], DocumentError>
 
-        init(_ result: Result<Value, DocumentError>) { self.result = result }
+        init(_ result: Result<[Value], DocumentError>) { self.result = result }
     }
 
-    fileprivate var compareAndSet: CompareAndSet<StorageProxy.Boxed> {
-        CompareAndSet(orderedBy.map { [$0, row] } ?? [row], isDeletion: isDeletion) { fragments, timestamp in
+    /// - Parameter updates: of different rows, which have the same partition and `orderedBy`.
+    fileprivate static func compareAndSet(_ updates: [RowUpdate]) -> CompareAndSet<StorageProxy.Boxed> {
+        let rows: [RowKey] = updates.map(\.row)
+        return CompareAndSet(updates[0].orderedBy.map { [$0] + rows } ?? rows, isDeletion: updates[0].isDeletion) {
+            fragments,
+            timestamp in
             do throws(DocumentError) {
-                let (effect, value) = try decide(try DocumentRow(fragments[fragments.count - 1]), timestamp)
                 var mutation = RowMutation(timestamp: timestamp)
-                switch effect {
-                case .keep: return .keep(Box(.success(value)))
-                case .put(let document): mutation.put(document, at: row.key, in: row.table, lifetime: lifetime)
-                case .delete: mutation.delete(at: row.key, in: row.table)
+                var (values, isChanged): ([Value], Bool) = ([], false)
+                for (update, fragment) in zip(updates, fragments.suffix(updates.count)) {
+                    let (effect, value) = try update.decide(try DocumentRow(fragment), timestamp)
+                    values.append(value)
+                    switch effect {
+                    case .keep: continue
+                    case .put(let document):
+                        mutation.put(document, at: update.row.key, in: update.row.table, lifetime: update.lifetime)
+                    case .delete: mutation.delete(at: update.row.key, in: update.row.table)
+                    }
+                    isChanged = true
                 }
-                return .write(mutation.bytes, Box(.success(value)))
+                return isChanged ? .write(mutation.bytes, Box(.success(values))) : .keep(Box(.success(values)))
             } catch {
                 return .keep(Box(.failure(error)))
             }
@@ -76,22 +88,27 @@ extension Operation {
     }
 
     /// Runs updates of one database together, and repeats those whose outcome is open.
-    func perform<Value>(_ updates: [RowUpdate<Value>]) async throws(DocumentError) -> [Value] {
+    func perform<Value>(_ updates: [RowUpdate<Value>], obeysWriteConcern: Bool = false) async throws(DocumentError) -> [Value] {
+        var options: UpdateOptions = obeysWriteConcern ? updateOptions : UpdateOptions()
+        options.fencesIndexes = false
         var values = [Value?](repeating: nil, count: updates.count)
-        var open = Array(updates.indices)
+        var open: [[Int]] = updates.indices.compactMap { updates[$0].isOfSession ? nil : [$0] }
+        if open.count < updates.count { open.append(updates.indices.filter { updates[$0].isOfSession }) }
         var failures = 0
         while !open.isEmpty {
             if failures > 0 { try await backOff(attempt: failures) }
             failures += 1
-            let outcomes = await proxy.compareAndSet(boxed: open.map { updates[$0].compareAndSet }, options: UpdateOptions())
-            for (index, outcome) in zip(open, outcomes) {
+            let steps: [CompareAndSet<StorageProxy.Boxed>] = open.map { RowUpdate.compareAndSet($0.map { updates[$0] }) }
+            for (indices, outcome) in zip(open, await proxy.compareAndSet(boxed: steps, options: options)) {
                 switch outcome {
                 case .success(let update):
-                    values[index] = .some(try unsafeDowncast(update.value as AnyObject, to: RowUpdate<Value>.Box.self).result.get())
+                    if obeysWriteConcern, let error = update.unconfirmed { note(unconfirmed: error) }
+                    let decided: [Value] = try unsafeDowncast(update.value as AnyObject, to: RowUpdate<Value>.Box.self).result.get()
+                    for (index, value) in zip(indices, decided) { values[index] = .some(value) }
                 case .failure(let error): guard error.isWorthRepeating(failures: failures) else { throw DocumentError(error) }
                 }
             }
-            open.removeAll { values[$0] != nil }
+            open.removeAll { values[$0[0]] != nil }
         }
         return values.compactMap { $0 }
     }

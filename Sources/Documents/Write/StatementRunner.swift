@@ -2,7 +2,6 @@
 
 internal import BSON
 internal import DocumentQuery
-internal import Environment
 internal import Model
 
 /// Runs the statements of one write command on one collection.
@@ -91,7 +90,7 @@ struct StatementRunner {
         outcome.mapError { operation.withholdingValues($0, of: namespace) }
     }
 
-    /// Runs the leading statements that name their `_id` together, or else the first one alone.
+    /// Runs the leading statements that name their `_id` together, or else those that need a query.
     private func run(_ statements: ArraySlice<Result<WriteStatement, DocumentError>>) async throws(DocumentError) -> [Outcome] {
         let first: WriteStatement
         switch statements[statements.startIndex] {
@@ -104,20 +103,19 @@ struct StatementRunner {
         } catch {
             return try refusing(1, statementsWith: error)
         }
-        if let found { return try await run(statements, first: first, on: found) }
+        if let found { return try await run(statements, on: found) }
         // Another attempt may arrive when the collection exists.
         guard operation.retry != nil, let placeholder = try await catalog.placeholder(for: namespace, operation) else {
             return [.success(WriteResult())]
         }
-        let outcomes: [Outcome] = try await run(statements, first: first, on: placeholder)
+        let outcomes: [Outcome] = try await run(statements, on: placeholder)
         // If it exists by now, only its own Paxos rounds settle an attempt that is under way.
         guard let created = try catalog.collection(namespace) else { return outcomes }
-        return try await run(statements, first: first, on: created)
+        return try await run(statements, on: created)
     }
 
     private func run(
         _ statements: ArraySlice<Result<WriteStatement, DocumentError>>,
-        first: WriteStatement,
         on collection: Collection
     ) async throws(DocumentError) -> [Outcome] {
         var batch = Batch(runner: self, collection: collection)
@@ -127,17 +125,44 @@ struct StatementRunner {
             change.attempt = attempt(position)
             batch.add(change)
         }
-        guard batch.isEmpty else { return try await batch.run() }
-        do throws(DocumentError) {
-            let writer = DocumentWriter(collection, operation)
-            if first.isMulti, case let result = try await runOnAll(first, writer), result.count > 0 || first.upsert == nil {
-                return [.success(result)]
-            }
-            return [.success(try await runOnFirst(first, attempt(statements.startIndex), writer))]
-        } catch {
-            guard !error.endsCommand else { throw error }
-            return [.failure(error)]
+        let outcomes: [Outcome]
+        if batch.isEmpty {
+            let queried = StatementBatch(pending(statements, on: collection), isOrdered: isOrdered, on: collection, operation)
+            outcomes = try await queried.run()
+            if queried.hasUnrecordedFailure { return outcomes }
+        } else {
+            outcomes = try await batch.run()
         }
+        if isOrdered, operation.retry != nil, let failed = outcomes.firstIndex(where: \.isFailure) {
+            try await skip(pending(statements.dropFirst(failed + 1), on: collection), on: collection)
+        }
+        return outcomes
+    }
+
+    /// The leading statements that fit a `StatementBatch`, up to the last that needs a query.
+    private func pending(
+        _ statements: ArraySlice<Result<WriteStatement, DocumentError>>,
+        on collection: Collection
+    ) -> [PendingStatement] {
+        var pending: [PendingStatement] = []
+        for (position, parsed) in zip(statements.indices, statements.prefix(StatementBatch.countMax)) {
+            guard let statement = try? parsed.get(), !collection.isPlaceholder || statement.upsert == nil else { break }
+            var change: DocumentChange? = direct(statement)
+            change?.attempt = attempt(position)
+            let pins: Pins? = change == nil ? attempt(position).map { Pins($0, operation, isDeletion: statement.isDeletion) } : nil
+            pending.append(PendingStatement(statement, direct: change, pins: pins))
+        }
+        while pending.last?.direct != nil { pending.removeLast() }
+        return pending
+    }
+
+    /// Stops other attempts of the statements behind a failure, which may have run them in one round with the one that failed.
+    private func skip(_ statements: [PendingStatement], on collection: Collection) async throws(DocumentError) {
+        guard !statements.isEmpty else { return }
+        try await DocumentWriter(collection, operation).skip(statements.compactMap(\.direct))
+        let pinned: [PendingStatement] = statements.filter { $0.direct == nil }
+        for each in pinned { each.failure = DocumentWriter.skipped }
+        _ = try await StatementBatch(pinned, isOrdered: false, on: collection, operation).run()
     }
 
     /// As in MongoDB, a write to a view fails each statement, and not the command.
@@ -156,100 +181,6 @@ struct StatementRunner {
         return statement.change(id, in: namespace) { () throws(DocumentError) in
             try update.upserted(from: statement.query.filter) { service.newObjectID() }
         }
-    }
-
-    private func runOnAll(_ statement: WriteStatement, _ writer: DocumentWriter) async throws(DocumentError) -> WriteResult {
-        let matches = QueryStream(statement.selection, on: .collection(writer.collection), operation)
-        // An update may move a document ahead of the scan of an index.
-        var seen: Set<[UInt8]> = []
-        let memory: MemoryReservation = MemoryReservation(operation.pool.memory, .stages)
-        var (total, seenSize) = (WriteResult(), 0)
-        while let documents = try await matches.next(wanted: .max) {
-            // Others get their turn for large documents between two pages.
-            defer { if operation.hasTurn { operation.releaseMemory() } }
-            var ids = documents.map(DocumentRow.id)
-            if matches.mayRevisit, !statement.isDeletion {
-                seenSize += ids.reduce(0) { $0 + $1.count + 64 }
-                // Part of the statement may be applied, so the error is not one on which drivers retry.
-                guard seenSize < 1 << 20 || memory.resize(to: seenSize) else {
-                    let shortage: MemoryShortage = memory.budget.shortage(of: seenSize, for: .stages)
-                    throw DocumentError(.exceededMemoryLimit, "after \(total.count) documents, \(shortage); hint the index _id_")
-                }
-                ids = ids.filter { seen.insert($0).inserted }
-            }
-            for outcome in try await writer.apply(ids.map { statement.change($0, in: namespace) }, isOrdered: true) {
-                let result = try outcome.result.get()
-                total.count += result.count
-                total.modified += result.modified
-            }
-        }
-        return total
-    }
-
-    /// Chooses the first match, or the document to insert, and again as long as other writers get there first.
-    private func runOnFirst(
-        _ statement: WriteStatement,
-        _ attempt: Attempt?,
-        _ writer: DocumentWriter
-    ) async throws(DocumentError) -> WriteResult {
-        var pins = attempt.map { Pins($0, operation, isDeletion: statement.isDeletion) }
-        var duplicate: DocumentError?
-        var failure: DocumentError?
-        var rounds = 0
-        while true {
-            if rounds > 2 { try await operation.backOff(attempt: min(rounds - 3, 3)) }
-            rounds += 1
-            var choice: (change: DocumentChange, isInsert: Bool)?
-            do throws(DocumentError) {
-                if failure == nil { choice = try await choose(for: statement, in: writer.collection, mayInsert: duplicate == nil) }
-            } catch {
-                guard !error.endsCommand else { throw error }
-                failure = error
-            }
-            let ending: Outcome = (failure ?? duplicate).map(Outcome.failure) ?? .success(WriteResult())
-            var change: DocumentChange
-            if let choice {
-                change = choice.change
-                change.isTentative = true
-            } else {
-                guard let id = pins?.noDocument else { return try ending.get() }
-                change = DocumentChange(id: id, isDeletion: statement.isDeletion) { (_) throws(DocumentError) in
-                    (.keep, try ending.get())
-                }
-            }
-            switch try await pins?.pin(change.id, in: writer.collection) {
-            case .repeated(let result): return try result.get()
-            case .cleared: continue
-            case .pinned(let pinned): change.attempt = pinned
-            case nil: break
-            }
-            switch try await writer.apply(change) {
-            case .repeated(let result): return try result.get()
-            case .done(let result) where result.count > 0 || choice == nil: return result
-            case .failed(let error) where error.endsCommand || choice == nil: throw error
-            // An upsert that loses a race on a unique index may match the winner's document.
-            case .failed(let error) where error.code == .duplicateKey && choice?.isInsert == true: duplicate = error
-            case .failed(let error): failure = error
-            case .done, .stopped: duplicate = nil
-            }
-        }
-    }
-
-    /// The change of the first match, or else the insert of an upsert; nil if there is neither.
-    private func choose(
-        for statement: WriteStatement,
-        in collection: Collection,
-        mayInsert: Bool
-    ) async throws(DocumentError) -> (change: DocumentChange, isInsert: Bool)? {
-        guard !collection.isPlaceholder else { return nil }
-        if let match = try await QueryStream(statement.selection, on: .collection(collection), operation).first() {
-            return (statement.change(DocumentRow.id(of: match), in: namespace), false)
-        }
-        guard mayInsert, let update = statement.upsert else { return nil }
-        let new: Document = try await operation.run { () throws(DocumentError) in
-            try update.upserted(from: statement.query.filter) { operation.service.newObjectID() }
-        }
-        return (statement.change(DocumentRow.id(of: new), in: namespace) { new }, true)
     }
 
     private func attempt(_ position: Int) -> Attempt? { operation.retry.map { Attempt($0, statement: firstPosition + position) } }
@@ -301,7 +232,7 @@ extension DocumentWriter.Outcome {
     }
 
     /// Throws a failure that ends the command.
-    fileprivate func checkedResult() throws(DocumentError) -> StatementRunner.Outcome {
+    func checkedResult() throws(DocumentError) -> StatementRunner.Outcome {
         let result: StatementRunner.Outcome = result
         if case .failure(let error) = result, error.endsCommand { throw error }
         return result

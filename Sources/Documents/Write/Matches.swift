@@ -1,0 +1,41 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import BSON
+internal import Node
+internal import Synchronization
+
+/// The leading documents that the query of a write has found.
+struct Matches: Sendable {
+    var documents: [Document] = []
+    /// The bytes of `documents`.
+    private(set) var size: Int = 0
+    /// How many keys or documents the query has examined.
+    private(set) var cost: Int = 0
+    /// Whether the query has no further documents.
+    private(set) var isComplete: Bool = true
+
+    init() {}
+
+    /// Reads pages until the query ends or `isEnough` holds.
+    init(
+        _ query: Query,
+        in collection: Collection,
+        _ operation: Operation,
+        isEnough: (Matches) -> Bool = { _ in false }
+    ) async throws(DocumentError) {
+        let stream: QueryStream = QueryStream(query, on: .collection(collection), operation)
+        while isComplete, let page = try await stream.next(wanted: query.limit ?? StatementBatch.multiCountMax + 1) {
+            documents += page
+            size += page.reduce(0) { $0 + $1.size }
+            if let scan = stream.scan {
+                cost = max(scan.keysExamined.load(ordering: .relaxed), scan.documentsExamined.load(ordering: .relaxed))
+            }
+            isComplete = documents.count == query.limit || !isEnough(self)
+        }
+    }
+
+    /// Whether many such queries may run at once.
+    var isCheap: Bool { cost <= 128 && size <= 32 << 10 }
+
+    var isLarge: Bool { size > StorageProxy.smallRowSizeMax }
+}
