@@ -205,25 +205,46 @@ package final class RegularExpression: @unchecked Sendable {  // PCRE2 only read
     /// Bytes that every matching text begins with; none if the pattern does not make that plain.
     var literalPrefix: [UInt8] {
         var rest = Array(pattern.utf8)[...]
-        guard flags & (PCRE2_CASELESS | PCRE2_EXTENDED) == 0, !rest.contains(UInt8(ascii: "|")) else { return [] }
+        guard flags & (PCRE2_CASELESS | PCRE2_EXTENDED) == 0 else { return [] }
         let anchors = flags & PCRE2_MULTILINE == 0 ? ["\\A", "^"] : ["\\A"]
         guard let anchor = anchors.first(where: { rest.starts(with: $0.utf8) }) else { return [] }
         rest.removeFirst(anchor.utf8.count)
         var prefix: [UInt8] = []
+        var isQuoted: Bool = false
         while let byte = rest.first {
-            if byte == UInt8(ascii: "\\"), let escaped = rest.dropFirst().first,
-                " !\"#$%&'()*+,-./:;<=>?@[\\]^_`{}~".utf8.contains(escaped)
-            {
-                rest.removeFirst()
-            } else if "\\^$.[()*+?{".utf8.contains(byte) {
+            if rest.starts(with: "\\E".utf8) || (!isQuoted && rest.starts(with: "\\Q".utf8)) {
+                isQuoted = rest.starts(with: "\\Q".utf8)
+                rest.removeFirst(2)
+            } else if isQuoted || !"\\^$.[()*+?{|".utf8.contains(byte) {
+                prefix.append(rest.removeFirst())
+            } else if let (character, length) = Self.escapedCharacter(at: rest) {
+                prefix.append(character)
+                rest.removeFirst(length)
+            } else {
                 break
             }
-            prefix.append(rest.removeFirst())
         }
-        // A quantifier may make the last character optional, also across a comment or an empty quotation.
-        if ["*", "?", "{", "\\Q", "\\E", "(?#"].contains(where: { rest.starts(with: $0.utf8) }) {
+        guard !rest.contains(UInt8(ascii: "|")) else { return [] }
+        // A quantifier may make the last character optional, also across a comment.
+        if ["*", "?", "{", "(?#"].contains(where: { rest.starts(with: $0.utf8) }) {
             while let last = prefix.popLast(), UTF8.isContinuation(last) {}
         }
         return prefix
+    }
+
+    /// The byte that an escape at the start of `text` stands for, and the escape's length; nil for NUL and for other items.
+    private static func escapedCharacter(at text: ArraySlice<UInt8>) -> (UInt8, Int)? {
+        guard text.first == UInt8(ascii: "\\"), let next = text.dropFirst().first else { return nil }
+        switch Unicode.Scalar(next) {
+        case "n": return (0x0A, 2)
+        case "r": return (0x0D, 2)
+        case "t": return (0x09, 2)
+        case "x":
+            let digits: [Int] = text.dropFirst(2).prefix(2).compactMap { Character(Unicode.Scalar($0)).hexDigitValue }
+            guard digits.count == 2, case let byte = 16 * digits[0] + digits[1], (1..<0x80).contains(byte) else { return nil }
+            return (UInt8(byte), 4)
+        case "0"..."9", "A"..."Z", "a"..."z", "\0": return nil
+        default: return (next, 2)
+        }
     }
 }
