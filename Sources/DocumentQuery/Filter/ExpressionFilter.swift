@@ -7,13 +7,7 @@ internal import Bytes
 enum ExpressionFilter {
     static func parse(_ parser: FilterParser, _ operand: Field) throws(DocumentError) -> FilterNode {
         try parser.require(.expressions, for: operand)
-        let expression = try Expression(operand.value, context: parser.context)
-        let (found, collator) = (comparisons(in: operand.value, parser.context), parser.context.collator)
-        var test = DocumentTest(source: operand, implied: found.compactMap { equality($0, collator) }) {
-            document throws(DocumentError) in try expression.evaluate(document)?.isTruthy ?? false
-        }
-        test.ranges = found.compactMap { range($0, collator) }
-        return .document(test)
+        return try withDocumentError { try node(for: operand, parser) }
     }
 
     static func parseSampleRate(_ parser: FilterParser, _ operand: Field) throws(DocumentError) -> FilterNode {
@@ -24,38 +18,105 @@ enum ExpressionFilter {
         )
     }
 
-    /// `{$name: ["$path", scalar]}`.
+    /// `{$name: ["$path", constant]}`.
     private typealias Comparison = (name: String, path: QueryPath, value: Value)
 
     /// Each operator, and what it becomes when its arguments are swapped.
     private static let mirrored = ["$eq": "$eq", "$lt": "$gt", "$lte": "$gte", "$gt": "$lt", "$gte": "$lte"]
 
-    /// The comparisons that must hold for an expression to be true.
-    private static func comparisons(in expression: Value, _ context: QueryContext) -> [Comparison] {
-        guard let call = expression.asDocument?.first, let arguments = call.value.asArray else { return [] }
-        if call.name == "$and" { return arguments.flatMap { comparisons(in: $0, context) } }
-        guard let swapped = mirrored[call.name], arguments.count == 2 else { return [] }
-        for (name, reference, other) in [(call.name, arguments[0], arguments[1]), (swapped, arguments[1], arguments[0])] {
-            guard let text = reference.asString?.utf8, text.starts(with: "$".utf8), !text.starts(with: "$$".utf8),
-                let value = (try? Expression(other, context: context))?.constant, value.type != .array, !value.isNullish
-            else { continue }
-            return [(name, Array(text.dropFirst()).withView(QueryPath.init), value)]
+    /// The `$and` and `$or` of an expression become those of the filter, so that the planner sees the comparisons below them.
+    private static func node(for operand: Field, _ parser: FilterParser) throws -> FilterNode {
+        let call: Field? = operand.subdocument.flatMap { $0.count(where: { _ in true }) == 1 ? $0.first : nil }
+        if let call, call.name == "$and" || call.name == "$or", let arguments = call.elements {
+            return try connective(of: arguments, isAny: call.name == "$or", source: operand, parser)
         }
-        return []
+        let expression: Expression = try Expression(operand.value, context: parser.context)
+        if let constant = expression.constant { return constant.isTruthy ? .and([]) : .or([]) }
+        let (comparison, collator) = (call.flatMap { self.comparison($0, parser.context) }, parser.context.collator)
+        if let test = try comparison.flatMap({ try membership($0, collator) }) { return exactly(test, source: operand) }
+        var test = DocumentTest(source: operand) { document throws(DocumentError) in
+            try expression.evaluate(document)?.isTruthy ?? false
+        }
+        test.ranges = comparison.flatMap { range($0, collator) }.map { [$0] } ?? []
+        return .document(test)
     }
 
-    /// Where `{$eq: ["$path", scalar]}` holds, so does the filter `{path: scalar}`, which an index can serve.
-    private static func equality(_ comparison: Comparison, _ collator: (any Collator)?) -> FilterNode? {
-        let operand = Field.wrapping(comparison.value)
-        guard comparison.name == "$eq", let condition = try? ComparisonCondition(.equal, operand, collator: collator) else {
+    /// A constant that decides the result spares the other arguments, wherever it stands.
+    private static func connective(of arguments: Document, isAny: Bool, source: Field, _ parser: FilterParser) throws -> FilterNode
+    {
+        var (nodes, isDecided): ([FilterNode], Bool) = ([], false)
+        for argument in arguments {
+            try charge(32 + argument.bytes.count / 8)
+            try allocate(256 + argument.bytes.count)
+            switch try node(for: .wrapping(argument.value, name: "$expr"), parser) {
+            case .and(let children) where children.isEmpty: isDecided = isDecided || isAny
+            case .or(let children) where children.isEmpty: isDecided = isDecided || !isAny
+            case let child: nodes.append(child)
+            }
+        }
+        if isDecided { return isAny ? .and([]) : .or([]) }
+        guard isAny else { return .all(nodes) }
+        let implied: [FilterNode] = nodes.flatMap { if case .document(let test) = $0 { test.implied } else { [FilterNode]() } }
+        guard nodes.count > 1, implied.count == nodes.count, case .field(let test) = try InCondition.anyOf(implied, parser) else {
+            return .any(nodes)
+        }
+        return exactly(test, source: source)
+    }
+
+    private static func comparison(_ call: Field, _ context: QueryContext) -> Comparison? {
+        guard call.name == "$in" || mirrored[call.name] != nil, let arguments = call.value.asArray, arguments.count == 2 else {
             return nil
         }
-        return .field(FieldTest(comparison.path, condition, "$eq", operand))
+        for (name, reference, other) in [
+            (call.name, arguments[0], arguments[1]), (mirrored[call.name], arguments[1], arguments[0]),
+        ] {
+            guard let name, let text = reference.asString?.utf8, text.starts(with: "$".utf8), !text.starts(with: "$$".utf8),
+                let value = (try? Expression(other, context: context))?.constant
+            else { continue }
+            return (name, Array(text.dropFirst()).withView(QueryPath.init), value)
+        }
+        return nil
+    }
+
+    /// The filter `{path: value}` or `{path: {$in: values}}` for a comparison with values other than arrays.
+    private static func membership(_ comparison: Comparison, _ collator: (any Collator)?) throws -> FieldTest? {
+        guard comparison.name == "$eq" || comparison.name == "$in" else { return nil }
+        let size: Int = try ValueLimits.size(of: comparison.value)
+        guard size < Document.sizeMax / 2 else { return nil }
+        try charge(size / 4)
+        try allocate(size)
+        let operand: Field = .wrapping(comparison.value)
+        guard let values = comparison.name == "$eq" ? [operand] : operand.elements.map(Array.init),
+            !values.contains(where: { $0.type == .array || $0.type == .undefined })
+        else { return nil }
+        if values.count == 1 {
+            return FieldTest(comparison.path, try ComparisonCondition(.equal, values[0], collator: collator), "$eq", values[0])
+        }
+        return FieldTest(comparison.path, try InCondition(values: values, patterns: [], collator: collator), "$in", operand)
+    }
+
+    /// Holds if the value at the path itself meets the condition, not an element of an array or a missing field.
+    ///
+    /// Then so does the filter, which an index can serve.
+    private static func exactly(_ test: FieldTest, source: Field) -> FilterNode {
+        .document(
+            DocumentTest(source: source, implied: [.field(test)]) { document throws(DocumentError) in
+                try charge(4 + document.size / 16)
+                var field: Field? = test.path.field(0, of: document)
+                for step in test.path.components.indices.dropFirst() {
+                    field = field?.subdocument.flatMap { test.path.field(step, of: $0) }
+                }
+                guard let field else { return false }
+                return try test.condition.matches(field)
+            }
+        )
     }
 
     /// Expressions compare across types, and an array as a whole, so the bounds hold only for an index without arrays.
     private static func range(_ comparison: Comparison, _ collator: (any Collator)?) -> FieldConstraint? {
-        guard comparison.name != "$eq", !comparison.path.hasPosition, comparison.value.type != .minKey else { return nil }
+        guard comparison.name != "$eq", comparison.name != "$in", !comparison.path.hasPosition, comparison.value.type != .minKey,
+            comparison.value.type != .array, !comparison.value.isNullish
+        else { return nil }
         let point = ValueInterval(point: comparison.value, collator: collator)
         var interval = ValueInterval.all
         switch comparison.name {

@@ -9,7 +9,7 @@ final class InCondition: FieldCondition {
     private let collator: (any Collator)?
     let matchesMissing: Bool
 
-    private init(values: [Field], patterns: [RegexCondition], collator: (any Collator)?) throws(DocumentError) {
+    init(values: [Field], patterns: [RegexCondition], collator: (any Collator)?) throws(DocumentError) {
         self.values = try SortedFields(values, collator: collator)
         self.patterns = patterns
         self.collator = collator
