@@ -6,13 +6,33 @@ extension Filter {
     /// The filter's fields and operators, with `"?"` for every value.
     package var shape: Value { root.shape }
 
-    /// The key pattern of an index that would serve the filter and a sort: equalities, then the sort, then a range.
-    ///
-    /// Nil if no index would help.
-    package func suggestedIndex(sort: SortOrder?) -> Document? {
-        guard !needsIndex else { return nil }
-        let constraints: [FieldConstraint] = FieldConstraint.constraints(of: Array(root.conjuncts.prefix(64)), collator: collator)
+    /// The key patterns of the indexes that would serve the filter and a sort: one, or one for each branch of an `$or`.
+    package func suggestedIndexes(sort: SortOrder?) -> [Document] {
+        guard !needsIndex else { return [] }
+        let shared: [FieldConstraint] = narrowing(root)
+        var plans: [[FieldConstraint]] = [shared]
+        for case .or(let branches) in root.conjuncts.prefix(64) where (2...16).contains(branches.count) {
+            // A branch without a condition for an index needs a scan, whatever the others have.
+            let own: [[FieldConstraint]] = branches.map(narrowing)
+            if own.contains(where: \.isEmpty) { continue }
+            plans = own.map { $0 + shared }
+            break
+        }
+        var patterns: [Document] = []
+        for plan in plans where !plan.contains(where: { $0.path.isID && $0.bounds.hasOnlyPoints }) {
+            guard let pattern = Self.keyPattern(for: plan, sort: sort) else { continue }
+            if !patterns.contains(where: { $0.compare(pattern) == 0 }) { patterns.append(pattern) }
+        }
+        return patterns
+    }
+
+    private func narrowing(_ node: FilterNode) -> [FieldConstraint] {
+        FieldConstraint.constraints(of: Array(node.conjuncts.prefix(64)), collator: collator)
             .filter { !$0.isWeak && !$0.bounds.isAll }
+    }
+
+    /// Equalities, then the sort, then a range; nil if no index would help.
+    private static func keyPattern(for constraints: [FieldConstraint], sort: SortOrder?) -> Document? {
         var fields: [(String, Value)] = []
         func add(_ path: QueryPath, direction: Value = 1) {
             guard fields.count < KeyPattern.fieldsMax, !fields.contains(where: { $0.0 == path.text }) else { return }

@@ -43,7 +43,7 @@ final class SlowQueryLog: Sendable {
             + "\(Self.summary(of: stream.scanPlan)), examined \(keys) keys and \(documents) documents, "
             + "matched \(scan.matchCount.load(ordering: .relaxed)); filter \(Self.text(stream.query.filter.shape))"
         if let sort = stream.query.sort { line += "; sort \(Self.text(.document(sort.source)))" }
-        if let index = Self.missingIndex(of: stream) { line += "; suggested index \(Self.text(.document(index)))" }
+        for index in Self.missingIndexes(of: stream) { line += "; suggested index \(Self.text(.document(index)))" }
         if omitted > 0 { line += " (\(omitted) earlier slow queries were not logged)" }
         notice(TerminalText.escaped(line))
     }
@@ -76,20 +76,25 @@ final class SlowQueryLog: Sendable {
     /// The stages from the scan upward, such as `IXSCAN "a_1" > FETCH > SORT`.
     private static func summary(of stage: Document) -> String {
         let name: String = (stage["stage"]?.asString ?? "") + (stage["indexName"].map { " " + text($0) } ?? "")
+        if let inputs = stage["inputStages"]?.asArray?.compactMap(\.asDocument) {
+            return "(\(inputs.prefix(8).map(summary).joined(separator: ", "))\(inputs.count > 8 ? ", …" : "")) > \(name)"
+        }
         return (stage["inputStage"]?.asDocument.map { summary(of: $0) + " > " } ?? "") + name
     }
 
-    private static func missingIndex(of stream: QueryStream) -> Document? {
-        guard case .collection(let collection) = stream.source,
-            let wanted = stream.query.filter.suggestedIndex(sort: stream.query.sort)
-        else { return nil }
-        let exists: Bool = collection.indexes.contains { index in
-            !index.definition.isHidden && index.definition.partialFilter == nil
-                && Collation.areSame(index.definition.collation, stream.query.context.collator)
-                && index.definition.keyPattern.map(\.name).starts(with: wanted.map(\.name))
-                && (stream.plan?.isSorted == true || index.definition.keyPattern.compare(wanted) == 0)
+    private static func missingIndexes(of stream: QueryStream) -> [Document] {
+        guard case .collection(let collection) = stream.source else { return [] }
+        let suggested: [Document] = stream.query.filter.suggestedIndexes(sort: stream.query.sort)
+        // One branch without an index spoils the order of the whole plan, which then says nothing about the others.
+        let ignoresDirections: Bool = stream.query.sort == nil || stream.plan?.isSorted == true || suggested.count > 1
+        return suggested.filter { wanted in
+            !collection.indexes.contains { index in
+                !index.definition.isHidden && index.definition.partialFilter == nil
+                    && Collation.areSame(index.definition.collation, stream.query.context.collator)
+                    && index.definition.keyPattern.map(\.name).starts(with: wanted.map(\.name))
+                    && (ignoresDirections || index.definition.keyPattern.compare(wanted) == 0)
+            }
         }
-        return exists ? nil : wanted
     }
 
     private static func text(_ value: Value) -> String {
