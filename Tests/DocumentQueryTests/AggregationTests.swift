@@ -207,7 +207,7 @@ import Testing
         let join = "{'$lookup':{'from':'o','localField':'a','foreignField':'b','as':'j'}},{'$unwind':'$j'}"
         let filter = try pipeline("[\(join),{'$match':{'j.x':1,'k':2}}]").leading.filter
         #expect(filter?.paths == ["k"])
-        #expect(try pipeline("[{'$sort':{'k':1}},{'$project':{'k':1}},{'$skip':2},{'$limit':3}]").leading.limit == 5)
+        #expect(try pipeline("[{'$sort':{'k':1}},{'$project':{'k':1}},{'$skip':2},{'$limit':3}]").leading.limit == 3)
     }
 
     @Test func aJoinQueriesOnceForManyDocuments() async throws {

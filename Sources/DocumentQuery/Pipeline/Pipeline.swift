@@ -48,7 +48,7 @@ package struct Pipeline: Sendable {
         }
         source = try fields.first.flatMap { try SourceStage.parsers[$0.name]?($0.value, context) }
         let parsed = try MetadataFlow.stages(fields.dropFirst(source == nil ? 0 : 1), context, carried: source?.carries)
-        stages = try MatchPushdown.apply(to: parsed, context)
+        stages = try SortPushdown.apply(to: MatchPushdown.apply(to: parsed), context)
         limitSorts()
         try planUnwinds()
         if source == nil { try takeLeadingStages() }
@@ -89,10 +89,31 @@ package struct Pipeline: Sendable {
     }
 
     /// Runs the whole pipeline on a collection.
-    package func stream(in collection: String?, access: any CollectionAccess) async throws(DocumentError) -> any DocumentStream {
-        if let input = try ownInput(of: collection, access: access) { return stream(from: 0, over: input, access: access) }
-        let filter = if let filter = leading.filter { filter } else { try Filter(Document(), context: context) }
-        let input = try await access.find(in: collection ?? "", filter: filter)
+    ///
+    /// - Parameter condition: selects the pipeline's input.
+    package func stream(
+        in collection: String?,
+        where condition: Filter? = nil,
+        access: any CollectionAccess
+    ) async throws(DocumentError) -> any DocumentStream {
+        if let input = try ownInput(of: collection, access: access) {
+            let selected = condition.map { filter in input.compactMap(in: context) { try filter.matches($0) ? $0 : nil } }
+            return stream(from: 0, over: selected ?? input, access: access)
+        }
+        let filters = [condition, leading.filter].compactMap(\.self)
+        let filter =
+            filters.isEmpty ? try Filter(Document(), context: context) : filters.count == 1 ? filters[0] : try Filter(all: filters)
+        let input: any DocumentStream =
+            if let limit = leading.limit, leading.sort?.isPlain != false {
+                try await access.findFirst(
+                    min(limit, .max - leading.skip) + leading.skip,
+                    in: collection ?? "",
+                    filter: filter,
+                    sort: leading.sort
+                )
+            } else {
+                try await access.find(in: collection ?? "", filter: filter)
+            }
         return stream(from: stages.prefix { $0 is MatchStage }.count, over: input, access: access)
     }
 
@@ -103,7 +124,6 @@ package struct Pipeline: Sendable {
             switch stages[index] {
             case let limit as LimitStage: needed = min(needed ?? .max, limit.count)
             case let skip as SkipStage: needed = needed.map { min($0, .max - skip.count) + skip.count }
-            case is TransformStage: break
             case var sort as SortStage:
                 sort.limit = needed.take()
                 stages[index] = sort

@@ -12,6 +12,17 @@ package protocol CollectionAccess: Sendable {
     /// The matching documents in the order of an unsorted `find`. A collection that does not exist is empty.
     func find(in collection: String, filter: Filter) async throws(DocumentError) -> any DocumentStream
 
+    /// `find` for a caller that needs only the first matches in an order. It may give more, and then in any order.
+    func findFirst(
+        _ count: Int,
+        in collection: String,
+        filter: Filter,
+        sort: SortOrder?
+    ) async throws(DocumentError) -> any DocumentStream
+
+    /// The indexes that `findFirst` can use.
+    func indexDefinitions(of collection: String) throws(DocumentError) -> [IndexDefinition]
+
     /// Runs a command as the pipeline's client, and throws if it fails as a whole.
     func run(_ command: Document, in database: String) async throws(DocumentError) -> Document
 
@@ -30,6 +41,15 @@ package protocol CollectionAccess: Sendable {
 }
 
 extension CollectionAccess {
+    package func findFirst(
+        _: Int,
+        in collection: String,
+        filter: Filter,
+        sort _: SortOrder?
+    ) async throws(DocumentError) -> any DocumentStream { try await find(in: collection, filter: filter) }
+
+    package func indexDefinitions(of _: String) throws(DocumentError) -> [IndexDefinition] { [] }
+
     /// Nil if the collection does not exist.
     func options(of collection: String, in other: String? = nil) async throws -> Document? {
         let reply = try await run(["listCollections": 1, "filter": ["name": .string(collection)]], in: other ?? database)

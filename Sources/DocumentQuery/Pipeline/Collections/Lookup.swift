@@ -115,13 +115,8 @@ final class Lookup {
         func filter() async throws -> Filter {
             try await context.compute { try Filter(JoinTable.condition(join.foreign, in: keys), context: context) }
         }
-        if let source = try pipeline.ownInput(of: stage.collection, access: access) {
-            let filter: Filter = try await filter()
-            return pipeline.stream(
-                from: 0,
-                over: source.compactMap(in: context) { try filter.matches($0) ? $0 : nil },
-                access: access
-            )
+        if try pipeline.ownInput(of: stage.collection, access: access) != nil || hasIndex(forFirstOf: pipeline.leading, join) {
+            return try await pipeline.stream(in: stage.collection, where: filter(), access: access)
         }
         while found == nil, keyCount > 0 {
             let kept: [Value] = table.take()?.keysToKeep ?? []
@@ -132,6 +127,21 @@ final class Lookup {
         let input: any DocumentStream =
             if let found { ArrayStream(found) } else { try await access.find(in: stage.collection ?? "", filter: filter()) }
         return pipeline.stream(from: 0, over: input, access: access)
+    }
+
+    /// Whether the pipeline wants only the first matches of a key, and an index finds them without reading the others.
+    ///
+    /// Then a query for each document is cheaper than one for all matches of many.
+    private func hasIndex(forFirstOf leading: Pipeline.Leading, _ join: LookupStage.Join) throws -> Bool {
+        guard leading.limit != nil, leading.sort?.isPlain != false, leading.filter?.needsIndex != true else { return false }
+        let wanted: [QueryPath] = [QueryPath(join.foreign)] + (leading.sort?.pattern.parts.prefix(1).map(\.path) ?? [])
+        return try access.indexDefinitions(of: stage.collection ?? "").contains { index in
+            // A unique key has one match, which the query for many finds as well.
+            !index.isID && !(index.isUnique && index.pattern.parts.count == 1) && !index.isHidden && !index.isSparse
+                && index.partialFilter == nil && !index.pattern.hasDerivedParts
+                && Collation.areSame(context.collator, index.collation)
+                && (index.pattern.parts + IndexDefinition.id.pattern.parts).map(\.path).starts(with: wanted)
+        }
     }
 
     /// The keys for one query.

@@ -4,7 +4,7 @@ internal import BSON
 
 struct MatchStage: Stage {
     let filter: Filter
-    private let context: QueryContext
+    let context: QueryContext
     var ordering: StageOrdering { .passes }
 
     init(_ operand: Value, _ context: QueryContext) throws {

@@ -8,6 +8,10 @@ struct TransformStage: Stage {
     var changedFields: [String]?
     /// The top-level fields that it leaves as they are, if it may change all others.
     var keptFields: [String]?
+    /// The operand of `$addFields` or `$project`.
+    var fields: Document?
+    /// Whether it is there to make documents smaller.
+    var dropsFields: Bool = false
     /// `addFieldsRead`.
     var reads: @Sendable (inout FieldUse) -> Void = { $0 = .all }
     let transform: @Sendable (Document) throws -> Document
@@ -20,13 +24,14 @@ struct TransformStage: Stage {
         let projection = try Projection(addFields: fields, context: context)
         var stage = TransformStage(context: context, changedFields: fields.map(\.name.firstPathPart), transform: projection.apply)
         stage.reads = { $0.add(expressionsIn: operand) }
+        stage.fields = fields
         return stage
     }
 
     static func project(_ operand: Value, _ context: QueryContext) throws -> TransformStage {
         guard let fields = operand.asDocument else { throw DocumentError(15969, "$project", needs: "a document", got: operand) }
         let projection = try Projection(project: fields, context: context)
-        var stage = TransformStage(context: context, transform: projection.apply)
+        var stage = TransformStage(context: context, fields: fields, dropsFields: true, transform: projection.apply)
         stage.reads = { use in
             if projection.isInclusion {
                 use = .nothing

@@ -15,8 +15,27 @@ struct DatabaseAccess: CollectionAccess {
     var host: String { invocation.service.settings.process.host }
 
     func find(in collection: String, filter: Filter) throws(DocumentError) -> any DocumentStream {
+        try stream(of: Query(filter, context: context), in: collection)
+    }
+
+    func findFirst(
+        _ count: Int,
+        in collection: String,
+        filter: Filter,
+        sort: SortOrder?
+    ) throws(DocumentError) -> any DocumentStream {
+        var query: Query = Query(filter, context: context)
+        (query.sort, query.limit) = (sort, count)
+        return try stream(of: query, in: collection)
+    }
+
+    func indexDefinitions(of name: String) throws(DocumentError) -> [IndexDefinition] {
+        if case .collection(let collection)? = try source(name) { collection.indexes.map(\.definition) } else { [] }
+    }
+
+    private func stream(of query: Query, in collection: String) throws(DocumentError) -> any DocumentStream {
         try invocation.permissions?.require(.read, on: collection, in: database)
-        let stream = QueryStream(Query(filter, context: context), on: try source(collection), invocation.operation)
+        let stream = QueryStream(query, on: try source(collection), invocation.operation)
         stream.observer = observer
         return stream
     }
