@@ -86,6 +86,11 @@ package struct ByteWriter: ~Copyable {
     @usableFromInline
     mutating func grow(_ n: Int) {
         let larger = max(capacity * 2, count + n, 16)
+        // The system moves the pages of a large buffer, which saves a copy and the memory for it.
+        if count >= 128 << 10, let moved = realloc(base, larger) {
+            (base, capacity) = (moved, larger)
+            return
+        }
         let moved = UnsafeMutableRawPointer.allocate(byteCount: larger, alignment: 16)
         moved.copyMemory(from: base, byteCount: count)
         if capacity > 0 { base.deallocate() }
