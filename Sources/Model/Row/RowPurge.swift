@@ -30,10 +30,11 @@ package struct RowPurge: Sendable {
 
     /// Whether a value is certain to stay as it is, whatever is elsewhere: a row of the common kind,
     /// without deletions and TTLs, with cells of columns that are there, whose values have less than 128
-    /// bytes and whose timestamps are the base timestamp. Of others, `purge` decides.
+    /// bytes and whose timestamps are the base timestamp; in a large row, any values and timestamps. Of others, `purge` decides.
     package func keepsAll(_ view: ByteView) -> Bool {
         guard let fragment = try? RowFragment(view), fragment.deletion == nil else { return false }
         if let liveness = fragment.liveness, liveness.ttl != 0 { return false }
+        if view.count >= RowMerge.largeSizeMin { return keepsCells(of: fragment) }
         guard fragment.base > dropTimes.latestOfLiveColumns else { return false }
         let cells = fragment.cells
         guard cells.count > 0 || fragment.liveness != nil else { return false }
@@ -47,6 +48,14 @@ package struct RowPurge: Sendable {
             offset += 3 + length
         }
         return offset == cells.count
+    }
+
+    private func keepsCells(of fragment: RowFragment) -> Bool {
+        var fragment: RowFragment = fragment
+        while !fragment.hasNoCells {
+            guard let cell = try? fragment.nextCell(), !cell.flags.hasLocalTime, !isDropped(cell) else { return false }
+        }
+        return true
     }
 
     /// Appends what is left of a fragment.

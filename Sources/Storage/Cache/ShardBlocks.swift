@@ -276,6 +276,16 @@ package final class ShardBlocks: BlockSource {
     /// where it needed that.
     package func release() { current?.arrived.removeAll(keepingCapacity: true) }
 
+    /// Replaces a block of one entry, if it is kept for the read that is running, with a block of this entry.
+    func replaceArrived(_ handle: BlockHandle, of reader: SSTableReader, key: ByteView, value: ByteView) {
+        let place: Place = Place(file: reader.fileNumber, offset: handle.offset)
+        guard current?.arrived[place] != nil else { return }
+        var block: BlockBuilder = BlockBuilder(restartInterval: 1, capacity: 0)
+        block.append(key: key, shared: 0, value: value)
+        current?.arrived[place] = .success(Block(copying: block.finish()))
+        extendLifetime(block)
+    }
+
     /// Puts a read on the list of those that wait for the blocks that it wants.
     ///
     /// - Returns: the blocks that have to be read for it, all others being under way.

@@ -172,7 +172,9 @@ package final class Memtable: @unchecked Sendable {  // Owner: the shard; read-o
         isAddedTo: Bool = false
     ) throws(MalformedBytes) -> Bool {
         if let plain, plain.replaces(old) { return replaceValue(position, with: value) }
+        if RowMerge.winner(value, old)?.base == value.base { return replaceValue(position, with: value) }
         scratch.removeAll()
+        defer { scratch.removeAll(keepingAtMost: LargeBlockSlots.blockSizeMin) }
         try RowMerge.merge(old, value, into: &scratch)
         return replaceValue(position, with: scratch.view, isAddedTo: isAddedTo)
     }

@@ -498,25 +498,10 @@ package final class MergeCursor {
             return true
         }
         do throws(MalformedBytes) {
-            merged.removeAll()
-            merged.reserve(Self.mergedCapacity)
-            if pendingCount == 1, let shadow {
-                try RowMerge.filter(sources[first].value, shadow: shadow, into: &merged)
-            } else {
-                let second = sources[pending[1]].value
-                try RowMerge.mergeRows(sources[first].value, second, shadow: shadow, into: &merged)
-                for index in pending[2..<pendingCount] {
-                    spare.removeAll()
-                    spare.reserve(Self.mergedCapacity)
-                    let other = sources[index].value
-                    try RowMerge.mergeRows(merged.view, other, shadow: shadow, into: &spare)
-                    swap(&merged, &spare)
-                }
-            }
+            value = try mergePending(shadow: shadow)
         } catch {
             throw malformedEntry(error)
         }
-        value = merged.view
         // What is left of a row may be its deletion, which only a compaction needs.
         if RowMerge.isEmpty(value) || !emitsDeletions && SSTableCursor.isDeletedRow(value, at: now) {
             cost.tombstones += 1
@@ -524,6 +509,31 @@ package final class MergeCursor {
         }
         cost.rows += 1
         return true
+    }
+
+    private func mergePending(shadow: Deletion?) throws(MalformedBytes) -> ByteView {
+        var row: ByteView = sources[pending[0]].value
+        merged.removeAll()
+        if pendingCount == 1, let shadow {
+            merged.reserve(Self.mergedCapacity)
+            try RowMerge.filter(row, shadow: shadow, into: &merged)
+            return merged.view
+        }
+        for index in pending[1..<pendingCount] {
+            let other: ByteView = sources[index].value
+            if shadow == nil, let whole = RowMerge.winner(row, other) {
+                row = whole
+                continue
+            }
+            // Most rows are merged once, and need only one buffer.
+            if merged.count > 0 { swap(&merged, &spare) }
+            merged.removeAll()
+            merged.reserve(Self.mergedCapacity)
+            try RowMerge.mergeRows(row, other, shadow: shadow, into: &merged)
+            row = merged.view
+            spare.removeAll(keepingAtMost: LargeBlockSlots.blockSizeMin)
+        }
+        return row
     }
 
     private func malformed(_ expected: String) -> StorageError {

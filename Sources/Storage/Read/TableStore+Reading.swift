@@ -163,7 +163,11 @@ extension TableStore {
                 guard cursor.isValid, Key.belongs(cursor.key, to: row.partition) else { continue }
                 if !row.isStatic { shadow = Deletion.stronger(shadow, cursor.openDeletion) }
                 guard cursor.key.equals(row.key) else { continue }
-                result = try merge(result, cursor.value)
+                if let newer = result, cursor.value.count > LargeBlockSlots.blockSizeMin {
+                    result = try merge(newer, withLargeRowAt: cursor)
+                } else {
+                    result = try merge(result, cursor.value)
+                }
             }
         }
     }
@@ -281,6 +285,7 @@ extension TableStore {
     /// The merge of two fragments. `a` may point into `merged`.
     private func merge(_ a: ByteView?, _ b: ByteView) throws(StorageError) -> ByteView {
         guard let a else { return b }
+        if let whole = RowMerge.winner(a, b) { return whole }
         spare.removeAll()
         do throws(MalformedBytes) {
             try RowMerge.mergeRows(a, b, shadow: nil, into: &spare)
@@ -289,6 +294,18 @@ extension TableStore {
         }
         swap(&merged, &spare)
         return merged.view
+    }
+
+    /// Merges like `merge`, and frees the cursor's block if its large values are superseded.
+    ///
+    /// A read that waits keeps its blocks, and would otherwise hold each version of a row that is overwritten again and again.
+    private func merge(_ a: ByteView, withLargeRowAt cursor: SSTableCursor) throws(StorageError) -> ByteView {
+        let rest: [UInt8]? = cursor.block.entryCount == 1 ? RowMerge.smallRemainder(of: cursor.value, beside: a) : nil
+        let row: ByteView = try merge(a, cursor.value)
+        guard let rest, row.base != cursor.value.base else { return row }
+        rest.withView { blocks.replaceArrived(cursor.block.handle, of: cursor.reader, key: cursor.key, value: $0) }
+        cursor.detach()
+        return row
     }
 
     /// What to throw when what `get` has read can't be decoded.

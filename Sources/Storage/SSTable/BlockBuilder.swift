@@ -81,9 +81,9 @@ struct BlockBuilder: ~Copyable {
         return content.view
     }
 
-    /// Starts the next block in the same memory.
+    /// Starts the next block in the same memory, unless a large row has needed that.
     mutating func removeAll() {
-        content.removeAll()
+        content.removeAll(keepingAtMost: LargeBlockSlots.blockSizeMin)
         restarts.removeAll(keepingCapacity: true)
         untilRestart = 0
         lastRestart = 0

@@ -78,7 +78,7 @@ struct BlockOutput: ~Copyable {
         } catch {
             throw .file(error)
         }
-        pending.removeAll()
+        pending.removeAll(keepingAtMost: LargeBlockSlots.blockSizeMin)
     }
 
     /// Hands everything to the file and closes it, without making it durable: for files that don't

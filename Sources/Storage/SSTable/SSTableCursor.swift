@@ -181,8 +181,15 @@ package final class SSTableCursor {
         guard !data.next() else { return }
         isValid = false
         try checkData()
-        guard try advanceIndex(), end.isEmpty || end.withView({ index.key.compare($0) < 0 }) else { return }
+        guard try advanceIndex(), end.isEmpty || end.withView({ index.key.compare($0) < 0 }) else { return releaseLargeBlock() }
         try enterFirstOfBlock()
+    }
+
+    /// A merge keeps the cursors of the files that it has finished, and there may be many.
+    private func releaseLargeBlock() {
+        guard data.entriesEnd > RowMerge.largeSizeMin else { return }
+        data.detach()
+        dataOffset = -1
     }
 
     /// Moves to the next entry as `BlockCursor.next(below:from:word:)` does, in a block without markers: then no range deletion

@@ -18,6 +18,29 @@ package final class LargeBlockSlots: Sendable {
 }
 
 extension ShardStore {
+    /// The files to merge first if a compaction's input blocks would exceed `compactionMemory`; nil if they fit.
+    ///
+    /// It leaves fewer files that overlap, so the whole compaction fits after some passes.
+    func firstPass(of choice: CompactionChoice, in table: TableStore, _ facts: [SSTableFacts]) -> CompactionChoice? {
+        // With fewer, each row would be written many times over.
+        let widthMin: Int = 4
+        guard choice.reason != .expired, choice.inputs.count > widthMin else { return nil }
+        let numbers: Set<UInt64> = Set(choice.inputs)
+        let sizes: [Int] = table.sstables.filter { numbers.contains($0.number) }.map(\.reader.statistics.largestBlockSize).sorted()
+        guard let largest = sizes.last else { return nil }
+        var settings: CompactionSettings = table.compaction
+        settings.runsMax = max(widthMin, options.compactionMemory / largest)
+        let (levels, inputs): (Levels, [SSTableFacts]) = (Levels(settings, conditions(table)), choice.inputs(among: facts))
+        let depth: Int = levels.overlapMax(inputs)
+        guard sizes.suffix(depth).reduce(0, +) > max(options.compactionMemory, widthMin * largest) else { return nil }
+        let part: [SSTableFacts] = levels.limited(inputs, depth)
+        return CompactionChoice(
+            reason: choice.reason,
+            inputs: part.map(\.number),
+            sliceCount: levels.sliceCount(for: part, of: facts)
+        )
+    }
+
     /// Calls `start` once a slot is free or the compaction is cancelled, with the slots to release in the end, if any.
     func whenMayCompact(
         _ compaction: RunningCompaction,

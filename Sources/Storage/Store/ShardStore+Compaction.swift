@@ -45,8 +45,6 @@ extension ShardStore {
         guard options.compactsAutomatically, !isClosed else { return }
         var settings = table.compaction
         if table.isCompactionOff { settings.isEnabled = false }
-        let blockSize = table.sstables.lazy.map(\.reader.statistics.meanBlockSize).max() ?? 1
-        settings.runsMax = min(settings.runsMax, max(4, options.compactionMemory / blockSize))
         var conditions = conditions(table)
         let facts = facts(table)
         let lacksRoom = lacksRoomForAll(table, settings, conditions, facts)
@@ -61,6 +59,7 @@ extension ShardStore {
                 tablesToCompact.insert(table.schema.storageID)
                 break
             }
+            let choice: CompactionChoice = firstPass(of: choice, in: table, facts) ?? choice
             let inputs = choice.inputs(among: facts)
             let size = inputs.reduce(0) { $0 + $1.size }
             guard choice.reason == .expired
@@ -331,7 +330,7 @@ extension ShardStore {
         compactions.append(compaction)
         table.compactionJobs.append(job)
         let outcome = CompactionOutcome(choice: choice, inputSize: size, done: done)
-        let blockSize: Int = choice.reason == .expired ? 0 : plan.inputs.map(\.reader.statistics.meanBlockSize).max() ?? 0
+        let blockSize: Int = choice.reason == .expired ? 0 : plan.inputs.map(\.reader.statistics.largestBlockSize).max() ?? 0
         whenMayCompact(compaction, blockSize: blockSize) { [self] slots in
             runInSteps(task.kind) { [self] in
                 if step(compaction, table, outcome) {

@@ -161,7 +161,13 @@ extension ShardStore {
             let full = FileError(operation: .create, path: files.root, reason: .diskFull)
             return ShardStore.tell(request, .file(full))
         }
-        compact(table, choice) { ShardStore.tell(request, $0) }
+        guard let pass = firstPass(of: choice, in: table, all) else {
+            return compact(table, choice) { ShardStore.tell(request, $0) }
+        }
+        compact(table, pass) { [self] error in
+            if let error { return ShardStore.tell(request, error) }
+            compactAll(table) { ShardStore.tell(request, $0) }
+        }
     }
 
     private func keep(

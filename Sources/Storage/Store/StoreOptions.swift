@@ -27,7 +27,7 @@ package struct StoreOptions: Sendable {
     package var diskReserve = 0
     /// How many compactions may run at once.
     package var concurrentCompactions = 2
-    /// The memory for the input blocks of one automatic compaction, which merges fewer files at once if their rows are large.
+    /// The memory for the input blocks of one compaction, which merges fewer files at once if their rows are large.
     package var compactionMemory: Int = .max
     /// Nil for no limit; reads then decompress large blocks on the shard.
     package var largeBlockSlots: LargeBlockSlots?

@@ -49,6 +49,15 @@ package struct MutationWriter: ~Copyable {
         count += 1
         bytes.putLittleEndian(count, at: countOffset)
     }
+
+    /// Adds an entry whose value still lacks `missing` bytes, which the caller inserts into its copy of `bytes`.
+    package mutating func add(key: ByteView, value: ByteView, missing: Int) {
+        bytes.appendLengthPrefixed(key)
+        bytes.appendVarint(value.count + missing)
+        bytes.append(value)
+        count += 1
+        bytes.putLittleEndian(count, at: countOffset)
+    }
 }
 
 /// Reads a mutation group by group.

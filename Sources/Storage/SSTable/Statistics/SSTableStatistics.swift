@@ -133,6 +133,9 @@ package struct SSTableStatistics: Sendable, Equatable {
     /// The mean size of a decompressed data block, in bytes; at least 1.
     var meanBlockSize: Int { max(1, rawCount / max(1, dataBlockCount)) }
 
+    /// About the size of the largest one: a large row is a block of its own.
+    var largestBlockSize: Int { largestPartitions.reduce(meanBlockSize) { max($0, $1.byteCount / max(1, $1.rowCount)) } }
+
     /// Data blocks that are mostly deletions, by entries or by what is in them.
     package var deletedBlockCount: Int { max(deadEntries?.blockCount ?? 0, tombstoneBlockCount) }
 
