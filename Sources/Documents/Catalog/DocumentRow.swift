@@ -78,6 +78,8 @@ struct RowMutation: ~Copyable {
     private var row: ByteWriter
     /// The table of the last row.
     private var storageID: UUID?
+    /// Large documents, and where they belong in `mutation`: they are copied only once, into `bytes`.
+    private var omitted: [(offset: Int, document: Document)] = []
     /// Of the rows that are added next.
     var timestamp: Int64
     private var now: Int64 { timestamp / 1_000_000 }
@@ -89,7 +91,18 @@ struct RowMutation: ~Copyable {
         row = ByteWriter(capacity: capacity + 160)
     }
 
-    var bytes: [UInt8] { mutation.bytes.array }
+    var bytes: [UInt8] {
+        guard !omitted.isEmpty else { return mutation.bytes.array }
+        var (whole, start): ([UInt8], Int) = ([], 0)
+        whole.reserveCapacity(omitted.reduce(mutation.bytes.count) { $0 + $1.document.size })
+        for (offset, document) in omitted {
+            whole.append(contentsOf: mutation.bytes.view[start..<offset].buffer)
+            withExtendedLifetime(document) { whole.append(contentsOf: document.bytes.buffer) }
+            start = offset
+        }
+        whole.append(contentsOf: mutation.bytes.view.dropFirst(start).buffer)
+        return whole
+    }
 
     /// - Parameter lifetime: in seconds; 0 keeps the row.
     mutating func put(_ document: Document, origin: Attempt? = nil, at key: [UInt8], in table: TableSchema, lifetime: UInt32 = 0) {
@@ -99,18 +112,27 @@ struct RowMutation: ~Copyable {
     mutating func put(_ document: Document, origin: Attempt?, at key: ByteView, in table: TableSchema, lifetime: UInt32 = 0) {
         let (timestamp, expiry) = (timestamp, lifetime == 0 ? 0 : now + Int64(lifetime))
         RowEncoder.begin(liveness: Liveness(timestamp: timestamp, ttl: lifetime, expiry: expiry), to: &row)
+        let missing: Int = document.size < RowMerge.largeSizeMin ? 0 : document.size
         let cell = Cell(
             column: CollectionTables.documentColumn,
             flags: lifetime == 0 ? [] : .expiring,
             timestamp: timestamp,
             ttl: lifetime,
             localTime: expiry,
-            value: document.bytes
+            value: missing == 0 ? document.bytes : .empty
         )
         RowEncoder.append(cell, base: timestamp, to: &row)
         extendLifetime(document)
+        if missing > 0 {
+            // A cell ends with the length of its value.
+            row.truncate(to: row.count - 1)
+            row.appendVarint(missing)
+        }
+        let valueEnd: Int = row.count
         origin?.withOrigin { RowEncoder.append($0, of: CollectionTables.originColumn, to: &row) }
-        add(key, table)
+        let tailSize: Int = row.count - valueEnd
+        add(key, table, missing: missing)
+        if missing > 0 { omitted.append((mutation.bytes.count - tailSize, document)) }
     }
 
     mutating func delete(at key: [UInt8], in table: TableSchema) {
@@ -118,10 +140,10 @@ struct RowMutation: ~Copyable {
         key.withView { add($0, table) }
     }
 
-    private mutating func add(_ key: ByteView, _ table: TableSchema) {
+    private mutating func add(_ key: ByteView, _ table: TableSchema, missing: Int = 0) {
         if storageID != table.storageID { mutation.begin(table: table.storageID) }
         storageID = table.storageID
-        mutation.add(key: key, value: row.view)
+        mutation.add(key: key, value: row.view, missing: missing)
         row.removeAll(keepingAtMost: 2 << 20)
     }
 }

@@ -93,6 +93,7 @@ struct ChangeUpdate: Sendable {
             }
         }
         update.gate = plan == nil && failure == nil ? target : target.operation
+        update.knownTimestamp = plan?.version
         return update
     }
 

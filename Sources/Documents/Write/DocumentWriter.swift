@@ -192,9 +192,11 @@ final class DocumentWriter {
             }
             let fragment = fragments.removeFirst()
             size += fragment?.count ?? 0
-            var verdict: ChangeUpdate.Verdict? = try? updates[index].evaluate(DocumentRow(fragment), receipt: nil)
+            let isLarge: Bool = fragment?.count ?? 0 > ChangeUpdate.decidedSizeMax
+            var verdict: ChangeUpdate.Verdict? =
+                isLarge ? .needsPlan : try? updates[index].evaluate(DocumentRow(fragment), receipt: nil)
             if case .needsPlan = verdict {
-                verdict = try await planOffShard(&updates[index], on: DocumentRow(fragment)).map { .decided($0) }
+                verdict = try await planOffShard(&updates[index], on: decode(fragment)).map { .decided($0) }
             }
             switch verdict {
             case .decided(let plan), .needsClaims(let plan):
@@ -218,9 +220,11 @@ final class DocumentWriter {
         _ update: inout ChangeUpdate,
         on known: DocumentRow? = nil
     ) async throws(DocumentError) -> PlannedChange? {
-        let (table, key, change) = (collection.table, update.key, update.change)
+        let change: DocumentChange = update.change
         let row: DocumentRow =
-            if let known { known } else { try DocumentRow(await operation.read(leading: [key], of: table, at: .quorum)[0]) }
+            if let known { known } else {
+                try await decode(operation.read(leading: [update.key], of: collection.table, at: .quorum)[0])
+            }
         (update.needsPlan, update.plan) = (false, nil)
         do throws(DocumentError) {
             update.plan = try await operation.context.computeOffShard { try PlannedChange(change, on: row, in: collection) }
@@ -236,6 +240,14 @@ final class DocumentWriter {
             return try await planOffShard(&update)
         }
         return update.plan
+    }
+
+    /// Copies a large document off the shard.
+    private func decode(_ fragment: [UInt8]?) async throws(DocumentError) -> DocumentRow {
+        try await operation.run { () throws(DocumentError) in
+            try charge((fragment?.count ?? 0) / 32)
+            return try DocumentRow(fragment)
+        }
     }
 
     /// Takes the claims that planned changes need.

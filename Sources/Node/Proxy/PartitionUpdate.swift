@@ -99,6 +99,8 @@ package struct CompareAndSet<Value: Sendable>: PartitionUpdate {
     package let isDeletion: Bool
     /// Asked before a large row is copied for `decide`.
     package var gate: (any LargeRowGate)?
+    /// If this is the latest timestamp in the first row, `decide` gets the large values of that write empty, which saves a copy.
+    package var knownTimestamp: Int64?
     private let rows: [RowKey]
     private let body: Decide
 
@@ -130,8 +132,11 @@ package struct CompareAndSet<Value: Sendable>: PartitionUpdate {
                     if let size = fragment?.count, size > StorageProxy.smallRowSizeMax, gate?.admits(rowsOf: size) == false {
                         return refused = size
                     }
-                    fragments.append(fragment?.array)
-                    if let fragment { latest = max(latest, try Self.latestTimestamp(in: fragment, of: row.table)) }
+                    guard let fragment else { return fragments.append(nil) }
+                    let own: Int64 = try Self.latestTimestamp(in: fragment, of: row.table)
+                    let isKnown: Bool = fragment.count >= RowMerge.largeSizeMin && fragments.isEmpty && own == knownTimestamp
+                    fragments.append(isKnown ? RowMerge.withoutLargeValues(fragment, writtenAt: own) : fragment.array)
+                    latest = max(latest, own)
                 }
             }
         } catch {
