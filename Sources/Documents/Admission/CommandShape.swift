@@ -29,11 +29,18 @@ struct CommandShape {
     private static func text(_ value: Value, in field: String = "", isData: Bool = false) -> String {
         let isData: Bool = isData || dataFields.contains(field)
         if let document = value.asDocument {
-            return "{" + document.map { "\($0.name): \(text($0.value, in: $0.name, isData: isData))" }.joined(separator: ", ") + "}"
+            return "{" + document.map { "\($0.name): \(text(start(of: $0), in: $0.name, isData: isData))" }.joined(separator: ", ")
+                + "}"
         }
         if let elements = value.asArray { return list(Array(elements.prefix(elementsMax)), isData: isData) }
         guard !isData, let name = value.asString, name.hasPrefix("$") || nameFields.contains(field) else { return "?" }
         return name
+    }
+
+    /// The part of a value that its shape depends on. Decoded whole, a long array would take many times its bytes.
+    private static func start(of field: Field) -> Value {
+        guard field.type == .array, let elements = field.container else { return field.type == .binary ? .null : field.value }
+        return .array(elements.prefix(elementsMax).map(start))
     }
 
     /// A run of elements with one shape counts as one, so that the length of a list makes no new shape.
