@@ -357,7 +357,7 @@ final class CQLConnectionHandler: ChannelDuplexHandler, ServedConnection, @unche
     private func endPause() {
         // The timers of several paced connections may be due together; the sockets are polled between their turns.
         let slicer: TimeSlicer = server.listener.loops.executors[connection.shard].slicer
-        guard !slicer.isOver(.microseconds(60)) else { return slicer.hold { self.endPause() } }
+        guard !slicer.isOver(.microseconds(60)) else { return slicer.hold(in: .short) { self.endPause() } }
         isPaced = false
         resume()
         finishIfDone()

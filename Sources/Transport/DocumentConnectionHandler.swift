@@ -27,6 +27,7 @@ final class DocumentConnectionHandler: ChannelDuplexHandler, ServedConnection, @
     let eventLoop: any EventLoop
     private(set) var takenCount = 0
     private let executor: EventLoopExecutor
+    private let commands: CommandExecutor
     private let handler: any DocumentRequestHandler
     private let registry: ConnectionRegistry<DocumentConnectionHandler>
     private let notices: RareNotices
@@ -72,6 +73,7 @@ final class DocumentConnectionHandler: ChannelDuplexHandler, ServedConnection, @
     ) {
         id = client.id
         executor = listener.loops.executors[client.shard]
+        commands = CommandExecutor(executor)
         eventLoop = executor.eventLoop
         self.handler = handler
         registry = listener.registry(client.shard)
@@ -252,7 +254,8 @@ final class DocumentConnectionHandler: ChannelDuplexHandler, ServedConnection, @
             delayTimer = eventLoop.scheduleTask(in: .nanoseconds(Int64(clamping: delay))) {}
             wait = delayTimer?.futureResult
         }
-        let task = Task(executorPreference: executor) { [self, wait] in
+        commands.beginCommand()
+        let task = Task(executorPreference: commands) { [self, wait] in
             if let wait { try? await wait.get() }
             switch content {
             case .success(let request):

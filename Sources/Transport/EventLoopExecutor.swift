@@ -33,7 +33,7 @@ package final class EventLoopExecutor: Environment::Executor {
         let job = UnownedJob(job)
         eventLoop.execute { [self] in
             guard slicer.isOver() else { return job.runSynchronously(on: asUnownedTaskExecutor()) }
-            slicer.hold { job.runSynchronously(on: self.asUnownedTaskExecutor()) }
+            slicer.hold(in: .tasks) { job.runSynchronously(on: self.asUnownedTaskExecutor()) }
         }
     }
 }

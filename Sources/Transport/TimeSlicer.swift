@@ -9,6 +9,16 @@ internal import NIOCore
 final class TimeSlicer: @unchecked Sendable {  // Owner: the event loop.
     private typealias Job = @Sendable () -> Void
 
+    /// Where a job waits.
+    enum Queue: Int, CaseIterable {
+        /// Jobs of requests that have just begun, which run first.
+        case short
+        /// Other jobs of tasks.
+        case tasks
+        /// Steps of scans and other long work.
+        case steps
+    }
+
     /// How long jobs run between two polls.
     static let slice: TimeAmount = .milliseconds(2)
     /// Long enough for the loop to find that the timer is not due, and to poll.
@@ -18,9 +28,9 @@ final class TimeSlicer: @unchecked Sendable {  // Owner: the event loop.
 
     private let eventLoop: any EventLoop
     private var lastPoll: NIODeadline = .now()
-    private var held: CircularBuffer<Job> = CircularBuffer()
-    /// Steps of scans and other long work, which run after the others.
-    private var heldLong: CircularBuffer<Job> = CircularBuffer()
+    private var held: [CircularBuffer<Job>] = Queue.allCases.map { _ in CircularBuffer() }
+    /// `tasks` and `steps` take turns, since one job of either may fill a slice.
+    private var longQueues: (first: Queue, second: Queue) = (.tasks, .steps)
     private var isWaiting: Bool = false
 
     init(_ eventLoop: any EventLoop) { self.eventLoop = eventLoop }
@@ -32,17 +42,17 @@ final class TimeSlicer: @unchecked Sendable {  // Owner: the event loop.
     func isOver(_ slice: TimeAmount = slice) -> Bool { NIODeadline.now() - lastPoll >= slice }
 
     /// Runs a job after the loop's next poll.
-    func hold(_ job: @escaping @Sendable () -> Void) {
-        held.append(job)
+    func hold(in queue: Queue, _ job: @escaping @Sendable () -> Void) {
+        held[queue.rawValue].append(job)
         waitForPoll()
     }
 
     /// Runs a step of long work, after those that wait.
     func runLong(_ job: @escaping @Sendable () -> Void) {
-        guard isOver() || !heldLong.isEmpty else { return job() }
-        heldLong.append(job)
-        waitForPoll()
+        if isOver() || !isEmpty(.steps) { hold(in: .steps, job) } else { job() }
     }
+
+    private func isEmpty(_ queue: Queue) -> Bool { held[queue.rawValue].isEmpty }
 
     private func waitForPoll() {
         guard !isWaiting else { return }
@@ -57,26 +67,36 @@ final class TimeSlicer: @unchecked Sendable {  // Owner: the event loop.
         eventLoop.scheduleTask(in: Self.gap) {}.futureResult.whenComplete { [self] result in
             guard case .success = result else { return runHeld(all: true) }
             // Other jobs may have filled a gap that ends late.
-            if held.isEmpty, attempt < 3, lastPoll < start, NIODeadline.now() - start > .microseconds(300) {
+            if isEmpty(.short), attempt < 3, lastPoll < start, NIODeadline.now() - start > .microseconds(300) {
                 return release(afterHops: 0, attempt: attempt + 1)
             }
             runHeld(all: false)
         }
     }
 
-    /// Runs at least one job of each queue, and more while the slice lasts.
+    /// Runs at least one short job and one long one, and more while the slice lasts.
     private func runHeld(all: Bool) {
         notePoll()
-        var (count, longCount): (Int, Int) = (held.count, heldLong.count)
-        repeat {
-            held.popFirst()?()
-            count -= 1
-        } while count > 0 && (all || !isOver())
-        repeat {
-            heldLong.popFirst()?()
-            longCount -= 1
-        } while longCount > 0 && (all || !isOver())
+        // The short jobs have queued the sending of their responses, which must not wait for a long one.
+        guard run(.short, all: all), !all, !isEmpty(.tasks) || !isEmpty(.steps) else { return runLongQueues(all: all) }
+        eventLoop.execute { self.runLongQueues(all: false) }
+    }
+
+    private func runLongQueues(all: Bool) {
+        longQueues = (longQueues.second, longQueues.first)
+        if !run(longQueues.first, all: all) || all || !isOver() { _ = run(longQueues.second, all: all) }
         isWaiting = false
-        if !held.isEmpty || !heldLong.isEmpty { waitForPoll() }
+        if held.contains(where: { !$0.isEmpty }) { waitForPoll() }
+    }
+
+    /// Runs the first job of a queue, and more of those that are there now while the slice lasts; false if it is empty.
+    private func run(_ queue: Queue, all: Bool) -> Bool {
+        let count: Int = held[queue.rawValue].count
+        for index in 0..<count {
+            guard index == 0 || all || !isOver() else { break }
+            let job: Job = held[queue.rawValue].removeFirst()
+            job()
+        }
+        return count > 0
     }
 }
