@@ -63,7 +63,7 @@ final class Catalog: Sendable {
 
     /// How many replicas a database has now, or would get.
     func replicas(of database: String) -> Int {
-        node.coordinator?.view.placement(of: database)?.factors.total ?? declaredReplicas(of: database)
+        node.proxy.replicaCount(of: database) ?? declaredReplicas(of: database)
     }
 
     private func declaredReplicas(of database: String) -> Int {
@@ -262,7 +262,7 @@ final class Catalog: Sendable {
     /// Up to `replicasMax` replicas in each data center.
     private var newReplication: [String: String] {
         var nodes: [String: Int] = [:]
-        for record in node.coordinator?.view.nodes ?? [] where record.state.ownsTokens {
+        for record in node.proxy.members where record.state.ownsTokens {
             nodes[record.location.dataCenter, default: 0] += 1
         }
         guard !nodes.isEmpty else { return ["class": "org.apache.cassandra.locator.SimpleStrategy", "replication_factor": "1"] }

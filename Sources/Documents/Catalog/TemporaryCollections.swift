@@ -36,7 +36,7 @@ final class TemporaryCollections: Sendable {
         schema.tables.filter { table in
             guard let owner = Self.owner(of: table) else { return false }
             if owner == node.hostID { return !inUse.withLock { $0.contains(table.name) } }
-            return node.coordinator?.view.nodes.contains { $0.id.uuid == owner && $0.state != .left } != true
+            return !node.proxy.members.contains { $0.id.uuid == owner && $0.state != .left }
         }
     }
 

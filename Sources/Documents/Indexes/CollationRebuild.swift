@@ -70,18 +70,18 @@ struct CollationRebuild: Sendable {
     }
 
     private var members: [UUID] {
-        let owners: [UUID] = node.coordinator?.view.nodes.filter { $0.state.ownsTokens }.map(\.id.uuid) ?? []
+        let owners: [UUID] = node.proxy.members.filter { $0.state.ownsTokens }.map(\.id.uuid)
         return owners.isEmpty ? [node.hostID] : owners
     }
 
-    private func isAlive(_ host: UUID) -> Bool { host == node.hostID || node.coordinator?.isAlive(NodeID(host)) == true }
+    private func isAlive(_ host: UUID) -> Bool { node.proxy.isAlive(NodeID(host)) }
 
     /// The indexes to replace now.
     ///
     /// Claims need all nodes, and a temporary collection must stay writable for its command.
     private var elected: [Collection.Index] {
         // A node of release 0.1.0 would fill the new index with its old sort keys.
-        guard node.coordinator?.view.featureLevel ?? .current >= .replicationChanges else { return [] }
+        guard node.proxy.featureLevel >= .replicationChanges else { return [] }
         guard members.allSatisfy(isAlive), !CollectionTables.isTemporary(collection.table) else { return [] }
         return collection.indexes.filter { index in
             index.isOutdated && 2 * members.count { vote(of: $0, on: index) == index.definition.collationVersion } > members.count
@@ -218,7 +218,7 @@ extension Operation {
     /// A cluster member soon gives up, since another node may be able to take the write.
     func waitForRebuild(of index: Collection.Index, in collection: Collection) async throws(DocumentError) {
         let (node, maintenance): (Node, CatalogMaintenance) = (service.node, service.indexMaintenance.catalog)
-        let limit: UInt64 = node.coordinator?.view.isAlone == false ? service.clock.monotonicNanoseconds() + 1_000_000_000 : .max
+        let limit: UInt64 = node.proxy.isAlone ? .max : service.clock.monotonicNanoseconds() + 1_000_000_000
         while true {
             guard let claims = index.claims.flatMap({ node.schema.table(id: $0.id) }) else {
                 throw DocumentError(.queryPlanKilled, "an index of \(collection.namespace) was replaced during the write")

@@ -63,11 +63,7 @@ struct ExpiryPass {
 
     /// Accepts the rows that this node is to delete; nil if that is all of them.
     private var ownership: OrderedScan.Predicate? {
-        guard let coordinator = operation.service.node.coordinator,
-            let placement = coordinator.view.placement(of: collection.table.keyspace)
-        else { return nil }
-        return { key, _ in
-            placement.map.replicas(of: Key.token(of: key)).natural.first(where: coordinator.isAlive) == coordinator.local
-        }
+        guard let isPrimary = operation.proxy.primaryTokens(of: collection.table.keyspace) else { return nil }
+        return { key, _ in isPrimary(Key.token(of: key)) }
     }
 }

@@ -85,17 +85,12 @@ package final class IndexMaintenance: Sendable {
                 let isUnfinished = collection.indexes.contains {
                     $0.definition.isUnique && !$0.awaitsRebuild && ($0.claims == nil || !$0.isUniquenessChecked)
                 }
-                if isUnfinished, isFirstLiveNode(service.node) { try await service.rebuildClaims(of: table.id, all: false) }
+                if isUnfinished, service.node.proxy.isFirstLiveNode { try await service.rebuildClaims(of: table.id, all: false) }
             } catch {
                 // The next pass tries again; these are no faults of the collection.
                 guard !error.isTransient, error.code != .interrupted, error.code != .queryPlanKilled else { continue }
                 host.notice("Index maintenance of \(ExtendedJSON.quoted("\(table.keyspace).\(table.name)")): \(error.shortMessage)")
             }
         }
-    }
-
-    private static func isFirstLiveNode(_ node: Node) -> Bool {
-        guard let coordinator = node.coordinator else { return true }
-        return coordinator.view.nodes.first { $0.state.ownsTokens && coordinator.isAlive($0.id) }?.id == coordinator.local
     }
 }

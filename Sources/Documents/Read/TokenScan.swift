@@ -53,7 +53,7 @@ final class TokenScan: DocumentStream {
         self.fold = fold
         laneCount = 2 * node.shards.count
         waiting = node.proxy.shardRanges[...]
-        program = node.coordinator == nil ? [] : DocumentSink.program(scan, fold)
+        program = node.proxy.isAlone ? [] : DocumentSink.program(scan, fold)
     }
 
     func next(wanted: Int) async throws(DocumentError) -> [Document]? {
@@ -100,7 +100,7 @@ final class TokenScan: DocumentStream {
         let first: StorageProxy = scan.operation.gatedProxy
         var side: StorageProxy = first
         // Groups are made of the stored bytes, so a lone node copies no rows for them.
-        if fold == nil || scan.operation.service.node.coordinator != nil {
+        if fold == nil || !first.isAlone {
             side.gate = SideGate(scan.operation, laneCount: lanes.count)
         }
         let sizeMax: Int = max(min(scan.operation.pageSize, 2 << 20) / lanes.count, 32 << 10)

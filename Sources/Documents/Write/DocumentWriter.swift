@@ -93,7 +93,7 @@ final class DocumentWriter {
     func apply(_ change: DocumentChange) async throws(DocumentError) -> Outcome {
         let planted: PlantedBugs = operation.service.planted
         if collection.uniqueIndexes.isEmpty, collection.validator == nil, collection.movingTo == nil, planted.isEmpty,
-            operation.service.node.coordinator?.view.isAlone != false
+            operation.service.node.proxy.isAlone
         {
             try operation.checkDeadline()
             let update: CompareAndSet<StorageProxy.Boxed> = ChangeUpdate(change, in: collection, operation).compareAndSet
@@ -117,7 +117,7 @@ final class DocumentWriter {
     ///
     /// A receipt settles it, so in a cluster every change gets an attempt.
     private func identified(_ changes: [DocumentChange]) -> [DocumentChange] {
-        guard operation.service.node.coordinator?.view.isAlone == false else { return changes }
+        guard !operation.service.node.proxy.isAlone else { return changes }
         let random = operation.service.random
         let id = RetryID(session: UUID(random: random.next(), random.next()), number: Attempt.internalNumber)
         return changes.enumerated().map { position, change in

@@ -1,0 +1,32 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import Cluster
+package import Model
+
+/// What a query language may ask about the cluster. A node outside any cluster has an answer to each question too.
+extension StorageProxy {
+    /// Whether no other node owns any rows, or is about to.
+    package var isAlone: Bool { node.coordinator?.view.isAlone ?? true }
+
+    /// All nodes that the cluster has had, by id; empty outside a cluster.
+    package var members: [NodeRecord] { node.coordinator?.view.nodes ?? [] }
+
+    /// The level whose messages and formats every member understands.
+    package var featureLevel: FeatureLevel { node.coordinator?.view.featureLevel ?? .current }
+
+    /// Whether this node is the first live one that owns tokens. It does the work that one node should do for all.
+    package var isFirstLiveNode: Bool {
+        node.coordinator == nil || members.first { $0.state.ownsTokens && isAlive($0.id) }?.id.uuid == node.hostID
+    }
+
+    package func isAlive(_ id: NodeID) -> Bool { id.uuid == node.hostID || node.coordinator?.isAlive(id) == true }
+
+    /// How many replicas a keyspace has now; nil if the cluster does not replicate it.
+    package func replicaCount(of keyspace: String) -> Int? { node.coordinator?.view.placement(of: keyspace)?.factors.total }
+
+    /// Tests whether this node is the first live replica of a token; nil if it is for all tokens of the keyspace.
+    package func primaryTokens(of keyspace: String) -> (@Sendable (Token) -> Bool)? {
+        guard let coordinator = node.coordinator, let map = coordinator.view.placement(of: keyspace)?.map else { return nil }
+        return { map.replicas(of: $0).natural.first(where: coordinator.isAlive) == coordinator.local }
+    }
+}
