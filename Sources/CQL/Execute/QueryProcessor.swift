@@ -117,10 +117,9 @@ package struct QueryLimits: Sendable {
 /// caller's own, within the call, when everything is at hand. If it is a shard's, most answers of other shards come there, too.
 package final class QueryProcessor: Sendable {
     package typealias Completion = @Sendable (StatementOutcome) -> Void
-    /// Told what has come of a write to one shard.
-    typealias WriteCompletion = @Sendable (WriteError?) -> Void
 
     package let node: Node
+    let proxy: StorageProxy
     let system: SystemContext
     package let limits: QueryLimits
     private let prepared: StatementCache
@@ -131,7 +130,9 @@ package final class QueryProcessor: Sendable {
     let batchLog = BatchLog()
     /// The reads of each shard that others may join.
     let sharedReads: [SharedReads]
-    /// The reads and writes of rows of other shards, for each shard from which they come.
+    /// The writes of one partition, for each shard from which they come.
+    let writers: [ShardWriter]
+    /// The reads of rows of other shards, for each shard from which they come.
     let trips: [OutgoingTrips]
     /// The scratch memory of each shard's executor.
     private let builders: [WriteBuilder]
@@ -157,6 +158,8 @@ package final class QueryProcessor: Sendable {
         onSchemaChange: @escaping @Sendable (SchemaNotice) -> Void = { _ in }
     ) {
         self.node = node
+        proxy = node.proxy
+        writers = node.shards.map { ShardWriter(on: $0, of: node) }
         self.system = system
         self.limits = limits.fitted(to: node)
         memory = StatementMemory(node, self.limits)
@@ -372,20 +375,6 @@ package final class QueryProcessor: Sendable {
 
     func statement(of id: StatementID) -> PreparedStatement? { prepared.statement(of: id) }
 
-    private func systemTables(_ origin: StatementOrigin) -> SystemTables {
-        var tables: SystemTables = SystemTables(
-            context: system,
-            tasks: node.tasks,
-            clock: node.environment.clock,
-            coordinator: node.coordinator,
-            damages: node.quarantine.damages,
-            progress: { [node] index, table in node.progress(of: index, table) },
-            viewProgress: { [node] view in node.viewBuilder.progress(of: view) }
-        )
-        tables.showsKeys = { [gate] in gate.showsKeys(of: $0, origin) }
-        return tables
-    }
-
     /// The scratch memory of the shard that a statement comes from; new one if it comes from none.
     func builder(_ shard: Shard?) -> WriteBuilder {
         guard let shard else { return WriteBuilder(node) }
@@ -556,7 +545,7 @@ package final class QueryProcessor: Sendable {
         switch statement.plan {
         case .select(let plan):
             try parameters.requireReadable()
-            let remote = replicas(of: plan.table.keyspace, parameters.consistency)
+            let remote = ReplicaSource(of: plan.table.keyspace, at: parameters.consistency, node)
             if let nearest = plan.nearest {
                 return try compute(origin, completion) { [self] (_) throws(CQLError) in
                     try bind(statement, parameters) { (bindings) throws(CQLError) in

@@ -6,80 +6,36 @@ internal import Model
 internal import Node
 internal import Storage
 
-/// Where a mutation goes: to a shard of this node, or to the replicas of a token.
-struct WriteTarget: Hashable, Comparable, Sendable {
-    let shard: Int
-    /// The keyspace whose replicas get it; empty when this node's shard alone does.
-    let keyspace: String
-    /// The partition's token; of no meaning when a shard of this node gets it.
-    let token: Model.Token
-
-    init(shard: Int) {
-        self.shard = shard
-        keyspace = ""
-        token = .min
-    }
-
-    init(shard: Int, keyspace: String, token: Model.Token) {
-        self.shard = shard
-        self.keyspace = keyspace
-        self.token = token
-    }
-
-    static func < (a: WriteTarget, b: WriteTarget) -> Bool {
-        (a.shard, a.keyspace, a.token) < (b.shard, b.keyspace, b.token)
-    }
-}
-
-extension QueryProcessor {
-    /// Where a keyspace's rows are if other nodes have to be asked; nil when this node's store alone
-    /// answers.
-    func placement(of keyspace: String) -> ClusterView.Placement? {
-        guard let view = node.coordinator?.view, !view.isAlone else { return nil }
-        return view.placement(of: keyspace)
-    }
-
-    /// The replicas to ask for a keyspace's rows; nil when this node's store alone answers.
-    func replicas(of keyspace: String, _ level: Consistency) -> ReplicaSource? {
-        guard let coordinator = node.coordinator, let placement = placement(of: keyspace) else {
-            return nil
-        }
-        return ReplicaSource(coordinator: coordinator, keyspace: keyspace, map: placement.map, level: level)
-    }
-
-    /// The same on a shard's executor, which is faster.
-    func replicas(of keyspace: String, _ level: Consistency, on shard: Shard) -> ReplicaSource? {
-        guard let coordinator = node.coordinator,
-            let placement = coordinator.placement(of: keyspace, owner: shard)
-        else { return nil }
-        return ReplicaSource(coordinator: coordinator, keyspace: keyspace, map: placement.map, level: level)
-    }
-
-    /// Where the mutation of a partition goes.
-    func target(of token: Model.Token, keyspace: String) -> WriteTarget {
-        let shard = node.shardMap.shard(of: token)
-        guard placement(of: keyspace) != nil else { return WriteTarget(shard: shard) }
-        return WriteTarget(shard: shard, keyspace: keyspace, token: token)
-    }
-
-    /// Whether other nodes may have a part in the rows of a mutation, so that it isn't for this node's store alone. On the
-    /// executor of `shard`.
-    func hasOtherOwners(_ mutation: [UInt8], on shard: Shard) -> Bool {
-        guard let view = node.coordinator?.view, !view.isAlone else { return false }
-        var isShared = false
-        // It was encoded here, and so can be read.
-        try? MutationReader.forEachEntry(of: mutation) { (storageID, _, _) in
-            // The shard that has planned it may be at another schema.
-            guard !isShared, let table = shard.store.table(storageID: storageID) else { return }
-            isShared = view.placement(of: table.schema.keyspace) != nil
-        }
-        return isShared
-    }
-}
-
 extension CQLError {
+    /// What a client is told of a failure of the proxy.
+    ///
+    /// - Parameters:
+    ///   - level: the request's; of a conditional write, its serial level.
+    ///   - type: nil for a read.
+    ///   - commit: the level at which a conditional write is committed.
+    init(
+        _ error: ProxyError,
+        _ level: Consistency,
+        writing type: WriteType? = nil,
+        commit: Consistency? = nil,
+        _ proxy: StorageProxy
+    ) {
+        let translated: CQLError? =
+            switch error {
+            case .storage(let error): CQLError(storage: error)
+            case .write(let error): CQLError(write: error)
+            case .overloaded(let text): CQLError(.overloaded, text)
+            case .replicaRead(let refusal): CQLError(refusal, level == .any ? .one : level, proxy)
+            case .replicaWrite(let outcome): CQLError(outcome, level, type ?? .simple, proxy)
+            case .paxos(let outcome): CQLError(outcome, level, commit ?? level, isRead: type == nil, proxy)
+            case .caller(let error): error as? CQLError
+            default: nil
+            }
+        self = translated ?? CQLError(.server, error.description)
+    }
+
     /// What a client is told of a write that its replicas didn't confirm; nil if they did.
-    init?(_ outcome: ReplicaOutcome, _ level: Consistency, _ type: WriteType, _ coordinator: Coordinator) {
+    init?(_ outcome: ReplicaOutcome, _ level: Consistency, _ type: WriteType, _ proxy: StorageProxy) {
         switch outcome {
         case .success: return nil
         case .overloaded(let limit): self = .overloaded(limit)
@@ -95,17 +51,17 @@ extension CQLError {
             self.init(
                 .writeFailure(
                     Answers(level, received, required),
-                    Failures(failures, coordinator),
+                    Failures(failures, proxy),
                     type
                 ),
                 "the write failed at \(level): \(received) of \(required) replicas have confirmed it, and "
-                    + CQLError.sentence(failures, coordinator)
+                    + CQLError.sentence(failures, proxy)
             )
         }
     }
 
     /// What a client is told of a read that gave nothing.
-    init(_ refusal: ReadRefusal, _ level: Consistency, _ coordinator: Coordinator) {
+    init(_ refusal: ReadRefusal, _ level: Consistency, _ proxy: StorageProxy) {
         switch refusal {
         case .malformed(let id, let error):
             self.init(.server, "the answer of node \(id) can't be decoded: \(error)")
@@ -121,18 +77,61 @@ extension CQLError {
             self.init(
                 .readFailure(
                     Answers(level, received, required),
-                    Failures(failures, coordinator),
+                    Failures(failures, proxy),
                     dataPresent: hasData
                 ),
                 "the read failed at \(level): \(received) of \(required) replicas have answered, and "
-                    + CQLError.sentence(failures, coordinator)
+                    + CQLError.sentence(failures, proxy)
             )
         case .outcome(.success):
             self.init(.server, "a read that succeeded was refused")
         }
     }
 
-    static func overloaded(_ limit: Int) -> CQLError {
+    /// What a client is told of a Paxos operation that didn't come to an end; nil if it did.
+    private init?(_ outcome: PaxosOutcome, _ serial: Consistency, _ level: Consistency, isRead: Bool, _ proxy: StorageProxy) {
+        switch outcome {
+        case .applied, .notApplied, .read: return nil
+        case .appliedUnconfirmed(let received, let required):
+            self.init(
+                .writeTimeout(Answers(level, received, required), .simple),
+                "the conditional write was applied, but only \(received) of \(required) replicas"
+                    + " have confirmed it at \(level) in time"
+            )
+        case .unknown(let received, let required):
+            self.init(
+                .casWriteUnknown(Answers(serial, received, required)),
+                "it isn't known whether the conditional write was applied: \(received) of \(required)"
+                    + " replicas have accepted it in time; read at \(serial) to find out"
+            )
+        case .timeout(let received, let required, let contended):
+            let text = "timed out: \(received) of \(required) replicas responded, after \(contended) conflicts"
+                + " with other writes; nothing was changed"
+            if isRead {
+                self.init(.readTimeout(Answers(serial, received, required), dataPresent: false), text)
+            } else {
+                self.init(
+                    .writeTimeout(
+                        Answers(serial, received, required),
+                        .cas,
+                        contentions: UInt16(clamping: contended)
+                    ),
+                    text
+                )
+            }
+        case .failure(let received, let required, let failures):
+            let failure = ReplicaOutcome.failure(received: received, required: required, failures: failures, hasData: false)
+            if isRead {
+                self.init(ReadRefusal.outcome(failure), serial, proxy)
+            } else {
+                self.init(failure, serial, .cas, proxy)
+            }
+        case .unavailable(let required, let alive):
+            self = .unavailable(serial, required, alive)
+        }
+    }
+
+    private static func overloaded(_ limit: Int) -> CQLError {
         CQLError(
             .overloaded,
             "nothing was done: \(limit) requests of this shard wait for other nodes already, the most that may;"
@@ -152,11 +151,18 @@ extension CQLError {
         )
     }
 
-    private static func sentence(_ failures: [Cluster.ReplicaFailure], _ coordinator: Coordinator) -> String {
+    private static func sentence(_ failures: [Cluster.ReplicaFailure], _ proxy: StorageProxy) -> String {
         failures.map { failure in
-            let address = coordinator.view.node(failure.id)?.address.description
+            let address = proxy.member(failure.id)?.address.description
             return "\(address ?? failure.id.description) says: \(failure.failure.text)"
         }.joined(separator: "; ")
+    }
+}
+
+extension StatementOutcome {
+    /// What comes of an unconditional write through the proxy.
+    init(written error: ProxyError?, _ level: Consistency, _ type: CQLError.WriteType, _ proxy: StorageProxy) {
+        self.init(error.map { .failure(CQLError($0, level, writing: type, proxy)) } ?? .success(.void), kind: .write)
     }
 }
 
@@ -167,12 +173,12 @@ extension CQLError.Answers {
 }
 
 extension CQLError.Failures {
-    init(_ failures: [Cluster.ReplicaFailure], _ coordinator: Coordinator) {
+    init(_ failures: [Cluster.ReplicaFailure], _ proxy: StorageProxy) {
         self.init(
             failures.map { failure in
                 let reason = failure.failure.reason.rawValue
                 return CQLError.ReplicaFailure(
-                    address: coordinator.view.node(failure.id)?.address.ip ?? [0, 0, 0, 0],
+                    address: proxy.member(failure.id)?.address.ip ?? [0, 0, 0, 0],
                     // Clients know Cassandra's reasons only.
                     reason: reason < 0x100 ? reason : 0
                 )

@@ -102,12 +102,9 @@ extension QueryProcessor {
             rows.append(to: &mutation)
         }
         let bytes = mutation.bytes.array
-        let owner = node.shard(of: trace.id.bytes.withView { Model.Token(partitionKey: $0) })
-        owner.run { owner in owner.write(bytes) { _ in } }
-        guard let coordinator = node.coordinator else { return }
-        let view = coordinator.view
-        let others = view.nodes.filter { $0.id != view.local && $0.state.ownsTokens && coordinator.isAlive($0.id) }
-        coordinator.deliver(bytes, to: others.map(\.id), owner: owner) { _, _ in }
+        let token = trace.id.bytes.withView { Model.Token(partitionKey: $0) }
+        proxy.write(bytes, token: token, in: SystemSchema.traceTables[0].keyspace, at: .one) { _ in }
+        proxy.write(bytes, token: token, toNodes: proxy.otherOwners.filter(proxy.isAlive)) { _, _ in }
     }
 
     /// The row of `system_traces.sessions`. That it has a duration tells drivers that the trace is whole.
@@ -165,9 +162,7 @@ extension QueryProcessor {
 
     /// Where other nodes reach this one.
     private var ownAddress: (ip: [UInt8], port: Int32) {
-        guard let view = node.coordinator?.view, let record = view.node(view.local) else {
-            return (system.listenAddress, system.listenPort)
-        }
+        guard let record = proxy.member(NodeID(node.hostID)) else { return (system.listenAddress, system.listenPort) }
         return (record.address.ip, Int32(record.address.port))
     }
 }

@@ -16,7 +16,6 @@ struct TraceRemoval: Sendable {
     let processor: QueryProcessor
     let table: TableSchema
     let deletion: Deletion
-    let coordinator: Coordinator?
     /// The nodes beside this one.
     let others: [NodeID]
     let completion: QueryProcessor.Completion
@@ -46,11 +45,13 @@ struct TraceRemoval: Sendable {
 
     private func remove(_ id: [UInt8], _ parts: WriteParts) {
         let mutation = mutation(deleting: id)
-        let owner = processor.node.shard(of: id.withView { Model.Token(partitionKey: $0) })
-        owner.run { owner in owner.write(mutation) { parts.finish($0) } }
-        guard let coordinator else { return parts.finish(nil) }
+        let proxy = processor.proxy
+        let token = id.withView { Model.Token(partitionKey: $0) }
+        proxy.write(mutation, token: token, in: table.keyspace, at: .one) {
+            parts.finish($0.map { CQLError($0, .one, writing: .simple, proxy) })
+        }
         let wanted = others.count
-        coordinator.deliver(mutation, to: others, owner: owner) { count, failure in
+        proxy.write(mutation, token: token, toNodes: others) { count, failure in
             let reason = failure?.text ?? "no answer came in time"
             let text = "only \(count) of \(wanted) other nodes have deleted a trace; truncate the table again: \(reason)"
             parts.finish(count == wanted ? nil : CQLError(.server, text))
@@ -76,20 +77,15 @@ extension QueryProcessor {
         guard let table = SystemSchema.traceTables.first(where: { $0.name == name }) else {
             return completion(StatementOutcome(.failure(.invalid("table \(name) does not exist"))))
         }
-        var others: [NodeID] = []
-        if let coordinator = node.coordinator {
-            let view = coordinator.view
-            others = view.nodes.filter { $0.id != view.local && $0.state.ownsTokens }.map(\.id)
-            let alive = others.count { coordinator.isAlive($0) }
-            guard alive == others.count else {
-                return completion(StatementOutcome(.failure(.unavailable(.all, others.count + 1, alive + 1))))
-            }
+        let others = proxy.otherOwners
+        let alive = others.count(where: proxy.isAlive)
+        guard alive == others.count else {
+            return completion(StatementOutcome(.failure(.unavailable(.all, others.count + 1, alive + 1))))
         }
         TraceRemoval(
             processor: self,
             table: table,
             deletion: Deletion(timestamp: clock.next(), localTime: node.environment.clock.secondsSinceEpoch()),
-            coordinator: node.coordinator,
             others: others,
             completion: completion
         ).start()

@@ -22,7 +22,7 @@ struct PlacementSteps {
     init(_ restrictions: Restrictions, of table: TableSchema, _ bindings: Bindings, _ processor: QueryProcessor) throws(CQLError) {
         self.processor = processor
         self.table = table
-        let placement: ClusterView.Placement? = processor.placement(of: table.keyspace)
+        let placement: ClusterView.Placement? = processor.node.placement(of: table.keyspace)
         self.placement = SystemSchema.isVirtual(table) || placement?.map.strategy == .local ? nil : placement
         isScan = !restrictions.namesPartitions
         guard let range = try restrictions.tokenRange(bindings) else { return }

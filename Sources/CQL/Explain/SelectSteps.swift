@@ -20,7 +20,7 @@ struct SelectSteps {
     /// Throws what the execution would throw for the request's values.
     func root(isMasked: Bool) throws(CQLError) -> PlanStep {
         try parameters.requireReadable()
-        let remote: ReplicaSource? = processor.replicas(of: table.keyspace, parameters.consistency)
+        let remote: ReplicaSource? = ReplicaSource(of: table.keyspace, at: parameters.consistency, processor.node)
         let request: SelectRequest =
             try SelectRequest(plan, text.bindings, parameters, processor.node.shardMap, remote?.map, processor.memory)
         if let nearest = plan.nearest { _ = try NearestSelect(plan, nearest, text.bindings, parameters, remote, processor) }

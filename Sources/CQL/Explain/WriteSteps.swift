@@ -31,7 +31,7 @@ struct WriteSteps {
         for plan in batch.writes {
             let placement: PlacementSteps = try PlacementSteps(plan.restrictions, of: plan.table, text.bindings, processor)
             tokens[plan.table.id, default: []].formUnion(placement.tokens)
-            targets.formUnion(placement.tokens.map { processor.target(of: $0, keyspace: plan.table.keyspace) })
+            targets.formUnion(placement.tokens.map { processor.proxy.target(of: $0, keyspace: plan.table.keyspace) })
             if steps.count < Self.statementsMax { steps.append(try step(plan, placement)) }
         }
         let partitionCount: Int = tokens.values.reduce(0) { $0 + $1.count }
@@ -78,7 +78,7 @@ struct WriteSteps {
         case .notExists: condition = "NOT EXISTS"
         case .filters(let filters): condition = try text.text(of: filters)
         }
-        let isReplicated: Bool = processor.placement(of: plan.table.keyspace) != nil
+        let isReplicated: Bool = processor.node.placement(of: plan.table.keyspace) != nil
         return "IF \(condition)" + (isReplicated ? ", by Paxos at \(parameters.serialConsistency ?? .serial)" : "")
     }
 

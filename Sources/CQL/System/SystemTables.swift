@@ -399,3 +399,19 @@ struct SystemTables {
         return ValueCoding.collection(ordered.map { ValueCoding.text($0) })
     }
 }
+
+extension QueryProcessor {
+    func systemTables(_ origin: StatementOrigin) -> SystemTables {
+        var tables: SystemTables = SystemTables(
+            context: system,
+            tasks: node.tasks,
+            clock: node.environment.clock,
+            coordinator: node.coordinator,
+            damages: node.quarantine.damages,
+            progress: { [node] index, table in node.progress(of: index, table) },
+            viewProgress: { [node] view in node.viewBuilder.progress(of: view) }
+        )
+        tables.showsKeys = { [gate] in gate.showsKeys(of: $0, origin) }
+        return tables
+    }
+}

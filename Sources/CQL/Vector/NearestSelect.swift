@@ -166,12 +166,10 @@ final class NearestSelect: @unchecked Sendable {  // Immutable; the request has 
     }
 
     private func error(_ failure: ProxyError) -> CQLError {
-        switch (failure, node.coordinator) {
-        case (.replicaRead(let refusal), let coordinator?): CQLError(refusal, level, coordinator)
-        case (.storage(let cause), _): CQLError(storage: cause)
-        case (.staleSchema, _), (.tableDropped, _):
+        switch failure {
+        case .staleSchema, .tableDropped:
             .invalid("The index \(ordering.index.name) or its table was dropped or truncated during the query; run it again")
-        default: CQLError(.server, failure.description)
+        default: CQLError(failure, level, node.proxy)
         }
     }
 }

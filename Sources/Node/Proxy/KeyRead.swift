@@ -29,15 +29,15 @@ struct KeyRead: Sendable {
     ///
     /// Call it on the shard's executor.
     @Sendable func start(_ indices: [Int], on shard: Shard, _ batch: ShardedBatch<Row>) {
-        guard let coordinator = proxy.coordinator(of: table.keyspace, on: shard) else {
+        guard let source = ReplicaSource(of: table.keyspace, at: level, proxy.node, on: shard) else {
             return readLocally(indices[...], on: shard, batch)
         }
         batch.runConcurrently(indices[...], on: shard) { index, done in
             guard !isCutOff(index, batch) else { return done(.failure(.largeRow(size: 0))) }
-            guard proxy.expectsLargeRows(in: table, on: shard) else { return read(index, coordinator, on: shard, batch, done) }
+            guard proxy.expectsLargeRows(in: table, on: shard) else { return read(index, from: source, batch, done) }
             proxy.localSize(of: RowKey(table, keys[index]), on: shard) { size in
                 if let refusal = refusal(of: size, at: index, batch) { return done(.failure(refusal)) }
-                read(index, coordinator, on: shard, admitted: size, batch, done)
+                read(index, from: source, admitted: size, batch, done)
             }
         }
     }
@@ -45,13 +45,12 @@ struct KeyRead: Sendable {
     /// - Parameter admitted: the bytes of the row that have been admitted already.
     private func read(
         _ index: Int,
-        _ coordinator: Coordinator,
-        on shard: Shard,
+        from source: ReplicaSource,
         admitted: Int = 0,
         _ batch: ShardedBatch<Row>,
         _ done: @escaping @Sendable (Row) -> Void
     ) {
-        readReplicas(keys[index], coordinator, on: shard) { result in
+        readReplicas(keys[index], from: source) { result in
             done(
                 result.flatMap { answers in
                     do throws(StorageError) {
@@ -128,35 +127,11 @@ struct KeyRead: Sendable {
         return rows
     }
 
-    private func readReplicas(
-        _ key: [UInt8],
-        _ coordinator: Coordinator,
-        on shard: Shard,
-        done: @escaping @Sendable (Result<MergedAnswers, ProxyError>) -> Void
-    ) {
-        let timeout = proxy.limit(coordinator.options.readTimeout)
+    private func readReplicas(_ key: [UInt8], from source: ReplicaSource, done: @escaping ReplicaSource.Completion) {
+        let timeout = proxy.limit(source.options.readTimeout)
         let request = ReadRequest(row: key, of: table, now: proxy.node.environment.clock.secondsSinceEpoch(), timeout: timeout)
-        guard level.isSerial else {
-            let token = key.withView { Key.token(of: $0) }
-            return coordinator.read(request, of: table, token: token, in: table.keyspace, level, owner: shard) { result in
-                done(result.mapError { .replicaRead($0) })
-            }
-        }
-        let operation = PaxosOperation(
-            table: table,
-            partition: key.withView { Key.partition(of: $0).array },
-            reads: [request],
-            serial: level,
-            level: level == .serial ? .quorum : .localQuorum,
-            timeout: timeout,
-            decide: nil
-        )
-        coordinator.perform(operation, in: table.keyspace, owner: shard) { result in
-            guard case .finished(.read, let answers) = result, let row = answers.first else {
-                return done(.failure(ProxyError(result)))
-            }
-            done(.success(row))
-        }
+        guard level.isSerial else { return source.read(request, of: table, completion: done) }
+        source.readSerially([request], of: table, timeout: timeout) { done($0.map { $0[0] }) }
     }
 }
 

@@ -24,6 +24,8 @@ package enum ProxyError: Error, Sendable, CustomStringConvertible {
     case tableDropped
     /// The `LargeRowGate` has not admitted rows of this many bytes.
     case largeRow(size: Int)
+    /// The caller's own input or function has failed with this error. Nothing was written.
+    case caller(any Error)
 
     /// The classes of failure that a client is told apart.
     package enum Kind: Sendable {
@@ -47,7 +49,7 @@ package enum ProxyError: Error, Sendable, CustomStringConvertible {
         case .tableDropped, .write(.unknownTable): .tableDropped
         case .write(.closed), .write(.drained), .write(.commitLog(.closed)): .shuttingDown
         case .write(let error): Self.kind(of: RequestFailure(error))
-        case .storage, .replicaRead(.malformed): .failure
+        case .storage, .replicaRead(.malformed), .caller: .failure
         case .replicaRead(.outcome(let outcome)), .replicaWrite(let outcome): Self.kind(of: outcome)
         case .paxos(.unavailable): .unavailable
         case .paxos(.failure(_, _, let failures)): Self.kind(of: failures.first?.failure)
@@ -72,6 +74,7 @@ package enum ProxyError: Error, Sendable, CustomStringConvertible {
         case .storage(let error): error.descriptionForClients
         case .write(let error): error.description
         case .overloaded(let text): text
+        case .caller(let error): "\(error)"
         case .largeRow(let size): "this node has no memory free for a row of \(size) bytes; try again"
         case .staleSchema: "an index was added to the table while the write was under way; nothing was written, try again"
         case .tableDropped: "the table was dropped or truncated during the read"

@@ -109,13 +109,16 @@ final class RangeScan: @unchecked Sendable {  // Owner: the shard's executor.
     func start() {
         let shard = proxy.node.shard(of: token)
         shard.executor.yield { [self] in
-            guard let coordinator = proxy.coordinator(of: request.table.keyspace, on: shard) else { return readLocally(shard) }
+            guard let source = ReplicaSource(of: request.table.keyspace, at: request.level, proxy.node, on: shard) else {
+                return readLocally(shard)
+            }
             if let refusal = proxy.refusal(ofScanning: request.table, on: shard) { return completion(.failure(refusal)) }
-            guard !request.program.isEmpty else { return readReplicas(coordinator, on: shard) }
-            CoordinatedFold(scan: request, now: now, proxy: proxy, coordinator: coordinator, owner: shard).start { [self] outcome in
+            guard !request.program.isEmpty else { return read(from: source) }
+            let fold = CoordinatedFold(scan: request, now: now, proxy: proxy, coordinator: source.coordinator, owner: shard)
+            fold.start { [self] outcome in
                 if case .page(let folded) = outcome { return completion(.success(folded)) }
                 if case .refused = outcome { page.isProgramRefused = true }
-                readReplicas(coordinator, on: shard)
+                read(from: source)
             }
         }
     }
@@ -145,7 +148,7 @@ final class RangeScan: @unchecked Sendable {  // Owner: the shard's executor.
         }
     }
 
-    private func readReplicas(_ coordinator: Coordinator, on shard: Shard) {
+    private func read(from source: ReplicaSource) {
         let read = ReadRequest(
             storageID: request.table.storageID,
             bounds: request.bounds,
@@ -154,12 +157,9 @@ final class RangeScan: @unchecked Sendable {  // Owner: the shard's executor.
             bytesMax: request.bytesMax,
             workMax: request.examinedMax,
             now: now,
-            timeout: proxy.limit(coordinator.options.rangeTimeout) / 1000
+            timeout: proxy.limit(source.options.rangeTimeout) / 1000
         )
-        let table = request.table
-        coordinator.read(read, of: table, token: token, in: table.keyspace, request.level, owner: shard) { [self] result in
-            completion(result.mapError { .replicaRead($0) }.flatMap { page(of: $0) })
-        }
+        source.read(read, of: request.table) { [self] result in completion(result.flatMap { page(of: $0) }) }
     }
 
     private func page(of answers: MergedAnswers) -> Result<ScanPage, ProxyError> {

@@ -11,6 +11,11 @@ extension StorageProxy {
     /// All nodes that the cluster has had, by id; empty outside a cluster.
     package var members: [NodeRecord] { node.coordinator?.view.nodes ?? [] }
 
+    package func member(_ id: NodeID) -> NodeRecord? { node.coordinator?.view.node(id) }
+
+    /// The other nodes that own tokens.
+    package var otherOwners: [NodeID] { members.filter { $0.id.uuid != node.hostID && $0.state.ownsTokens }.map(\.id) }
+
     /// The level whose messages and formats every member understands.
     package var featureLevel: FeatureLevel { node.coordinator?.view.featureLevel ?? .current }
 

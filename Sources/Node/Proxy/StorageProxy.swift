@@ -74,31 +74,6 @@ package struct StorageProxy: Sendable {
         node.shards.flatMap(\.store.tokenRanges).sorted { $0.first < $1.first }.map { KeyBounds($0) }
     }
 
-    /// Writes a mutation (`MutationWriter`) of one partition key unconditionally.
-    ///
-    /// Take its timestamp from `Node.writeClock`.
-    package func write(
-        _ mutation: [UInt8],
-        token: Token,
-        in keyspace: String,
-        at level: Consistency,
-        completion: @escaping @Sendable (ProxyError?) -> Void
-    ) {
-        node.shard(of: token).run { shard in
-            if let coordinator = coordinator(of: keyspace, on: shard) {
-                return coordinator.write(mutation, token: token, in: keyspace, level, owner: shard) { outcome in
-                    completion(outcome == .success ? nil : .replicaWrite(outcome))
-                }
-            }
-            mutation.withView { view in
-                shard.store.write(view) { error in
-                    guard case .rowsMoved = error else { return completion(error.map { .write($0) }) }
-                    write(mutation, token: token, in: keyspace, at: level, completion: completion)
-                }
-            }
-        }
-    }
-
     /// Runs each update as an atomic read-modify-write of its partition, and returns a result for each, in order.
     ///
     /// The updates are independent: some may fail while others are applied. Those of one partition run in order. All must be
@@ -163,6 +138,10 @@ extension StorageProxy {
             compareAndSet(updates, options: options) { continuation.resume(returning: $0) }
         }
     }
+}
+
+extension Coordinator {
+    package var proxy: StorageProxy { node.proxy }
 }
 
 extension Node {

@@ -53,7 +53,7 @@ package struct BatchLog: Sendable {
         let level = execution.consistency
         for target in mutations.map(\.target) where !target.keyspace.isEmpty {
             if let outcome = coordinator.obstacle(to: target.token, in: target.keyspace, level) {
-                return CQLError(outcome, level, execution.type, coordinator)
+                return CQLError(outcome, level, execution.type, execution.processor.proxy)
             }
         }
         return nil
@@ -78,11 +78,12 @@ package struct BatchLog: Sendable {
         _ node: Node,
         done: @escaping @Sendable (CQLError?) -> Void
     ) {
-        let owner = node.shard(of: entry.token)
-        guard let coordinator = node.coordinator, !keepers.isEmpty else {
-            return owner.run { owner in owner.write(entry.mutation, done) }
+        guard !keepers.isEmpty else {
+            return node.proxy.write(entry.mutation, to: WriteTarget(shard: node.shardMap.shard(of: entry.token)), at: .one) {
+                done($0.map { CQLError($0, .one, writing: .batchLog, node.proxy) })
+            }
         }
-        coordinator.deliver(entry.mutation, to: keepers, owner: owner, patience: patience) { count, failure in
+        node.proxy.write(entry.mutation, token: entry.token, toNodes: keepers, patience: patience) { count, failure in
             guard count == 0, let failure else { return done(nil) }
             let text = "the batch was not begun: no node that was to keep it until it is written has confirmed that"
                 + " (\(failure.text)); it may still be written, and can be sent again"

@@ -326,9 +326,7 @@ package final class BatchReplayer: Sendable {
         _ shard: Shard,
         _ done: @escaping @Sendable (CQLError?) -> Void
     ) {
-        if let coordinator = node.coordinator, !coordinator.view.isAlone,
-            coordinator.view.placement(of: part.keyspace) != nil
-        {
+        if let coordinator = node.coordinator, node.placement(of: part.keyspace) != nil {
             coordinator.write(
                 bytes,
                 token: part.token,
@@ -338,12 +336,14 @@ package final class BatchReplayer: Sendable {
                 settles: true,
                 since: since
             ) { outcome in
-                done(CQLError(outcome, .any, .batchLog, coordinator))
+                done(CQLError(outcome, .any, .batchLog, coordinator.proxy))
             }
             return
         }
         // That one table was dropped meanwhile says nothing of the others, which are refused with it: the batch is tried again
         // without that.
-        shard.write(bytes, done)
+        node.proxy.write(bytes, to: WriteTarget(shard: shard.index), at: .any) { [node] in
+            done($0.map { CQLError($0, .any, writing: .batchLog, node.proxy) })
+        }
     }
 }

@@ -1,9 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import Bytes
 internal import Node
 
-/// The reads and writes that leave one shard for another of this node. Those that are back are used again.
+/// The reads that leave one shard for another of this node. Those that are back are used again.
 final class OutgoingTrips: @unchecked Sendable {  // Owner: the shard's executor.
     private let home: Shard
     /// All of the node.
@@ -27,48 +26,23 @@ final class OutgoingTrips: @unchecked Sendable {  // Owner: the shard's executor
         trip.trips = returned
         return trip
     }
-
-    /// Has another shard write a mutation.
-    ///
-    /// - Parameters:
-    ///   - replication: has the other shard send it to its replicas; nil if its store alone has the keyspace's rows.
-    ///   - completion: called on this shard's executor when the write is durable or refused.
-    func write(
-        _ mutation: ByteView,
-        to shard: Int,
-        for replication: ReplicatedWrite? = nil,
-        _ completion: @escaping QueryProcessor.WriteCompletion
-    ) {
-        let returned = returned
-        let trip = returned.takeWrite(to: shard) ?? WriteTrip(from: home, to: shards[shard])
-        trip.start(mutation, for: replication, returned, completion)
-    }
 }
 
-/// The reads and writes that are back on the shard from which they came, by the shard that they go to.
+/// The reads that are back on the shard from which they came, by the shard that they go to.
 final class ReturnedTrips: @unchecked Sendable {  // Owner: the shard's executor.
-    /// No more than this are kept of each kind, whatever shards they go to.
+    /// No more than this are kept, whatever shards they go to.
     private static let countMax = 512
 
     private var reads: [[PointReadTrip]]
-    private var writes: [[WriteTrip]]
 
     init(shardCount: Int) {
         reads = (0..<shardCount).map { _ in [] }
-        writes = (0..<shardCount).map { _ in [] }
     }
 
     func takeRead(to shard: Int) -> PointReadTrip? { reads[shard].popLast() }
 
-    func takeWrite(to shard: Int) -> WriteTrip? { writes[shard].popLast() }
-
     /// Takes back a read that is over.
     func keep(_ trip: PointReadTrip, to shard: Int) {
         if reads[shard].count < Self.countMax / reads.count { reads[shard].append(trip) }
-    }
-
-    /// Takes back a write that is over.
-    func keep(_ trip: WriteTrip, to shard: Int) {
-        if writes[shard].count < Self.countMax / writes.count { writes[shard].append(trip) }
     }
 }

@@ -18,11 +18,9 @@ package final class ShardProcessor: @unchecked Sendable {  // Owner: the shard's
     private let processor: QueryProcessor
     private let node: Node
     private let home: Shard
-    /// That of `home`. Held here, as the clock and the trips are: each request would count references to what it reaches through
-    /// others.
-    private let store: ShardStore
+    /// Held here, as the writer is: each request would count references to what it reaches through others.
     private let clock: WriteClock
-    private let trips: OutgoingTrips
+    private let writer: ShardWriter
     private let slices: SliceReadPool
     private let origin: StatementOrigin
     private let statements: StatementCache.Local
@@ -35,9 +33,8 @@ package final class ShardProcessor: @unchecked Sendable {  // Owner: the shard's
         self.processor = processor
         node = processor.node
         self.home = home
-        store = home.store
         clock = processor.clock
-        trips = processor.trips[home.index]
+        writer = processor.writers[home.index]
         slices = SliceReadPool(on: home, among: processor.node.shards, processor.limits, processor.memory)
         origin = StatementOrigin(shard: home)
         self.statements = statements
@@ -110,13 +107,14 @@ package final class ShardProcessor: @unchecked Sendable {  // Owner: the shard's
         _ request: ExecuteRequest,
         _ caller: Caller,
         _ completion: @escaping QueryProcessor.Completion,
-        _ written: @escaping QueryProcessor.WriteCompletion
+        _ written: @escaping ShardWriter.Written
     ) throws(CQLError) -> Bool {
         guard plan.plainKey != nil else { return false }
         let parameters = request.parameters
         // The general path counts the copies of long values.
         guard parameters.values.bytes.count < 256 << 10 else { return false }
-        switch parameters.consistency {
+        let level = parameters.consistency
+        switch level {
         case .serial, .localSerial: return false
         default: break
         }
@@ -134,27 +132,9 @@ package final class ShardProcessor: @unchecked Sendable {  // Owner: the shard's
         let mutation = builder.mutation.bytes.view
         if mutation.isEmpty {
             written(nil)
-        } else if let coordinator = node.coordinator {
-            let replication = ReplicatedWrite(
-                coordinator: coordinator,
-                token: token,
-                keyspace: plan.table.keyspace,
-                level: parameters.consistency,
-                completion: completion
-            )
-            let index = node.shardMap.shard(of: token)
-            if index == home.index {
-                replication.start(mutation, on: home, written: written)
-            } else {
-                trips.write(mutation, to: index, for: replication, written)
-            }
         } else {
-            // On a node of its own it needs nothing but the shard.
-            let index = node.shardMap.shard(of: token)
-            if index == home.index {
-                store.write(mutation, completion: written)
-            } else {
-                trips.write(mutation, to: index, written)
+            writer.write(mutation, token: token, of: plan.table, at: level, written: written) {
+                { [self] in completion(StatementOutcome(written: $0, level, .simple, node.proxy)) }
             }
         }
         return true
@@ -188,7 +168,7 @@ package final class ShardProcessor: @unchecked Sendable {  // Owner: the shard's
         if plan.limitsPartitions {
             try processor.admission.admit(Key.token(of: builder.keyView), of: plan.table, isWrite: false, caller)
         }
-        let remote = processor.replicas(of: plan.table.keyspace, level, on: home)
+        let remote = ReplicaSource(of: plan.table.keyspace, at: level, node, on: home)
         let row = PointRequest(bindings, skipMetadata: parameters.skipMetadata, level: remote?.level)
         if remote == nil, node.shardMap.shard(of: Key.token(of: builder.keyView)) == home.index {
             processor.readPoint(statement, row, keyOf: builder, on: home, completion)
@@ -223,7 +203,7 @@ package final class ShardProcessor: @unchecked Sendable {  // Owner: the shard's
         else { return false }
         let read = slices.next()
         guard slice.bind(bindings, parameters, into: &read.request),
-            processor.replicas(of: plan.table.keyspace, parameters.consistency, on: home)?.isHere(read.request.token) != false
+            ReplicaSource(of: plan.table.keyspace, at: parameters.consistency, node, on: home)?.isHere(read.request.token) != false
         else {
             slices.keep(read)
             return false

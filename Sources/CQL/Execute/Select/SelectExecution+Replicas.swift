@@ -8,21 +8,6 @@ internal import Model
 internal import Node
 internal import Storage
 
-/// The replicas that a read asks, and how many of them have to answer.
-struct ReplicaSource: Sendable {
-    let coordinator: Coordinator
-    let keyspace: String
-    /// Where its rows were when the request began.
-    let map: ReplicaMap
-    let level: Consistency
-
-    /// Whether this node's own rows of a token are answer enough.
-    func isHere(_ token: Model.Token) -> Bool {
-        guard level == .one || level == .localOne else { return false }
-        return map.replicas(of: token).natural.contains(coordinator.local)
-    }
-}
-
 /// A read whose rows are on other nodes: stretches of keys come from the replicas, and are read one after the other. Of
 /// pieces that will likely be needed, the first stretches are asked for ahead.
 extension SelectExecution {
@@ -56,13 +41,30 @@ extension SelectExecution {
         vainStretchCount = resumeKey != nil && rowCount == rowCountBefore ? vainStretchCount + 1 : 0
         rowCountBefore = rowCount
         if stretchReservation == nil { reserveStretches() }
-        if !source.level.isSerial {
-            if fetchRows(from: source) { return }
-            if pieces.count > 1, stretchReservation != nil { askAhead(source) }
+        if let partition = piece.partition, pieces.first?.partition == partition, pieces.last?.partition == partition {
+            if !source.level.isSerial, fetchRows(of: partition, from: source) { return }
+        } else if source.level.isSerial {
+            let text = "SERIAL/LOCAL_SERIAL consistency may only be requested for one partition at a time"
+            return complete(StatementOutcome(.failure(.invalid(text))))
         }
-        if resumeKey == nil, let ahead, ahead.take(pieceIndex, { [self] in take($0, source) }) { return }
-        if source.level.isSerial { return node.shards[piece.shard].run { [self] in fetchSerially(from: source, $0) } }
-        ask(request(for: piece, source), piece, source) { [self] in take($0, source) }
+        let (index, end) = (pieceIndex, aheadEnd(isSerial: source.level.isSerial))
+        ranges(of: source).read(index, isAtStart: resumeKey == nil, ahead: index + 1..<max(end, index + 1)) {
+            request(for: pieces[$0], isBegun: $0 == index, source)
+        } completion: { [self] in
+            take($0)
+        }
+    }
+
+    private func ranges(of source: ReplicaSource) -> ReplicaRanges {
+        let made = ranges ?? ReplicaRanges(source, of: plan.table) { [meter] in meter?.add($0) }
+        ranges = made
+        return made
+    }
+
+    /// Behind the last piece whose first stretch is asked for together with the current one.
+    private func aheadEnd(isSerial: Bool) -> Int {
+        if isSerial { return pieces[pieceIndex].isRow ? rowsNamedEnd : min(pieceIndex + Self.piecesMax, pieces.count) }
+        return pieces.count > 1 && stretchReservation != nil ? min(pieceIndex + piecesWanted, pieces.count) : 0
     }
 
     /// Reserves memory for long answers, the rows that are merged from them, and the stretches that come ahead.
@@ -76,11 +78,9 @@ extension SelectExecution {
 
     /// Gets several rows together if all pieces are rows of one partition, as of `p = 1 AND c IN (1, 2, 3)`; false if they
     /// aren't.
-    private func fetchRows(from source: ReplicaSource) -> Bool {
+    private func fetchRows(of partition: [UInt8], from source: ReplicaSource) -> Bool {
         let first = pieces[pieceIndex]
-        guard !plan.isReversed, rowConditions.isEmpty, pieceIndex + 1 < pieces.count, let partition = first.partition,
-            pieces.first?.partition == partition, pieces.last?.partition == partition
-        else { return false }
+        guard !plan.isReversed, rowConditions.isEmpty, pieceIndex + 1 < pieces.count else { return false }
         let end = rowsNamedEnd
         let rows = pieces[pieceIndex..<end]
         guard rows.allSatisfy(\.isRow) else { return false }
@@ -94,7 +94,7 @@ extension SelectExecution {
         request.bounds = KeyBounds(lower: parts[0].lower, upper: pieces[end - 1].bounds.upper)
         request.parts = parts
         stretchPiecesEnd = end
-        ask(request, first, source) { [self] in take($0, source) }
+        ranges(of: source).read(request) { [self] in take($0) }
         return true
     }
 
@@ -109,41 +109,6 @@ extension SelectExecution {
         return max(end ?? next.endIndex, pieceIndex + 1)
     }
 
-    private func ask(
-        _ request: ReadRequest,
-        _ piece: Piece,
-        _ source: ReplicaSource,
-        _ done: @escaping @Sendable (StretchesAhead.Answer) -> Void
-    ) {
-        node.shards[piece.shard].run { [table = plan.table, meter] shard in
-            source.coordinator.read(
-                request,
-                of: table,
-                token: request.bounds.lower.withView { Key.token(of: $0) },
-                in: source.keyspace,
-                source.level,
-                owner: shard
-            ) { result in
-                if case .success(let answers) = result { meter?.add(answers) }
-                done(result)
-            }
-        }
-    }
-
-    /// Asks for the first stretches of the pieces behind the current one that will likely be needed.
-    private func askAhead(_ source: ReplicaSource) {
-        let end = min(pieceIndex + piecesWanted, pieces.count)
-        guard end > pieceIndex + 1 else { return }
-        let ahead = ahead ?? StretchesAhead()
-        self.ahead = ahead
-        ahead.forget(before: pieceIndex)
-        for index in pieceIndex + 1..<end where ahead.begin(index) {
-            var request = request(for: pieces[index], isBegun: false, source)
-            request.bytesMax = Self.aheadBytesMax
-            ask(request, pieces[index], source) { ahead.answer(index, $0) }
-        }
-    }
-
     /// How many pieces are worth being asked for at once, the current one among them: by the rows that this page still
     /// lacks, and by what the pieces before have given and cost. Where all rows are needed, as many as may be.
     private var piecesWanted: Int {
@@ -156,55 +121,6 @@ extension SelectExecution {
         return min(wanted, affordable, Self.piecesMax)
     }
 
-    /// A serial read: by Paxos, which finishes what conditional writes have left unfinished.
-    ///
-    /// The rows of the next pieces come with the same promises. So of what a conditional batch writes to several of them, either
-    /// all is seen or nothing.
-    private func fetchSerially(from source: ReplicaSource, _ shard: Shard) {
-        let piece = pieces[pieceIndex]
-        // Those of a partition stand together, and there may be thousands.
-        guard let partition = piece.partition, pieces.first?.partition == partition, pieces.last?.partition == partition else {
-            let text = "SERIAL/LOCAL_SERIAL consistency may only be requested for one partition at a time"
-            return complete(StatementOutcome(.failure(.invalid(text))))
-        }
-        let ahead = ahead ?? StretchesAhead()
-        self.ahead = ahead
-        let end = piece.isRow ? rowsNamedEnd : min(pieceIndex + Self.piecesMax, pieces.count)
-        let others = (pieceIndex + 1..<end).filter { ahead.begin($0) }
-        var reads = [request(for: piece, source)]
-        for index in others {
-            var request = request(for: pieces[index], isBegun: false, source)
-            request.bytesMax = Self.aheadBytesMax
-            reads.append(request)
-        }
-        let operation = PaxosOperation(
-            table: plan.table,
-            partition: partition,
-            reads: reads,
-            serial: source.level,
-            level: source.level == .serial ? .quorum : .localQuorum,
-            timeout: source.coordinator.options.casTimeout,
-            decide: nil
-        )
-        source.coordinator.perform(operation, in: source.keyspace, owner: shard) { [self] result in
-            switch result {
-            case .refused(let refusal): take(.failure(refusal), source)
-            case .overloaded(let limit): complete(StatementOutcome(.failure(.overloaded(limit))))
-            case .abandoned: invariantFailure("a read gave up")
-            case .finished(let outcome, let answers):
-                if let error = CQLError(outcome, source.level, source.level, isRead: true, source.coordinator) {
-                    return complete(StatementOutcome(.failure(error)))
-                }
-                for rows in answers { meter?.add(rows) }
-                guard let rows = answers.first else { invariantFailure("a serial read without rows") }
-                for (index, rows) in zip(others, answers.dropFirst()) { ahead.answer(index, .success(rows)) }
-                // Where these have many bytes, the last ones are asked for when it is their turn.
-                for index in others.dropFirst(answers.count - 1) { ahead.forget(index) }
-                take(.success(rows), source)
-            }
-        }
-    }
-
     /// - Parameter isBegun: whether it is the current piece, which goes on behind the last key.
     private func request(for piece: Piece, isBegun: Bool = true, _ source: ReplicaSource) -> ReadRequest {
         var bounds = piece.bounds
@@ -215,7 +131,7 @@ extension SelectExecution {
                 : KeyBounds(lower: resumeKey + [0], upper: bounds.upper)
         }
         let isInside = resumeKey.flatMap(Self.partition) != nil || piece.partition != nil
-        let options = source.coordinator.options
+        let options = source.options
         let usual = piece.partition == nil ? options.rangeTimeout : options.readTimeout
         // `USING TIMEOUT` extends the wait, up to the longest that the settings allow.
         let timeout = max(usual, min(running?.timeout ?? 0, 600_000_000_000))
@@ -226,13 +142,13 @@ extension SelectExecution {
             isReversed: plan.isReversed,
             wantsStatic: (isInside || !conditions.isEmpty) && !plan.table.statics.isEmpty,
             rowsMax: rowsWanted,
-            bytesMax: stretchReservation == nil ? Self.shortStretchBytesMax : Self.stretchBytesMax,
+            bytesMax: !isBegun ? Self.aheadBytesMax : stretchReservation == nil ? Self.shortStretchBytesMax : Self.stretchBytesMax,
             workMax: limits.pageWorkMax,
             now: now,
             timeout: timeout / 1000
         )
         request.conditions = conditions
-        request.wantsUsage = source.coordinator.reportsUsage
+        request.wantsUsage = source.reportsUsage
         if isBegun { stretchCount += 1 }
         return request
     }
@@ -264,10 +180,10 @@ extension SelectExecution {
         return 4 * (rowCount / stretchCount - perPartitionLimit)
     }
 
-    private func take(_ result: Result<MergedAnswers, ReadRefusal>, _ source: ReplicaSource) {
+    private func take(_ result: Result<MergedAnswers, ProxyError>) {
         switch result {
-        case .failure(let refusal):
-            complete(StatementOutcome(.failure(CQLError(refusal, source.level, source.coordinator))))
+        case .failure(let error):
+            complete(StatementOutcome(.failure(CQLError(error, remote?.level ?? .one, node.proxy))))
         case .success(let merged):
             do throws(StorageError) {
                 virtual = try merged.memtable

@@ -89,7 +89,7 @@ final class SelectExecution: @unchecked Sendable {  // Handed from one executor 
     var vainStretchCount = 0
     /// The rows that there were when the last stretch was asked for; less than none before the first.
     var rowCountBefore = -1
-    var ahead: StretchesAhead?
+    var ranges: ReplicaRanges?
     /// The piece with which the page begins.
     private(set) var firstPiece = 0
     /// Behind what the page begins.

@@ -4,6 +4,7 @@ internal import Bytes
 internal import CQLProtocol
 internal import Environment
 internal import Model
+internal import Node
 internal import Storage
 
 /// Executes a `BulkStatement`.
@@ -49,7 +50,7 @@ struct BulkExecution {
                 guard problem == nil, Work.charge(32 + key.count) else { return }
                 problem =
                     storageID == table.storageID ? validator.problem(key: key, value: value) : "the table was truncated or dropped"
-                let target = processor.target(of: Key.token(of: key), keyspace: table.keyspace)
+                let target = processor.proxy.target(of: Key.token(of: key), keyspace: table.keyspace)
                 let group = groups[target] ?? Group(storageID)
                 group.writer.add(key: key, value: value)
                 groups[target] = group

@@ -13,8 +13,6 @@ struct ConditionalWrite {
     let mutation: [UInt8]?
     /// The answer when there were conditions; nil when there were none.
     let answer: RowsResult?
-    /// What the mutation changes in views, if that was worked out in the turn in which it is written.
-    var changes: ViewChanges?
     /// A refusal whose answer still lacks the partition's first row.
     var unanswered: ConditionRefusal?
 
@@ -103,35 +101,6 @@ struct ConditionalWrite {
             return ConditionalWrite(mutation: nil, answer: nil, unanswered: refusal)
         }
         return ConditionalWrite(mutation: nil, answer: try refusal.answer(firstRow: refusal.firstRow(on: shard)))
-    }
-
-    /// Writes the mutation, if there is one, and completes the statement. In the turn in which it was
-    /// evaluated.
-    static func finish(
-        _ result: Result<ConditionalWrite, CQLError>,
-        on shard: Shard,
-        _ completion: @escaping QueryProcessor.Completion
-    ) {
-        let write: ConditionalWrite
-        switch result {
-        case .success(let evaluated): write = evaluated
-        case .failure(let error): return completion(StatementOutcome(.failure(error)))
-        }
-        let success: StatementResult = write.answer.map { .rows($0) } ?? .void
-        let kind = StatementKind.write
-        guard let mutation = write.mutation, !mutation.isEmpty else {
-            // What stood against it may be a write that isn't durable yet: nobody may hear of it before.
-            return shard.store.whenDurable { error in
-                let failure = error.map { CQLError(storage: $0) }
-                completion(StatementOutcome(failure.map { .failure($0) } ?? .success(success), kind: kind))
-            }
-        }
-        mutation.withView { view in
-            shard.store.write(view, atOnce: true, write.changes) { error in
-                let failure = error.map { CQLError(write: $0) }
-                completion(StatementOutcome(failure.map { .failure($0) } ?? .success(success), kind: kind))
-            }
-        }
     }
 
     /// Refuses a batch with conditions on one row that Cassandra doesn't take together.

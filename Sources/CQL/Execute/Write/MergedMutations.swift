@@ -2,6 +2,7 @@
 
 internal import CQLProtocol
 internal import Model
+internal import Node
 internal import Storage
 
 /// What several statements or parts of one write, by where it goes.

@@ -94,83 +94,34 @@ struct PartitionWrite: Sendable {
             return completion(StatementOutcome(.failure(.invalid(text))))
         }
         guard !isConditional else { return compareAndSet() }
-        let token = partition.withView { Key.token(of: $0) }
-        processor.node.shard(of: token).run { shard in
-            guard let source = processor.replicas(of: table.keyspace, consistency) else {
-                return startHere(shard)
-            }
-            do throws(CQLError) {
-                readThenWrite(try keys().map { read($0, source) }, source, shard, token)
-            } catch {
-                completion(StatementOutcome(.failure(error)))
+        processor.proxy.write(unconditional) { error in
+            switch error {
+            case nil, .write, .replicaWrite: completion(StatementOutcome(written: error, consistency, type, processor.proxy))
+            case let error?: fail(error)
             }
         }
     }
 
     /// Gives what there is to write to `done`, and doesn't write it. Without conditions.
-    func gather(_ done: @escaping @Sendable (ConditionalWrite) -> Void) {
-        let shard = processor.node.shard(of: partition.withView { Key.token(of: $0) })
-        // In a turn of its own: there may be many, one after the other.
-        shard.executor.yield {
-            guard let source = processor.replicas(of: table.keyspace, consistency) else {
-                return shard.store.read { () throws(CQLError) -> ConditionalWrite in
-                    try evaluate(.shard(shard), nil)
-                } done: { result in
-                    take(result, done)
-                }
-            }
-            do throws(CQLError) {
-                let reads = try keys().map { read($0, source) }
-                next(reads[...], Answered(), levelOfReads, source, shard) { result in
-                    take(Result { () throws(CQLError) in try evaluate(.answers(try result.get(), to: reads), nil) }, done)
-                }
-            } catch {
-                completion(StatementOutcome(.failure(error)))
-            }
-        }
-    }
-
-    private func take(_ result: Result<ConditionalWrite, CQLError>, _ done: (ConditionalWrite) -> Void) {
-        switch result {
-        case .success(let write): done(write)
-        case .failure(let error): completion(StatementOutcome(.failure(error)))
-        }
-    }
-
-    /// The level at which rows are read that a write without conditions depends on: its own.
-    private var levelOfReads: Consistency { consistency == .any ? .one : consistency }
-
-    private func read(_ key: [UInt8], _ source: ReplicaSource) -> ReadRequest {
-        // What a replica takes for expired isn't in its answer.
-        let now = expiryTime ?? processor.node.environment.clock.secondsSinceEpoch()
-        var request: ReadRequest = ReadRequest(row: key, of: table, now: now, timeout: source.coordinator.options.casTimeout)
-        request.wantsUsage = source.coordinator.reportsUsage
-        return request
-    }
-
-    // MARK: This node alone
-
-    /// In one turn of the shard, so that nothing comes between the read and the write.
-    private func startHere(_ shard: Shard) {
-        shard.store.read { () throws(CQLError) -> ConditionalWrite? in
-            // Where the rows had to come from the disk, others may own them since.
-            guard processor.placement(of: table.keyspace) == nil else { return nil }
-            try shard.requireRoom()
-            var write = try evaluate(.shard(shard), nil)
-            do throws(StorageError) {
-                if let mutation = write.mutation { write.changes = try shard.store.viewChanges(of: mutation) }
-            } catch {
-                throw CQLError(storage: error)
-            }
-            return write
-        } done: { result in
+    func gather(_ done: @escaping @Sendable ([UInt8]) -> Void) {
+        processor.proxy.mutation(of: unconditional) { result in
             switch result {
-            case .success(.some(let write)):
-                ConditionalWrite.finish(.success(write), on: shard, completion)
-            case .success(.none): begin()
-            case .failure(let error): completion(StatementOutcome(.failure(error)))
+            case .success(let mutation): done(mutation)
+            case .failure(let error): fail(error)
             }
         }
+    }
+
+    private var unconditional: DependentWrite {
+        let token: Model.Token = partition.withView { Key.token(of: $0) }
+        return DependentWrite(table, token: token, at: consistency, expiryTime: expiryTime, keys: keys) { [evaluate] rows in
+            try evaluate(rows, nil).mutation ?? []
+        }
+    }
+
+    /// Ends a write that has not got beyond its reads.
+    private func fail(_ error: ProxyError) {
+        completion(StatementOutcome(.failure(CQLError(error, consistency, processor.proxy))))
     }
 
     // MARK: Conditions
@@ -180,108 +131,25 @@ struct PartitionWrite: Sendable {
         options.serial = serialConsistency
         options.commit = consistency
         options.queues = false
-        processor.node.proxy.compareAndSet([self], options: options) { outcomes in
+        processor.proxy.compareAndSet([self], options: options) { outcomes in
             let outcome = outcomes[0].flatMap { result in result.unconfirmed.map { .failure(failure($0)) } ?? .success(result.value) }
-            if case .success(let write) = outcome, let refusal = write.unanswered, let coordinator = processor.node.coordinator {
-                return processor.node.shard(of: partition.withView { Key.token(of: $0) }).run { answer(refusal, coordinator, $0) }
-            }
+            if case .success(let write) = outcome, let refusal = write.unanswered { return answer(refusal) }
             completion(StatementOutcome(outcome.map { write in write.answer.map { .rows($0) } ?? .void }, kind: .conditionalWrite))
         }
     }
 
     /// Reads the partition's first row for the answer to a refusal. Others may have written in between: the row is shown, and
     /// nothing is decided by it.
-    private func answer(_ refusal: ConditionRefusal, _ coordinator: Coordinator, _ shard: Shard) {
+    private func answer(_ refusal: ConditionRefusal) {
         let level: Consistency = serialConsistency == .localSerial ? .localQuorum : .quorum
-        coordinator.read(
-            refusal.firstRowRequest(timeout: coordinator.options.readTimeout / 1000),
-            of: table,
-            token: partition.withView { Key.token(of: $0) },
-            in: table.keyspace,
-            level,
-            owner: shard
-        ) { result in
-            let answer: Result<StatementResult, CQLError>
-            switch result {
-            case .success(let answers):
-                answer = Result { () throws(CQLError) -> StatementResult in
-                    let firstRow = try refusal.firstRow(of: answers)
-                    return .rows(try refusal.answer(firstRow: firstRow))
-                }
-            case .failure(let error): answer = .failure(CQLError(error, level, coordinator))
+        // The other nodes have left meanwhile, or the keyspace is gone. Nothing was written, so it can be decided again.
+        guard let source = ReplicaSource(of: table.keyspace, at: level, processor.node) else { return compareAndSet() }
+        source.read(refusal.firstRowRequest(timeout: source.options.readTimeout / 1000), of: table) { result in
+            let answer = Result { () throws(CQLError) -> StatementResult in
+                let answers: MergedAnswers = try result.mapError { CQLError($0, level, processor.proxy) }.get()
+                return .rows(try refusal.answer(firstRow: refusal.firstRow(of: answers)))
             }
             completion(StatementOutcome(answer, kind: .conditionalWrite))
-        }
-    }
-
-    // MARK: Elements of lists
-
-    /// Reads at the write's level and writes. Others may write in between, as with any write without condition.
-    private func readThenWrite(
-        _ reads: [ReadRequest],
-        _ source: ReplicaSource,
-        _ shard: Shard,
-        _ token: Model.Token
-    ) {
-        next(reads[...], Answered(), levelOfReads, source, shard) { result in
-            do throws(CQLError) {
-                let write = try evaluate(.answers(try result.get(), to: reads), nil)
-                guard let mutation = write.mutation, !mutation.isEmpty else {
-                    return completion(StatementOutcome(.success(.void), kind: .write))
-                }
-                source.coordinator.write(
-                    mutation,
-                    token: token,
-                    in: source.keyspace,
-                    consistency,
-                    owner: shard
-                ) { outcome in
-                    let error = CQLError(outcome, consistency, type, source.coordinator)
-                    completion(StatementOutcome(error.map { .failure($0) } ?? .success(.void), kind: .write))
-                }
-            } catch {
-                completion(StatementOutcome(.failure(error)))
-            }
-        }
-    }
-
-    /// What was read so far. Nobody copies it: there may be thousands of rows.
-    private final class Answered: @unchecked Sendable {  // Owner: the shard's executor.
-        var rows: [MergedAnswers] = []
-    }
-
-    /// So many rows are read in one turn of the shard.
-    private static let readsPerTurn = 16
-
-    private func next(
-        _ reads: ArraySlice<ReadRequest>,
-        _ answered: Answered,
-        _ level: Consistency,
-        _ source: ReplicaSource,
-        _ shard: Shard,
-        _ done: @escaping @Sendable (Result<[MergedAnswers], CQLError>) -> Void
-    ) {
-        guard let read = reads.first else { return done(.success(answered.rows)) }
-        source.coordinator.read(
-            read,
-            of: table,
-            token: partition.withView { Key.token(of: $0) },
-            in: source.keyspace,
-            level,
-            owner: shard
-        ) { result in
-            switch result {
-            case .failure(let refusal):
-                done(.failure(CQLError(refusal, level, source.coordinator)))
-            case .success(let merged):
-                answered.rows.append(merged)
-                guard answered.rows.count % Self.readsPerTurn == 0 else {
-                    return next(reads.dropFirst(), answered, level, source, shard, done)
-                }
-                // What this node has itself is there within the call that asks for it. An IN may name thousands of rows: one
-                // after the other, they would take more than the whole stack.
-                shard.executor.yield { next(reads.dropFirst(), answered, level, source, shard, done) }
-            }
         }
     }
 }
@@ -303,15 +171,7 @@ extension PartitionWrite: PartitionUpdate {
     }
 
     func failure(_ error: ProxyError) -> CQLError {
-        switch (error, processor.node.coordinator) {
-        case (.storage(let error), _): CQLError(storage: error)
-        case (.write(let error), _): CQLError(write: error)
-        case (.overloaded(let text), _): CQLError(.overloaded, text)
-        case (.replicaRead(let refusal), let coordinator?): CQLError(refusal, serialConsistency, coordinator)
-        case (.paxos(let outcome), let coordinator?):
-            CQLError(outcome, serialConsistency, consistency, isRead: false, coordinator) ?? CQLError(.server, error.description)
-        default: CQLError(.server, error.description)
-        }
+        CQLError(error, serialConsistency, writing: .cas, commit: consistency, processor.proxy)
     }
 }
 
@@ -365,56 +225,5 @@ extension PartitionWrite {
                 }
             }
         )
-    }
-}
-
-extension CQLError {
-    /// What a client is told of a Paxos operation that didn't come to an end; nil if it did.
-    init?(
-        _ outcome: PaxosOutcome,
-        _ serial: Consistency,
-        _ level: Consistency,
-        isRead: Bool,
-        _ coordinator: Coordinator
-    ) {
-        switch outcome {
-        case .applied, .notApplied, .read: return nil
-        case .appliedUnconfirmed(let received, let required):
-            self.init(
-                .writeTimeout(Answers(level, received, required), .simple),
-                "the conditional write was applied, but only \(received) of \(required) replicas"
-                    + " have confirmed it at \(level) in time"
-            )
-        case .unknown(let received, let required):
-            self.init(
-                .casWriteUnknown(Answers(serial, received, required)),
-                "it isn't known whether the conditional write was applied: \(received) of \(required)"
-                    + " replicas have accepted it in time; read at \(serial) to find out"
-            )
-        case .timeout(let received, let required, let contended):
-            let text = "timed out: \(received) of \(required) replicas responded, after \(contended) conflicts"
-                + " with other writes; nothing was changed"
-            if isRead {
-                self.init(.readTimeout(Answers(serial, received, required), dataPresent: false), text)
-            } else {
-                self.init(
-                    .writeTimeout(
-                        Answers(serial, received, required),
-                        .cas,
-                        contentions: UInt16(clamping: contended)
-                    ),
-                    text
-                )
-            }
-        case .failure(let received, let required, let failures):
-            let failure = ReplicaOutcome.failure(received: received, required: required, failures: failures, hasData: false)
-            if isRead {
-                self.init(ReadRefusal.outcome(failure), serial, coordinator)
-            } else {
-                self.init(failure, serial, .cas, coordinator)
-            }
-        case .unavailable(let required, let alive):
-            self = .unavailable(serial, required, alive)
-        }
     }
 }

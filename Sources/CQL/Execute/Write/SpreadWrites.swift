@@ -167,12 +167,12 @@ struct SpreadWrites: Sendable {
     }
 
     private func mutations(
-        _ made: ConditionalWrite,
+        _ bytes: [UInt8],
         _ table: TableSchema,
         _ partition: [UInt8]
     ) -> [ShardMutation] {
-        guard let bytes = made.mutation, !bytes.isEmpty else { return [] }
+        guard !bytes.isEmpty else { return [] }
         let token = partition.withView { Key.token(of: $0) }
-        return [ShardMutation(target: processor.target(of: token, keyspace: table.keyspace), bytes: bytes)]
+        return [ShardMutation(target: processor.proxy.target(of: token, keyspace: table.keyspace), bytes: bytes)]
     }
 }

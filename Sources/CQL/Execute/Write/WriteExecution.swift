@@ -94,34 +94,20 @@ struct WriteExecution: Sendable {
         guard !builder.mutation.isEmpty else {
             return completion(StatementOutcome(.success(.void), kind: .write))
         }
-        send(builder, token, in: plan.table.keyspace, origin)
+        send(builder, token, of: plan.table, origin)
     }
 
     /// Has the mutation written that `builder` has made, which is of the partition of a token: on its shard straight from the
     /// builder's memory.
-    func send(
-        _ builder: WriteBuilder,
-        _ token: Model.Token,
-        in keyspace: String,
-        _ origin: StatementOrigin
-    ) {
-        let node = processor.node
-        let index = node.shardMap.shard(of: token)
+    private func send(_ builder: WriteBuilder, _ token: Model.Token, of table: TableSchema, _ origin: StatementOrigin) {
         guard let home = origin.shard, !isCounter else {
-            let target = processor.target(of: token, keyspace: keyspace)
+            let target = processor.proxy.target(of: token, keyspace: table.keyspace)
             return write([ShardMutation(target: target, bytes: builder.mutation.bytes.array)])
         }
-        let mutation = builder.mutation.bytes.view
-        // The shard that has the partition finds out where it goes: a node on its own may have got others by then.
-        let replication = node.coordinator.map {
-            ReplicatedWrite(coordinator: $0, token: token, keyspace: keyspace, level: consistency, completion: completion)
-        }
-        if home.index == index, let replication { return replication.start(mutation, on: home) }
-        let done: QueryProcessor.WriteCompletion = { [completion] in completion(StatementOutcome(written: $0)) }
-        if home.index == index {
-            home.store.write(mutation, completion: done)
-        } else {
-            processor.trips[home.index].write(mutation, to: index, for: replication, done)
+        processor.writers[home.index].write(builder.mutation.bytes.view, token: token, of: table, at: consistency) { [completion] in
+            completion(StatementOutcome(written: $0))
+        } refused: {
+            { completion(StatementOutcome(written: $0, consistency, .simple, processor.proxy)) }
         }
     }
 
@@ -152,52 +138,21 @@ struct WriteExecution: Sendable {
     /// Writes mutations, each to its shard or replicas, and completes when all are durable.
     func write(_ mutations: [ShardMutation]) {
         guard !mutations.isEmpty else { return completion(StatementOutcome(.success(.void), kind: .write)) }
-        let completion = completion
-        let finish = { @Sendable (error: CQLError?) in
+        guard mutations.count != 1 else {
+            return write(mutations[0]) { completion(StatementOutcome(written: $0, consistency, type, processor.proxy)) }
+        }
+        let parts = WriteParts(mutations.count, consistency, type) { [completion] error in
             completion(StatementOutcome(error.map { .failure($0) } ?? .success(.void), kind: .write))
         }
-        guard mutations.count != 1 else { return write(mutations[0], finish) }
-        let parts = WriteParts(mutations.count, consistency, type, done: finish)
-        for mutation in mutations { write(mutation) { parts.finish($0) } }
+        let finish: StorageProxy.WriteCompletion = { error in
+            parts.finish(error.map { CQLError($0, consistency, writing: type, processor.proxy) })
+        }
+        for mutation in mutations { write(mutation, finish) }
     }
 
-    private func write(_ mutation: ShardMutation, _ done: @escaping @Sendable (CQLError?) -> Void) {
-        let target = mutation.target
-        let level = consistency
-        let type = type
-        let processor = processor
-        processor.node.shards[target.shard].run { shard in
-            if type == .counter { return count(mutation, on: shard, done) }
-            guard !target.keyspace.isEmpty, let coordinator = processor.node.coordinator else {
-                // A node on its own may have got others since the target was chosen, as while a batch was logged.
-                guard !processor.hasOtherOwners(mutation.bytes, on: shard) else { return done(CQLError(write: .rowsMoved)) }
-                return shard.write(mutation.bytes, done)
-            }
-            coordinator.write(mutation.bytes, token: target.token, in: target.keyspace, level, owner: shard) {
-                done(CQLError($0, level, type, coordinator))
-            }
-        }
-    }
-
-    /// Adds increments to counters. On the executor of `shard`.
-    private func count(
-        _ mutation: ShardMutation,
-        on shard: Shard,
-        _ done: @escaping @Sendable (CQLError?) -> Void
-    ) {
-        let target = mutation.target
-        let level = consistency
-        let type = type
-        guard !target.keyspace.isEmpty, let coordinator = processor.node.coordinator else {
-            let now = processor.node.environment.clock.microsecondsSinceEpoch()
-            let host = processor.node.hostID
-            return CounterIncrements.apply(mutation.bytes, host: host, now: now, on: shard) { result in
-                if case .failure(let error) = result { done(CQLError(counter: error)) } else { done(nil) }
-            }
-        }
-        coordinator.increment(mutation.bytes, token: target.token, in: target.keyspace, level, owner: shard) {
-            done(CQLError($0, level, type, coordinator))
-        }
+    private func write(_ mutation: ShardMutation, _ done: @escaping StorageProxy.WriteCompletion) {
+        if isCounter { return processor.proxy.increment(mutation.bytes, to: mutation.target, at: consistency, completion: done) }
+        processor.proxy.write(mutation.bytes, to: mutation.target, at: consistency, completion: done)
     }
 
     /// The same for another completion.
@@ -262,25 +217,6 @@ struct WriteExecution: Sendable {
     }
 }
 
-extension Shard {
-    /// Writes a mutation to this node's store. On the shard's executor.
-    func write(_ mutation: [UInt8], _ done: @escaping @Sendable (CQLError?) -> Void) {
-        mutation.withView { view in
-            store.write(view) { error in done(error.map { CQLError(write: $0) }) }
-        }
-    }
-
-    /// Refuses a write that must follow its read at once while writes are waiting for memory.
-    func requireRoom() throws(CQLError) {
-        guard store.hasRoom else {
-            throw CQLError(
-                .overloaded,
-                "the memtables are full and being flushed; try the conditional write again"
-            )
-        }
-    }
-}
-
 /// A mutation and where it goes.
 struct ShardMutation: Sendable {
     let target: WriteTarget
@@ -301,7 +237,7 @@ enum ShardMutations {
             builder.mutation.removeAll()
             let token = try builder.addOne(plan, bindings)
             if builder.mutation.isEmpty { return [] }
-            let target = processor.target(of: token, keyspace: keyspace)
+            let target = processor.proxy.target(of: token, keyspace: keyspace)
             return [ShardMutation(target: target, bytes: builder.mutation.bytes.array)]
         }
         var byTarget: [WriteTarget: [UInt8]] = [:]
@@ -315,7 +251,7 @@ enum ShardMutations {
             size += builder.mutation.bytes.count
             try processor.check(writeSize: size)
             let token = partition.withView { Key.token(of: $0) }
-            let target = processor.target(of: token, keyspace: keyspace)
+            let target = processor.proxy.target(of: token, keyspace: keyspace)
             byTarget[target, default: []] += builder.mutation.bytes.array
         }
         return inOrder(byTarget)
@@ -339,17 +275,6 @@ extension QueryProcessor {
 }
 
 extension CQLError {
-    /// What a client is told of increments that weren't counted.
-    init(counter error: CounterError) {
-        switch error {
-        case .storage(let error): self.init(storage: error)
-        case .write(let error): self.init(write: error)
-        case .noRoom:
-            self.init(.overloaded, "the memtables are full and being flushed; try again, nothing was counted")
-        case .malformed(let error): self.init(.server, "an increment that was made here is malformed: \(error)")
-        }
-    }
-
     /// What a client is told of a write that failed.
     init(write error: WriteError) {
         switch error {

@@ -1,10 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import Cluster
-import Node
 import Testing
 
-@testable import CQL
+@testable import Node
 
 @Suite("Stretches that are asked for ahead")
 struct StretchesAheadTests {
@@ -13,9 +11,9 @@ struct StretchesAheadTests {
     func passedOver() {
         let ahead = StretchesAhead()
         for piece in 1...3 { #expect(ahead.begin(piece)) }
-        ahead.answer(1, .failure(.outcome(.overloaded(limit: 1))))
+        ahead.answer(1, .failure(.tableDropped))
         ahead.forget(before: 3)
-        ahead.answer(2, .failure(.outcome(.overloaded(limit: 1))))
+        ahead.answer(2, .failure(.tableDropped))
         let areKept = (1...3).map { piece in ahead.take(piece) { _ in } }
         #expect(areKept == [false, false, true])
     }

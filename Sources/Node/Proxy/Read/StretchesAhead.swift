@@ -1,12 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import Node
 import Synchronization
 
 /// What replicas were asked for of a read's next pieces while it is still at an earlier one: the first stretch of each.
 /// Answers come on any thread, in any order; they are taken in the order of the pieces.
 final class StretchesAhead: Sendable {
-    typealias Answer = Result<MergedAnswers, ReadRefusal>
+    typealias Answer = Result<MergedAnswers, ProxyError>
 
     private enum Stretch {
         case asked

@@ -1,11 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import Bytes
-internal import CQLProtocol
 internal import Cluster
 internal import Environment
 internal import Model
-internal import Node
 internal import Storage
 
 /// A write to one partition that another shard of this node has: it goes there as bytes, and comes back when it is durable or
@@ -38,14 +36,14 @@ final class WriteTrip: @unchecked Sendable {  // Owner: the shard that it is on.
     private let thereIndex: Int
     private let thereExecutor: any Executor
     /// Where it is kept when it is back; nil while it is there.
-    private var trips: ReturnedTrips?
-    private var completion: QueryProcessor.WriteCompletion?
+    private var trips: ReturnedWrites?
+    private var completion: ShardWriter.Written?
     /// Told of a `refusal` in the place of `completion`.
-    private var refused: QueryProcessor.Completion?
+    private var refused: ShardWriter.Refused?
 
     private var failure: WriteError?
     /// Why the replicas didn't confirm it.
-    private var refusal: CQLError?
+    private var refusal: ReplicaOutcome?
 
     init(from home: Shard, to there: Shard) {
         self.home = home.executor
@@ -57,29 +55,26 @@ final class WriteTrip: @unchecked Sendable {  // Owner: the shard that it is on.
     }
 
     /// Sets out.
-    func start(
-        _ mutation: ByteView,
-        for replication: ReplicatedWrite?,
-        _ trips: ReturnedTrips,
-        _ completion: @escaping QueryProcessor.WriteCompletion
-    ) {
+    func start(_ mutation: ByteView, _ trips: ReturnedWrites, _ completion: @escaping ShardWriter.Written) {
         self.mutation.refill(mutation)
-        if let replication {
-            note(replication)
-        } else if coordinator != nil {
-            coordinator = nil
-        }
         self.trips = trips
         self.completion = completion
         thereExecutor.execute { self.arrive() }
     }
 
-    private func note(_ replication: ReplicatedWrite) {
-        if coordinator !== replication.coordinator { coordinator = replication.coordinator }
-        if keyspace != replication.keyspace { keyspace = replication.keyspace }
-        token = replication.token
-        level = replication.level
-        refused = replication.completion
+    /// Has the next mutation sent to its replicas. A node never leaves its cluster, so this precedes each later `start` too.
+    func replicate(
+        by coordinator: Coordinator,
+        token: Token,
+        in keyspace: String,
+        at level: Consistency,
+        refused: @escaping ShardWriter.Refused
+    ) {
+        if self.coordinator !== coordinator { self.coordinator = coordinator }
+        if self.keyspace != keyspace { self.keyspace = keyspace }
+        self.token = token
+        self.level = level
+        self.refused = refused
     }
 
     private func arrive() { mutation.withView { write($0) } }
@@ -93,7 +88,7 @@ final class WriteTrip: @unchecked Sendable {  // Owner: the shard that it is on.
 
     private func turnBack(with outcome: ReplicaOutcome) {
         if case .success = outcome { return turnBack(nil) }
-        refusal = coordinator.flatMap { CQLError(outcome, level, .simple, $0) }
+        refusal = outcome
         hasFailed = true
         turnBack(nil)
     }
@@ -122,7 +117,7 @@ final class WriteTrip: @unchecked Sendable {  // Owner: the shard that it is on.
     private func tellFailure() {
         let completion = completion.take()
         if let refusal, let refused {
-            refused(StatementOutcome(.failure(refusal), kind: .write))
+            refused(.replicaWrite(refusal))
         } else {
             completion?(failure)
         }

@@ -1,0 +1,61 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import Cluster
+package import Model
+
+/// Reads the numbered key ranges of one query from replicas, in order, and prefetches those that will likely be needed.
+package struct ReplicaRanges: Sendable {
+    private let source: ReplicaSource
+    private let table: TableSchema
+    private let observe: @Sendable (MergedAnswers) -> Void
+    private let prefetched: StretchesAhead = StretchesAhead()
+
+    /// - Parameter observe: gets each answer when it arrives, also one that is never used.
+    package init(_ source: ReplicaSource, of table: TableSchema, observe: @escaping @Sendable (MergedAnswers) -> Void) {
+        self.source = source
+        self.table = table
+        self.observe = observe
+    }
+
+    /// Gives the next rows of range `number`.
+    ///
+    /// The ranges of a serial read must be of one partition. Those in `ahead` are read in the same round of Paxos, so the query
+    /// sees all or nothing of what a conditional batch writes to them.
+    ///
+    /// - Parameters:
+    ///   - isAtStart: whether the range is read from its first key, so that a prefetched answer serves.
+    ///   - ahead: the later ranges to prefetch.
+    ///   - request: makes the request for a range. It is called only for those that are sent.
+    package func read(
+        _ number: Int,
+        isAtStart: Bool,
+        ahead: Range<Int>,
+        request: (Int) -> ReadRequest,
+        completion: @escaping ReplicaSource.Completion
+    ) {
+        if !source.level.isSerial, !ahead.isEmpty {
+            prefetched.forget(before: number)
+            for next in ahead where prefetched.begin(next) { read(request(next)) { prefetched.answer(next, $0) } }
+        }
+        if isAtStart, prefetched.take(number, completion) { return }
+        guard source.level.isSerial else { return read(request(number), completion: completion) }
+        let others: [Int] = ahead.filter { prefetched.begin($0) }
+        source.readSerially(([number] + others).map(request), of: table, timeout: source.options.casTimeout) { result in
+            if case .success(let answers) = result {
+                for rows in answers { observe(rows) }
+                for (next, rows) in zip(others, answers.dropFirst()) { prefetched.answer(next, .success(rows)) }
+                // Those that got no answer are asked for again in their turn.
+                for next in others.dropFirst(answers.count - 1) { prefetched.forget(next) }
+            }
+            completion(result.map { $0[0] })
+        }
+    }
+
+    /// Sends one request, whatever was prefetched. The level must not be serial.
+    package func read(_ request: ReadRequest, completion: @escaping ReplicaSource.Completion) {
+        source.read(request, of: table) { [observe] result in
+            if case .success(let answers) = result { observe(answers) }
+            completion(result)
+        }
+    }
+}

@@ -1,0 +1,86 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Bytes
+package import Cluster
+package import Model
+
+/// The replicas that a read asks, and how many of them must answer: key ranges in, merged rows out.
+package struct ReplicaSource: Sendable {
+    package typealias Completion = @Sendable (Result<MergedAnswers, ProxyError>) -> Void
+
+    package let coordinator: Coordinator
+    /// Where the keyspace's rows were when the request began.
+    package let map: ReplicaMap
+    package let level: Consistency
+
+    /// Nil if this node's store alone has the keyspace's rows.
+    ///
+    /// - Parameter shard: the one on whose executor the call is made, if that is known. It spares a lock.
+    package init?(of keyspace: String, at level: Consistency, _ node: Node, on shard: Shard? = nil) {
+        guard let coordinator = node.coordinator, let placement = node.placement(of: keyspace, on: shard) else { return nil }
+        self.coordinator = coordinator
+        self.level = level
+        map = placement.map
+    }
+
+    /// The timeouts.
+    package var options: CoordinatorOptions { coordinator.options }
+
+    /// Whether requests may set `wantsUsage`.
+    package var reportsUsage: Bool { coordinator.reportsUsage }
+
+    /// Whether this node's own rows of a token are answer enough.
+    package func isHere(_ token: Token) -> Bool {
+        (level == .one || level == .localOne) && map.replicas(of: token).natural.contains(coordinator.local)
+    }
+
+    /// Reads a key range as far as it has the same replicas as its first key. The level must not be serial.
+    ///
+    /// `completion` runs on the shard that owns that key.
+    package func read(_ request: ReadRequest, of table: TableSchema, completion: @escaping Completion) {
+        let token: Token = request.bounds.lower.withView { Key.token(of: $0) }
+        let shard: Shard = coordinator.node.shard(of: token)
+        guard shard.executor.isCurrent else { return shard.executor.execute { read(request, of: table, completion: completion) } }
+        coordinator.read(request, of: table, token: token, in: table.keyspace, level, owner: shard) { result in
+            completion(result.mapError { .replicaRead($0) })
+        }
+    }
+
+    /// Reads key ranges of one partition in one round of Paxos, which also finishes pending conditional writes.
+    ///
+    /// If the rows have many bytes, only the first ranges are answered, but one at least.
+    func readSerially(
+        _ requests: [ReadRequest],
+        of table: TableSchema,
+        timeout: UInt64,
+        completion: @escaping @Sendable (Result<[MergedAnswers], ProxyError>) -> Void
+    ) {
+        let partition: [UInt8] = requests[0].bounds.lower.withView { Key.partition(of: $0).array }
+        coordinator.node.shard(of: partition.withView { Key.token(of: $0) }).run { shard in
+            let operation: PaxosOperation = PaxosOperation(
+                table: table,
+                partition: partition,
+                reads: requests,
+                serial: level,
+                level: level == .serial ? .quorum : .localQuorum,
+                timeout: timeout,
+                decide: nil
+            )
+            coordinator.perform(operation, in: table.keyspace, owner: shard) { result in
+                guard case .finished(.read, let rows) = result, !rows.isEmpty else {
+                    return completion(.failure(ProxyError(result)))
+                }
+                completion(.success(rows))
+            }
+        }
+    }
+}
+
+extension Node {
+    /// Where a keyspace's rows are; nil if this node's store alone has them.
+    package func placement(of keyspace: String, on shard: Shard? = nil) -> ClusterView.Placement? {
+        if let shard { return coordinator?.placement(of: keyspace, owner: shard) }
+        guard let view = coordinator?.view, !view.isAlone else { return nil }
+        return view.placement(of: keyspace)
+    }
+}
