@@ -21,7 +21,7 @@ struct ReplicaCover: Sendable {
         _ owner: Shard,
         excluded: [NodeID],
         slow: [NodeID],
-        isWanted: (TokenRange) -> Bool = { _ in true }
+        isWanted: (TokenRange) -> Bool
     ) throws(ProxyError) {
         guard let placement = view.placement(of: table.keyspace) else { throw .tableDropped }
         let rule: ConsistencyRule = ConsistencyRule(level, placement.factors, localDataCenter: view.localDataCenter)

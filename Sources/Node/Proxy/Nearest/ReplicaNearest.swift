@@ -10,26 +10,20 @@ internal import Storage
 ///
 /// A replica may be behind, so the merged rows are measured and filtered again. If too few are left, the replicas are asked for
 /// more; at last all rows are scanned. A node that fails or is slow is replaced by other replicas.
-final class ReplicaNearest: @unchecked Sendable {  // Owner: the shard's executor.
-    /// How long nodes are waited for that others could replace, in nanoseconds.
-    private static let patience: UInt64 = 2_000_000_000
+final class ReplicaNearest: FanOutQuery, @unchecked Sendable {  // Owner: the shard's executor.
+    static let messages: (request: MessageKind, answer: MessageKind) = (.nearest, .nearestAnswer)
+    static let patience: UInt64 = 2_000_000_000
     private static let keysPerRead: Int = 256
 
     private let search: NearestSearch
     private let query: VectorQuery
     private let proxy: StorageProxy
-    private let coordinator: Coordinator
-    private let owner: Shard
+    private let fanOut: ReplicaFanOut
     private let completion: NearestResult.Completion
-    private let deadline: UInt64
     private let reader: VectorReader?
     private let predicate: VectorQuery.Predicate?
     /// How many keys each node is asked for.
     private var wanted: Int
-    private var excluded: [NodeID] = []
-    private var slow: [NodeID] = []
-    private var lastFailure: ProxyError?
-    private var restarts: Int = 0
     private var nearest: NearestMatches
     private var result: NearestResult = NearestResult()
     private var seen: Set<[UInt8]> = []
@@ -43,12 +37,10 @@ final class ReplicaNearest: @unchecked Sendable {  // Owner: the shard's executo
     ) {
         self.proxy = proxy
         self.search = search
-        self.coordinator = coordinator
-        self.owner = owner
         self.completion = completion
         query = search.query
         let timeout: UInt64 = proxy.limit(max(coordinator.options.rangeTimeout, search.timeout))
-        deadline = coordinator.node.environment.clock.monotonicNanoseconds() + timeout
+        fanOut = ReplicaFanOut(search.table, at: search.level, coordinator, owner: owner, timeout: timeout)
         reader = search.table.indexes.first { $0.id == search.request.index }.flatMap {
             VectorReader($0, of: search.table, extractors: coordinator.node.options.store.termExtractors)
         }
@@ -57,104 +49,55 @@ final class ReplicaNearest: @unchecked Sendable {  // Owner: the shard's executo
         nearest = NearestMatches(limit: search.request.limit)
     }
 
-    private var timeLeft: UInt64 { deadline - min(deadline, coordinator.node.environment.clock.monotonicNanoseconds()) }
+    func start() { fanOut.start(self) }
 
-    /// Starts an attempt.
-    func start() {
-        if let refusal = coordinator.refusal(owner) { return completion(.failure(.replicaRead(.outcome(refusal)))) }
-        if let failure = interruption { return completion(.failure(failure)) }
-        let view: ClusterView = coordinator.view
-        let cover: ReplicaCover
-        do throws(ProxyError) {
-            cover = try ReplicaCover(search.table, at: search.level, view, coordinator, owner, excluded: excluded, slow: slow) {
-                range in
-                guard !query.bounds.isEmpty else { return true }
-                var part: VectorQuery = query
-                part.tokens = [range]
-                return !part.keyRanges.isEmpty
-            }
-        } catch {
-            return completion(.failure(lastFailure ?? error))
-        }
-        if cover.nodes.isEmpty { return finish() }
-        if cover.nodes.count == 1, cover.nodes[0].id == view.local { return searchHere(view) }
-        // A node that was slow before is waited for to the end.
-        let timeout: UInt64 = cover.nodes.contains { slow.contains($0.id) } ? timeLeft : min(timeLeft, Self.patience)
-        let answers: Collected<[NodeID: Round.Answer]> = Collected([:])
-        let gate: Countdown<Never> = Countdown(cover.nodes.count) { [self] _ in take(answers.value, cover) }
+    var interruption: ProxyError? {
+        if search.isCancelled?() == true { return .storage(.stopped) }
+        return fanOut.timeLeft > 0 ? nil : .replicaRead(.outcome(.timeout(received: 0, required: 1, hasData: false)))
+    }
+
+    func reads(_ tokens: TokenRange) -> Bool {
+        guard !query.bounds.isEmpty else { return true }
+        var part: VectorQuery = query
+        part.tokens = [tokens]
+        return !part.keyRanges.isEmpty
+    }
+
+    func requests(for cover: ReplicaCover, timeout: UInt64) -> [[UInt8]] {
         var request: NearestRequest = search.request
         request.limit = wanted
         request.timeout = timeout / 1000
         if cover.required > 1 { request.conditions = request.conditions.judgedByEach(of: search.table) }
-        for (id, tokens) in cover.nodes {
+        return cover.nodes.map { _, tokens in
             request.tokens = tokens
-            let round: Round = Round(of: [id], view, coordinator, owner: owner) { answer in
-                answers.change { $0[id] = answer[id] }
-                gate.finish()
-            }
-            round.ask(.nearest, request.bytes, timeout: timeout)
+            return request.bytes
         }
     }
 
-    private var interruption: ProxyError? {
-        if search.isCancelled?() == true { return .storage(.stopped) }
-        return timeLeft > 0 ? nil : .replicaRead(.outcome(.timeout(received: 0, required: 1, hasData: false)))
-    }
-
     /// This node alone answers for all tokens, so its rows are the result.
-    private func searchHere(_ view: ClusterView) {
-        LocalNearest(query, of: search.table.storageID, on: coordinator.node, { [self] in interruption != nil }) { [self] outcome in
-            owner.run { [self] _ in
-                if let failure = coordinator.replica.staleness(of: RequestTerms(epoch: view.epoch)) {
-                    if !mayRestart(after: failure) { exclude(view.local, failure, required: 1) }
-                } else if case .failure(.storage(let error)) = outcome {
-                    exclude(view.local, RequestFailure(error), required: 1)
-                } else {
-                    return completion(outcome)
+    func readHere(_ view: ClusterView) {
+        LocalNearest(query, of: search.table.storageID, on: proxy.node, { [self] in interruption != nil }) { [self] outcome in
+            fanOut.owner.run { [self] _ in
+                if let failure = fanOut.coordinator.replica.staleness(of: RequestTerms(epoch: view.epoch)) {
+                    return fanOut.retry(self, after: failure)
                 }
-                start()
+                guard case .failure(.storage(let error)) = outcome else { return completion(outcome) }
+                fanOut.retry(self, after: RequestFailure(error))
             }
         }.start()
     }
 
-    private func take(_ answers: [NodeID: Round.Answer], _ cover: ReplicaCover) {
-        var lists: [NearestAnswer] = []
-        for (id, _) in cover.nodes {
-            guard let (message, address) = answers[id] else {
-                slow.append(id)
-                continue
-            }
-            guard message.kind == .nearestAnswer else {
-                let failure: RequestFailure = RequestFailure(answer: message)
-                if mayRestart(after: failure) { return coordinator.retry(message, from: address, owner: owner) { self.start() } }
-                exclude(id, failure, required: cover.required)
-                continue
-            }
-            do throws(MalformedBytes) {
-                lists.append(try NearestAnswer(decoding: message.body))
-            } catch {
-                excluded.append(id)
-                lastFailure = .replicaRead(.malformed(id, error))
-            }
-        }
-        guard lists.count == cover.nodes.count else { return start() }
+    func decode(_ body: [UInt8]) throws(MalformedBytes) -> ReplicaFanOut.Reply<NearestAnswer> {
+        .answer(try NearestAnswer(decoding: body))
+    }
+
+    func take(_ lists: [NearestAnswer], replicaCount: Int) {
         // Beyond the last hit of a full list, its node may have rows that it has not named.
         let horizon: Double = lists.filter { $0.hits.count >= wanted }.compactMap { $0.hits.last?.distance }.min() ?? .infinity
         read(lists.flatMap(\.hits).sorted { $0.distance < $1.distance }[...], horizon: horizon)
     }
 
-    private func mayRestart(after failure: RequestFailure) -> Bool {
-        guard failure.reason == .staleEpoch, restarts < Coordinator.restartsMax else { return false }
-        restarts += 1
-        return true
-    }
-
-    private func exclude(_ id: NodeID, _ failure: RequestFailure, required: Int) {
-        excluded.append(id)
-        lastFailure = .replicaRead(
-            .outcome(.failure(received: 0, required: required, failures: [ReplicaFailure(id, failure)], hasData: false))
-        )
-    }
+    func fail(_ error: ProxyError) { completion(.failure(error)) }
 
     // MARK: Rows
 
@@ -174,7 +117,7 @@ final class ReplicaNearest: @unchecked Sendable {  // Owner: the shard's executo
         let places: [[UInt8]] =
             search.wantsStatics ? keys.map { key in key.withView { Key.partition(of: $0).array } + [Key.staticRow] } : []
         proxy.read(keys + places, of: search.table, at: search.level) { [self, keys, rest] outcome in
-            owner.executor.execute { [self] in
+            fanOut.owner.executor.execute { [self] in
                 do throws(ProxyError) {
                     let rows: [[UInt8]?] = try outcome.get()
                     for (number, key) in keys.enumerated() {
@@ -195,7 +138,7 @@ final class ReplicaNearest: @unchecked Sendable {  // Owner: the shard's executo
         if let failure = interruption { return completion(.failure(failure)) }
         guard let range = ranges.first else { return finish() }
         proxy.scan(ScanRequest(search.table, at: search.level, bounds: range)) { [self] outcome in
-            owner.executor.execute { [self] in
+            fanOut.owner.executor.execute { [self] in
                 do throws(ProxyError) {
                     let page: ScanPage = try outcome.get()
                     var statics = statics
@@ -223,7 +166,7 @@ final class ReplicaNearest: @unchecked Sendable {  // Owner: the shard's executo
             let match: VectorMatch = VectorMatch(distance: distance, key: key, fragment: row, statics: statics)
             if try predicate.map(match.passes) ?? true { nearest.add(match) } else { result.filteredCount += 1 }
         } catch {
-            throw .replicaRead(.malformed(coordinator.view.local, error))
+            throw .replicaRead(.malformed(fanOut.coordinator.local, error))
         }
     }
 
