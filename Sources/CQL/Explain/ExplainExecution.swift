@@ -23,6 +23,7 @@ final class ExplainExecution: @unchecked Sendable {  // Handed from one page's c
     private var parameters: QueryParameters
     private var origin: StatementOrigin
     private var root: PlanStep = PlanStep("", "")
+    private var rejected: RejectedIndexes?
     /// After so many nanoseconds no further page is read.
     private var timeLimit: UInt64?
     private var start: UInt64 = 0
@@ -59,7 +60,12 @@ final class ExplainExecution: @unchecked Sendable {  // Handed from one page's c
                 try describe(RestrictionText(bindings: copy bindings), origin)
             }
         } then: { [self] in
-            begin(analyzes: analyzes)
+            guard let rejected else { return begin(analyzes: analyzes) }
+            rejected.find(on: processor.node) { [self] reasons in
+                root.reject(reasons)
+                // The statement must start on the shard that it came from.
+                (origin.shard ?? processor.node.shards[0]).run { [self] _ in begin(analyzes: analyzes) }
+            }
         }
     }
 
@@ -78,7 +84,7 @@ final class ExplainExecution: @unchecked Sendable {  // Handed from one page's c
         let writes: WriteSteps = WriteSteps(parameters: parameters, text: text, schema: schema, processor: processor)
         switch (statement.plan, statement.statement) {
         case (.select(let plan), .select(let select)):
-            root = try SelectSteps(
+            (root, rejected) = try SelectSteps(
                 plan: plan,
                 select: select,
                 parameters: parameters,

@@ -9,11 +9,13 @@ struct PlanStep: Sendable {
     /// The most items of a list that a plan shows.
     static let listedMax: Int = 10
 
-    let operation: String
+    var operation: String
     var detail: String
     var children: [PlanStep]
     /// Set on the step that stands for a replica.
     var replica: NodeID?
+    /// Set on the step that stands for an index of a SELECT.
+    var index: UInt32?
     var figures: ReadFigures?
     var rowsReturned: Int?
     /// In nanoseconds.
@@ -48,6 +50,15 @@ struct PlanStep: Sendable {
     mutating func attach(_ replicas: [NodeID: ReadUsage]) {
         if let replica { figures = replicas[replica]?.figures }
         for index in children.indices { children[index].attach(replicas) }
+    }
+
+    /// Marks the indexes that lose to others.
+    mutating func reject(_ reasons: RejectedIndexes.Reasons) {
+        for place in children.indices {
+            guard let reason = children[place].index.flatMap({ reasons[$0] }) else { continue }
+            children[place].operation = "Rejected index"
+            children[place].detail += "; \(reason)"
+        }
     }
 
     private func append(to cells: inout ByteWriter, count: inout Int32, parent: Int32?, withFigures: Bool) {

@@ -18,7 +18,7 @@ struct SelectSteps {
     private var table: TableSchema { plan.table }
 
     /// Throws what the execution would throw for the request's values.
-    func root(isMasked: Bool) throws(CQLError) -> PlanStep {
+    func root(isMasked: Bool) throws(CQLError) -> (PlanStep, RejectedIndexes?) {
         try parameters.requireReadable()
         let remote: ReplicaSource? = ReplicaSource(of: table.keyspace, at: parameters.consistency, processor.node)
         let request: SelectRequest =
@@ -40,7 +40,7 @@ struct SelectSteps {
         if !masked.isEmpty { steps.append(PlanStep("Mask", masked.joined(separator: ", ") + ", since the role lacks UNMASK")) }
         steps += shaping(request)
         steps.append(placement.replicas(at: parameters.consistency, isWrite: false))
-        return PlanStep("Select", source, steps)
+        return (PlanStep("Select", source, steps), RejectedIndexes(request, remote))
     }
 
     private var source: String {
@@ -68,7 +68,9 @@ struct SelectSteps {
             guard !filters.isEmpty else { continue }
             var detail: String = "\(CQLIdentifier.quotedIfNeeded(index.name)) for \(try text.text(of: filters))"
             if !processor.node.progress(of: index, table).isBuilt { detail += "; still being built, so rows are scanned" }
-            steps.append(PlanStep("Index", detail))
+            var step: PlanStep = PlanStep("Index", detail)
+            step.index = index.id
+            steps.append(step)
             for filter in filters { answered.insert(try text.text(of: [filter])) }
         }
         var left: [String] = []

@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import Bytes
-internal import Cluster
+package import Cluster
 internal import Environment
-internal import Model
-internal import Storage
+package import Model
+package import Storage
 
 /// Reads by conditions.
 extension ReplicaService {
@@ -77,7 +77,7 @@ extension ReadAnswer {
 
 extension IndexCondition {
     /// A condition as it comes from a coordinator, which may be another node: whatever it says, the rows that come out are tested.
-    init(_ condition: RowCondition, _ table: TableSchema) {
+    package init(_ condition: RowCondition, _ table: TableSchema) {
         // Ids of indexes are counted up from 1, so that with 0 none is asked.
         self.init(
             index: condition.isAnswered(by: table) ? condition.index.id : 0,

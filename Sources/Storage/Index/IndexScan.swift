@@ -24,6 +24,8 @@ package final class IndexScan: @unchecked Sendable {  // Handed on with the read
     private var wide: Set<Int> = []
     /// Those of which going through the range costs more than testing rows.
     private var unselective: Set<Int> = []
+    /// The wide conditions to try for the current key range. Kept, since another order would begin the walk anew.
+    private var ranking: (table: ObjectIdentifier, upper: [UInt8], among: [Int], order: [Int])?
     /// How many postings were gone through so far.
     package private(set) var walkedCount = 0
 
@@ -34,6 +36,18 @@ package final class IndexScan: @unchecked Sendable {  // Handed on with the read
 
     /// Notes that a condition has more terms than can be merged.
     func noteWide(_ number: Int) { wide.insert(number) }
+
+    /// The wide conditions to try for [lower, upper), the cheapest first.
+    func candidates(_ choice: IndexChoice, in table: TableStore, lower: [UInt8], upper: [UInt8]) throws(StorageError) -> [Int] {
+        if choice.isObvious { return choice.wide }
+        if choice.wide.allSatisfy(unselective.contains) { return [] }
+        if let ranking, (ranking.table, ranking.upper, ranking.among) == (ObjectIdentifier(table), upper, choice.wide) {
+            return ranking.order
+        }
+        let order: [Int] = try choice.worthWalking(lower: lower, upper: upper)
+        ranking = (ObjectIdentifier(table), upper, choice.wide, order)
+        return order
+    }
 
     /// The places of one condition, as far as they are known.
     private final class Collection {
@@ -131,7 +145,7 @@ package final class IndexScan: @unchecked Sendable {  // Handed on with the read
     }
 
     /// How many postings may be gone through for a condition; nil if testing rows costs less, by what is known before.
-    private static func walkMax(
+    static func walkMax(
         _ condition: IndexCondition,
         in table: TableStore,
         rowsWanted: Int,

@@ -284,18 +284,11 @@ extension TableStore {
         rowsWanted: Int,
         scan: IndexScan
     ) throws(StorageError) -> IndexAccess {
-        let built = conditions.enumerated().filter { covers($0.element.index) }
-        var postings: [Postings] = []
-        for (number, condition) in built where !scan.isWide(number) {
-            if let found = try self.postings(condition) {
-                postings.append(found)
-            } else {
-                scan.noteWide(number)
-            }
-        }
+        let choice = try IndexChoice(conditions, in: self, scan)
+        var postings = choice.narrow
         var horizon: [UInt8]?
-        // All have too many terms: the first that is worth it is gone through. Beside one that hasn't, testing the rows costs less.
-        for (number, condition) in built where postings.isEmpty {
+        for number in try scan.candidates(choice, in: self, lower: lower, upper: upper) where postings.count == choice.narrow.count {
+            let condition = conditions[number]
             let outcome = try scan.places(
                 of: condition,
                 number,
@@ -325,7 +318,8 @@ extension TableStore {
                 self,
                 postings,
                 lower: lower,
-                upper: upper,
+                // Behind the horizon the list says nothing, so no place there may count as refuted.
+                upper: horizon.map { $0 + [0] } ?? upper,
                 horizon: horizon,
                 wantsStatics: wantsStatics
             )

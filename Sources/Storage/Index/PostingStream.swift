@@ -160,6 +160,16 @@ final class PostingStream {
         try settle()
     }
 
+    /// About how many places it has in [lower, upper); it must seek afterwards.
+    func estimatedCount(lower: [UInt8], upper: [UInt8]) throws(StorageError) -> Int {
+        switch kind {
+        case .term(let term, let cursor):
+            let end: [UInt8] = upper.isEmpty ? term.dropLast() + [PostingKey.aboveTerm] : term + upper
+            return try cursor.roughCount(in: KeyBounds(lower: term + lower, upper: end))
+        case .list(let list): return list.count
+        }
+    }
+
     func next() throws(StorageError) {
         switch kind {
         case .term(_, let cursor): try cursor.next()

@@ -45,6 +45,13 @@ final class Postings {
     /// The place at which it stands; valid until it moves.
     var place: ByteView { streams[heap[0]].place }
 
+    /// About how many places it has in [lower, upper). Only before `start`.
+    func estimatedCount(lower: [UInt8], upper: [UInt8]) throws(StorageError) -> Int {
+        var count: Int = 0
+        for stream in streams { count += try stream.estimatedCount(lower: lower, upper: upper) }
+        return count
+    }
+
     /// Moves to the first place of all that is not below `place`, and counts what it costs.
     func start(atOrAfter place: ByteView, _ cost: inout ReadCost) throws(StorageError) {
         heap.removeAll(keepingCapacity: true)

@@ -34,6 +34,14 @@ extension SelectExecution {
 
     /// Gets the next stretch of the current piece and goes on with it.
     func fetch(from source: ReplicaSource) {
+        guard ranges == nil, source.mustChoose(among: rowConditions, of: plan.table) else { return fetchChosen(from: source) }
+        source.choose(among: rowConditions, of: plan.table, on: nextShard) { [self] chosen, _ in
+            rowConditions = chosen
+            fetchChosen(from: source)
+        }
+    }
+
+    private func fetchChosen(from source: ReplicaSource) {
         let piece = pieces[pieceIndex]
         stretchPiecesEnd = pieceIndex + 1
         running?.noteFetch()

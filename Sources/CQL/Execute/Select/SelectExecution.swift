@@ -35,7 +35,7 @@ final class SelectExecution: @unchecked Sendable {  // Handed from one executor 
     let filters: [(slot: Int, filter: RowFilter)]
     let conditions: [IndexCondition]
     /// What replicas are asked for; what they send is filtered here all the same.
-    let rowConditions: [RowCondition]
+    var rowConditions: [RowCondition]
     let indexScan = IndexScan()
     /// What every row of the answer meets, as far as SSTables say it of their parts.
     private let columnBounds: [ColumnBounds]

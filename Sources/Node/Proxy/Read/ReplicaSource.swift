@@ -30,9 +30,9 @@ package struct ReplicaSource: Sendable {
     package var reportsUsage: Bool { coordinator.reportsUsage }
 
     /// Whether this node's own rows of a token are answer enough.
-    package func isHere(_ token: Token) -> Bool {
-        (level == .one || level == .localOne) && map.replicas(of: token).natural.contains(coordinator.local)
-    }
+    package func isHere(_ token: Token) -> Bool { (level == .one || level == .localOne) && hasLocalReplica(of: token) }
+
+    package func hasLocalReplica(of token: Token) -> Bool { map.replicas(of: token).natural.contains(coordinator.local) }
 
     /// Reads a key range as far as it has the same replicas as its first key. The level must not be serial.
     ///
