@@ -1,115 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
 
-package import Access
+internal import Access
 package import Admission
 internal import Bytes
 package import CQLProtocol
 internal import Cluster
-package import Environment
+internal import Environment
 package import Model
 package import Node
-package import Storage
-
-/// Where a statement comes from.
-package struct StatementOrigin: Sendable {
-    /// The connection's keyspace, for unqualified names.
-    package var keyspace: String?
-    /// The shard on whose executor the call is made; nil when it isn't made on any.
-    package var shard: Shard?
-    /// Set when nobody may wait for the answer any more: then a read without pages goes no further.
-    package var abandoned: StopSignal?
-    /// Of its connection; nil for a client that reads rows by the columns that come with them.
-    package var knownColumns: KnownColumns?
-    /// Whether its driver takes an empty page for the last one: it gets none that isn't.
-    package var endsAtEmptyPage: Bool
-    /// Whose permissions apply.
-    package var caller: Caller
-    /// Set by `StatementAdmission` for a request that it supervises.
-    var running: RunningStatement?
-    /// Set by `EXPLAIN ANALYZE`, for the figures of all pages.
-    var meter: ReadMeter?
-
-    package init(
-        keyspace: String? = nil,
-        shard: Shard? = nil,
-        abandoned: StopSignal? = nil,
-        knownColumns: KnownColumns? = nil,
-        endsAtEmptyPage: Bool = false,
-        caller: Caller = .unrestricted
-    ) {
-        self.caller = caller
-        self.keyspace = keyspace
-        self.shard = shard
-        self.abandoned = abandoned
-        self.knownColumns = knownColumns
-        self.endsAtEmptyPage = endsAtEmptyPage
-    }
-}
-
-/// What a statement gave: a result or an error, and warnings.
-package struct StatementOutcome: Sendable {
-    package var result: Result<StatementResult, CQLError>
-    package var warnings: [String]
-    /// What a read cost. Of a read of one row by its key nothing is counted.
-    package var cost = ReadCost()
-    /// What the statement has read; nil if that was not counted.
-    package var figures: ReadFigures?
-    /// Nil for what isn't measured: all that reads and writes no rows of clients, or was refused before it began.
-    package var kind: StatementKind?
-
-    package init(
-        _ result: Result<StatementResult, CQLError>,
-        warnings: [String] = [],
-        kind: StatementKind? = nil,
-        figures: ReadFigures? = nil
-    ) {
-        self.figures = figures
-        self.result = result
-        self.warnings = warnings
-        self.kind = kind
-    }
-
-    /// What comes of a write to one shard, which has refused it if there is an error.
-    package init(written error: WriteError?) {
-        self.init(error.map { .failure(CQLError(write: $0)) } ?? .success(.void), kind: .write)
-    }
-}
-
-/// The limits of what a client may ask.
-package struct QueryLimits: Sendable {
-    /// The longest text of a statement, in bytes.
-    package var statementSizeMax = 16 << 20
-    /// How many prepared statements are kept.
-    package var preparedStatementsMax = 10_000
-    /// How many bytes they may take with their plans on all shards.
-    package var preparedSizeMax: Int = .max
-    /// The most bytes of the keys that the `IN` restrictions of a statement name.
-    package var keyBytesMax: Int = CombinationSize.bytesMax
-    /// How many nanoseconds a request waits for memory before it is refused.
-    package var memoryWaitMax: UInt64 = 0
-    /// A batch over several partitions of more bytes than this warns the client.
-    package var batchSizeWarn = 16 << 20
-    /// And of more than this it is refused.
-    package var batchSizeFail = 16 << 20
-    /// An unlogged batch over more partitions than this warns the client.
-    package var unloggedBatchPartitionsWarn = 10
-    /// A page of a read ends when it has looked at this many row fragments and deletions, however few
-    /// rows it has, if it has any.
-    package var pageWorkMax = 100_000
-    /// A page that isn't full after so many nanoseconds ends with the rows that it has, mostly also without any; if it can't, the
-    /// read fails after twice the time. Drivers wait for 10 s or a little more.
-    package var pageTimeMax: UInt64 = 5_000_000_000
-    /// It also ends when its rows have this many bytes: a client asks for a number of rows, however long they are.
-    package var pageBytesMax = 16 << 20
-    /// A read that gives more bytes than this at once fails, as one without pages may.
-    package var answerBytesMax = FrameEncoder.answerMax
-    /// The values that a request gives by name may have this many bytes, counted once for each marker that they stand for.
-    package var namedBytesMax = 64 << 20
-    /// A read of more deletions than this for one page warns the client.
-    package var tombstoneWarnThreshold = 1000
-
-    package init() {}
-}
+internal import Storage
 
 /// Executes CQL on a node: parses, plans, and hands reads and writes to the shards.
 ///
@@ -543,22 +442,7 @@ package final class QueryProcessor: Sendable {
         _ completion: @escaping Completion
     ) throws(CQLError) {
         switch statement.plan {
-        case .select(let plan):
-            try parameters.requireReadable()
-            let remote = ReplicaSource(of: plan.table.keyspace, at: parameters.consistency, node)
-            if let nearest = plan.nearest {
-                return try compute(origin, completion) { [self] (_) throws(CQLError) in
-                    try bind(statement, parameters) { (bindings) throws(CQLError) in
-                        try NearestSelect(plan, nearest, bindings, parameters, remote, self)
-                    }
-                } then: {
-                    $0.start(origin, completion)
-                }
-            }
-            guard remote == nil, parameters.consistency.isSerial else {
-                return try read(plan, statement, parameters, origin, remote, completion)
-            }
-            try read(plan, statement, parameters, origin, nil, afterSync(completion))
+        case .select(let plan): try select(plan, statement, parameters, origin, completion)
         case .write(let plan):
             try parameters.consistency.requireWritable(isConditional: plan.condition.isConditional)
             try WriteExecution(
@@ -594,70 +478,6 @@ package final class QueryProcessor: Sendable {
                 var outcome = outcome
                 outcome.warnings.append("Masks are stored, but not applied until authenticator and authorizer are set")
                 completion(outcome)
-            }
-        }
-    }
-
-    private func read(
-        _ plan: SelectPlan,
-        _ statement: PreparedStatement,
-        _ parameters: QueryParameters,
-        _ origin: StatementOrigin,
-        _ remote: ReplicaSource?,
-        _ completion: @escaping Completion
-    ) throws(CQLError) {
-        // The short way doesn't ask replicas what they have read.
-        if statement.isPointRead, parameters.pagingState == nil, remote?.level.isSerial != true, remote == nil || origin.meter == nil,
-            statement.takesShortPath(parameters.values)
-        {
-            return try readPoint(plan, statement, parameters, origin, remote, completion)
-        }
-        try compute(origin, completion) { [self] (_) throws(CQLError) in
-            try bind(statement, parameters) { (bindings) throws(CQLError) in
-                try SelectRequest(plan, bindings, parameters, node.shardMap, remote?.map, memory)
-            }
-        } then: { [self] (request) throws(CQLError) in
-            try read(request, statement, parameters, origin, remote, completion)
-        }
-    }
-
-    private func read(
-        _ request: SelectRequest,
-        _ statement: PreparedStatement,
-        _ parameters: QueryParameters,
-        _ origin: StatementOrigin,
-        _ remote: ReplicaSource?,
-        _ completion: @escaping Completion
-    ) throws(CQLError) {
-        let plan: SelectPlan = request.plan
-        if SizeEstimates.isTable(plan.table) { return SizeEstimates.read(request, self, origin, completion) }
-        let virtual = SystemSchema.isVirtual(plan.table)
-            ? SlowStatements(self).memtable(for: plan.table, origin)
-                ?? systemTables(origin).memtable(for: plan.table, schema: schema(origin), within: request.pieces.map(\.bounds))
-            : nil
-        var question = remote == nil && origin.meter == nil && plan.isShareable && plan.restrictions.namesPartitions
-            && request.pieces.count <= ReadQuestion.piecesMax
-            ? request.question(statement, parameters) : nil
-        question?.endsAtEmptyPage = origin.endsAtEmptyPage
-        try SelectExecution(
-            request,
-            question: question,
-            of: self,
-            virtual: virtual,
-            remote: remote,
-            origin: origin,
-            completion: completion
-        ).start()
-    }
-
-    /// A serial read sees nothing that a crash could take back: it is answered when what it saw is durable.
-    private func afterSync(_ completion: @escaping Completion) -> Completion {
-        { [node] outcome in
-            node.onEachShard({ shard, finish in shard.store.whenDurable(finish) }) { error in
-                var answer = outcome
-                if let error { answer = StatementOutcome(.failure(CQLError(storage: error)), kind: outcome.kind) }
-                if answer.kind != nil { answer.kind = .serialRead }
-                completion(answer)
             }
         }
     }

@@ -1,0 +1,101 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import CQLProtocol
+internal import Environment
+internal import Model
+internal import Node
+internal import Storage
+
+/// Chooses how a SELECT is read: as a vector search, one row by its key, a virtual table or key ranges.
+extension QueryProcessor {
+    func select(
+        _ plan: SelectPlan,
+        _ statement: PreparedStatement,
+        _ parameters: QueryParameters,
+        _ origin: StatementOrigin,
+        _ completion: @escaping Completion
+    ) throws(CQLError) {
+        try parameters.requireReadable()
+        let remote = ReplicaSource(of: plan.table.keyspace, at: parameters.consistency, node)
+        if let nearest = plan.nearest {
+            return try compute(origin, completion) { [self] (_) throws(CQLError) in
+                try bind(statement, parameters) { (bindings) throws(CQLError) in
+                    try NearestSelect(plan, nearest, bindings, parameters, remote, self)
+                }
+            } then: {
+                $0.start(origin, completion)
+            }
+        }
+        guard remote == nil, parameters.consistency.isSerial else {
+            return try read(plan, statement, parameters, origin, remote, completion)
+        }
+        try read(plan, statement, parameters, origin, nil, afterSync(completion))
+    }
+
+    private func read(
+        _ plan: SelectPlan,
+        _ statement: PreparedStatement,
+        _ parameters: QueryParameters,
+        _ origin: StatementOrigin,
+        _ remote: ReplicaSource?,
+        _ completion: @escaping Completion
+    ) throws(CQLError) {
+        // The short way doesn't ask replicas what they have read.
+        if statement.isPointRead, parameters.pagingState == nil, remote?.level.isSerial != true,
+            remote == nil || origin.meter == nil,
+            statement.takesShortPath(parameters.values)
+        {
+            return try readPoint(plan, statement, parameters, origin, remote, completion)
+        }
+        try compute(origin, completion) { [self] (_) throws(CQLError) in
+            try bind(statement, parameters) { (bindings) throws(CQLError) in
+                try SelectRequest(plan, bindings, parameters, node.shardMap, remote?.map, memory)
+            }
+        } then: { [self] (request) throws(CQLError) in
+            try read(request, statement, parameters, origin, remote, completion)
+        }
+    }
+
+    private func read(
+        _ request: SelectRequest,
+        _ statement: PreparedStatement,
+        _ parameters: QueryParameters,
+        _ origin: StatementOrigin,
+        _ remote: ReplicaSource?,
+        _ completion: @escaping Completion
+    ) throws(CQLError) {
+        let plan: SelectPlan = request.plan
+        if SizeEstimates.isTable(plan.table) { return SizeEstimates.read(request, self, origin, completion) }
+        let virtual =
+            SystemSchema.isVirtual(plan.table)
+            ? SlowStatements(self).memtable(for: plan.table, origin)
+                ?? systemTables(origin).memtable(for: plan.table, schema: schema(origin), within: request.pieces.map(\.bounds))
+            : nil
+        var question =
+            remote == nil && origin.meter == nil && plan.isShareable && plan.restrictions.namesPartitions
+                && request.pieces.count <= ReadQuestion.piecesMax
+            ? request.question(statement, parameters) : nil
+        question?.endsAtEmptyPage = origin.endsAtEmptyPage
+        try SelectExecution(
+            request,
+            question: question,
+            of: self,
+            virtual: virtual,
+            remote: remote,
+            origin: origin,
+            completion: completion
+        ).start()
+    }
+
+    /// A serial read sees nothing that a crash could take back: it is answered when what it saw is durable.
+    private func afterSync(_ completion: @escaping Completion) -> Completion {
+        { [node] outcome in
+            node.onEachShard({ shard, finish in shard.store.whenDurable(finish) }) { error in
+                var answer = outcome
+                if let error { answer = StatementOutcome(.failure(CQLError(storage: error)), kind: outcome.kind) }
+                if answer.kind != nil { answer.kind = .serialRead }
+                completion(answer)
+            }
+        }
+    }
+}

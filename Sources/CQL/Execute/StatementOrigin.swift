@@ -1,0 +1,42 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import Access
+package import CQLProtocol
+package import Environment
+package import Node
+
+/// Where a statement comes from.
+package struct StatementOrigin: Sendable {
+    /// The connection's keyspace, for unqualified names.
+    package var keyspace: String?
+    /// The shard on whose executor the call is made; nil when it isn't made on any.
+    package var shard: Shard?
+    /// Set when nobody may wait for the answer any more: then a read without pages goes no further.
+    package var abandoned: StopSignal?
+    /// Of its connection; nil for a client that reads rows by the columns that come with them.
+    package var knownColumns: KnownColumns?
+    /// Whether its driver takes an empty page for the last one: it gets none that isn't.
+    package var endsAtEmptyPage: Bool
+    /// Whose permissions apply.
+    package var caller: Caller
+    /// Set by `StatementAdmission` for a request that it supervises.
+    var running: RunningStatement?
+    /// Set by `EXPLAIN ANALYZE`, for the figures of all pages.
+    var meter: ReadMeter?
+
+    package init(
+        keyspace: String? = nil,
+        shard: Shard? = nil,
+        abandoned: StopSignal? = nil,
+        knownColumns: KnownColumns? = nil,
+        endsAtEmptyPage: Bool = false,
+        caller: Caller = .unrestricted
+    ) {
+        self.caller = caller
+        self.keyspace = keyspace
+        self.shard = shard
+        self.abandoned = abandoned
+        self.knownColumns = knownColumns
+        self.endsAtEmptyPage = endsAtEmptyPage
+    }
+}
