@@ -232,7 +232,7 @@ let package = Package(
         ),
         .testTarget(
             name: "CassandraSSTableTests",
-            dependencies: ["Bytes", "CassandraSSTable", "Environment", "Model"],
+            dependencies: ["Bytes", "CassandraSSTable", "Environment", "FuzzTargets", "Model"],
             swiftSettings: settings
         ),
 
@@ -466,16 +466,7 @@ let package = Package(
             linkerSettings: [staticRuntime]
         ),
 
-        // FuzzTargets: every decoder of untrusted bytes behind one entry, with inputs to begin from.
-        .target(
-            name: "FuzzTargets",
-            dependencies: [
-                "BSON", "MongoProtocol", "Bytes", "CQL", "CQLProtocol", "CassandraSSTable", "Cluster", "DocumentQuery",
-                "Environment", "Import", "Model", "Shell", "ShellLanguage", "Storage",
-            ],
-            swiftSettings: settings
-        ),
-        // Mutated inputs for each of them, and those that once stopped one; tools/fuzz finds more.
+        // Mutated inputs for each decoder, and those that once stopped one; tools/fuzz finds more.
         .testTarget(
             name: "CrasherTests",
             dependencies: ["Bytes", "FuzzTargets"],
@@ -488,15 +479,24 @@ let package = Package(
     ]
 )
 
-// FuzzTargets under libFuzzer: only for tools/fuzz, which sets the variable.
-if Context.environment["THOLOS_FUZZ"] != nil {
-    package.targets.append(
+// FuzzTargets: every decoder of untrusted bytes behind one entry, with inputs to begin from. It uses `@testable import`, so it is a
+// test target, except for tools/fuzz, which sets the variable and runs it under libFuzzer.
+let fuzzed: [Target.Dependency] = [
+    "BSON", "Bytes", "CQL", "CQLProtocol", "CassandraSSTable", "Cluster", "DocumentQuery", "Environment", "Import", "Model",
+    "MongoProtocol", "Shell", "ShellLanguage", "Storage",
+]
+if Context.environment["THOLOS_FUZZ"] == nil {
+    package.targets.append(.testTarget(name: "FuzzTargets", dependencies: fuzzed, swiftSettings: settings))
+} else {
+    package.targets += [
+        .target(name: "FuzzTargets", dependencies: fuzzed, path: "Tests/FuzzTargets", swiftSettings: settings),
         .executableTarget(
             name: "Fuzz",
             dependencies: ["Bytes", "FuzzTargets"],
+            path: "Tests/Fuzz",
             swiftSettings: settings + [.unsafeFlags(["-parse-as-library"])]
-        )
-    )
+        ),
+    ]
 }
 
 // Module names must be unique among all packages of a build, and ours are common words. So as a dependency, every internal target

@@ -6,6 +6,7 @@ import Model
 import Testing
 
 @testable import CassandraSSTable
+@testable import FuzzTargets
 
 /// A copy in memory of one table of Tests/Drivers/cassandra, whose contents test_cassandra_import.py checks.
 private struct Fixture {

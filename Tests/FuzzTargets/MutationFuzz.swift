@@ -4,6 +4,8 @@ package import Bytes
 internal import Environment
 internal import Model
 
+@testable internal import Storage
+
 /// Feeds arbitrary bytes to all that takes writes of other nodes. What passes their checks has to be as good as a write of
 /// our own, since the engine stops the process for those that aren't.
 package enum MutationFuzz {

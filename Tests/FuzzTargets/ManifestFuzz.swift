@@ -3,6 +3,8 @@
 package import Bytes
 internal import Model
 
+@testable internal import Storage
+
 /// Feeds arbitrary bytes to what reads lists of live files: those of the manifest and those of snapshots.
 package enum ManifestFuzz {
     /// The first byte says which of the two the rest is taken for.

@@ -3,9 +3,6 @@
 package import Bytes
 internal import CQL
 internal import CQLProtocol
-internal import CassandraSSTable
-internal import Import
-internal import Storage
 
 /// One decoder of untrusted bytes, by the name that tools/fuzz takes.
 package struct FuzzTarget: Sendable {

@@ -2,6 +2,8 @@
 
 package import Bytes
 
+@testable internal import Storage
+
 /// What a fuzzer calls: the reader must not trap whatever a segment holds, and must never make up,
 /// reorder or change a record.
 package enum CommitLogFuzz {

@@ -4,6 +4,8 @@ package import Bytes
 internal import Environment
 internal import Model
 
+@testable internal import Storage
+
 /// Feeds arbitrary bytes to everything that reads SSTables: whatever they are, nothing may trap,
 /// hang or take memory without bound.
 ///

@@ -3,6 +3,8 @@
 package import Bytes
 internal import Model
 
+@testable import Import
+
 /// Feeds arbitrary bytes to what reads files that are imported: their records, and the values in them.
 package enum ImportFuzz {
     /// What the first byte says, beside a number for the format.

@@ -4,6 +4,8 @@ package import Bytes
 internal import Environment
 internal import Model
 
+@testable internal import CassandraSSTable
+
 /// Feeds arbitrary bytes to the reader of Cassandra's SSTables.
 ///
 /// An input is a byte that selects the version, Statistics.db and CompressionInfo.db behind their lengths, and Data.db.
