@@ -134,7 +134,7 @@ let package = Package(
         ),
         .testTarget(
             name: "DocumentQueryTests",
-            dependencies: ["BSON", "Bytes", "DocumentQuery", "Environment", "FuzzTargets", "TestEffort"],
+            dependencies: ["BSON", "Bytes", "DocumentQuery", "Environment", "FuzzTargets", "Model", "TestEffort"],
             swiftSettings: settings
         ),
 
@@ -399,9 +399,8 @@ let package = Package(
         .target(
             name: "Import",
             dependencies: [
-                "Assembly", "BSON", "CassandraSSTable",
-                "Bytes", "CQLProtocol", "CQL", "Client", "ClientOptions", "Environment", "Model", "Node", "Storage",
-                "CArchive", "CZlib", "DocumentQuery",
+                "Assembly", "BSON", "Bytes", "CArchive", "CQL", "CQLProtocol", "CZlib", "CassandraSSTable", "Client",
+                "ClientOptions", "Environment", "Model", "Node", "Storage",
                 .product(name: "ArgumentParser", package: "swift-argument-parser"),
             ],
             swiftSettings: settings

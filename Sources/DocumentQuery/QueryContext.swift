@@ -21,8 +21,6 @@ package struct QueryContext: Sendable {
     package var randomBits: @Sendable () -> UInt64
     /// The command, with its deadline and its memory; nil where nothing is limited.
     package var request: (any MeteredRequest)?
-    /// The TZif file of a time zone such as `Europe/Oslo`; nil if there is none.
-    package var timeZoneFile: @Sendable (String) -> [UInt8]? = { _ in nil }
     /// The most bytes that a blocking stage may hold.
     package var memoryMax = 100 << 20
     /// Where sorts and groups spill beyond that; without one they fail.

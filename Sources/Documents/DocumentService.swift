@@ -15,7 +15,6 @@ package struct DocumentSettings: Sendable {
     package var spillLimit: Int = 64 << 30
     /// Queries that take this many nanoseconds are logged; 0 logs none.
     package var slowQueryThreshold: UInt64 = 0
-    package var timeZoneFolder = "/usr/share/zoneinfo"
     package var process = ServerProcess()
     /// Writes a line to the node's log.
     package var notice: @Sendable (String) -> Void = { _ in }

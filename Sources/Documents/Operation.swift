@@ -136,7 +136,6 @@ final class Operation: MeteredRequest {
         var context = QueryContext(now: now) { random.next() }
         context.request = self
         (context.workspace, context.memoryMax) = (self, service.workspace.stageMemory)
-        context.timeZoneFile = { [self] in timeZoneFile($0) }
         return context
     }
 
@@ -205,13 +204,5 @@ final class Operation: MeteredRequest {
         await withUnsafeContinuation { continuation in
             service.node.shards[0].executor.schedule(after: nanoseconds) { continuation.resume() }
         }
-    }
-
-    private func timeZoneFile(_ name: String) -> [UInt8]? {
-        let isName = name.split(separator: "/", omittingEmptySubsequences: false).allSatisfy { part in
-            !part.isEmpty && part.allSatisfy { $0.isASCII && ($0.isLetter || $0.isNumber || "_+-".contains($0)) }
-        }
-        let file = SmallFile(path: "\(service.settings.timeZoneFolder)/\(name)", fileSystem: environment.fileSystem)
-        return isName ? try? file.read() : nil
     }
 }

@@ -63,7 +63,7 @@ package struct ImportJob: Sendable {
         let lock = isLocked ? try ImportLock(of: options.rejects, fileSystem: environment.fileSystem) : nil
         defer { lock?.release() }
         if options.isDocuments { return try await DocumentImport.run(self, files: files) }
-        let format = try ValueFormat(options, environment: environment)
+        let format = try ValueFormat(options)
         let existing = try await existingTable()
         let position = try resumePosition(files, into: existing)
         if let existing { try checkOptions(against: existing) }

@@ -1,7 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import BSON
+import Environment
 import Foundation
+import Model
 import Testing
 
 @testable import DocumentQuery
@@ -153,11 +155,9 @@ import Testing
         func next(wanted: Int) -> [Document]? { rest.popFirst().map { [$0] } }
     }
 
-    private var context: QueryContext {
-        var context = QueryContext()
-        context.timeZoneFile = { FileManager.default.contents(atPath: "/usr/share/zoneinfo/" + $0).map(Array.init) }
-        return context
-    }
+    private var context: QueryContext { QueryContext() }
+
+    init() { TimeZoneNames.shared.useSystemFiles() }
 
     private func parse(_ text: some StringProtocol) throws -> Value {
         try ExtendedJSON.parse(String(text).replacing("'", with: "\""))
@@ -256,7 +256,7 @@ import Testing
     }
 
     @Test func damagedDatesAndZoneFilesAreRefusedOrRead() throws {
-        let file = try #require(context.timeZoneFile("Europe/Oslo"))
+        let file = try #require(FileManager.default.contents(atPath: "/usr/share/zoneinfo/Europe/Oslo").map(Array.init))
         let text = Array("Thu, 02 Jan 2020 03:04:05.678 PM GMT+01:30".utf8)
         var state: UInt64 = 1
         func damaged(_ bytes: [UInt8]) -> [UInt8] {
@@ -267,7 +267,7 @@ import Testing
         }
         var refused = 0
         for _ in 0..<500 {
-            let zone = DocumentQuery.TimeZone(file: damaged(file))
+            let zone = ZoneRules(file: damaged(file)).map(DocumentQuery.TimeZone.init(rules:))
             let time = try? DateParser.time(of: String(decoding: damaged(text), as: UTF8.self), format: nil, in: .utc)
             if zone == nil || time == nil { refused += 1 }
             #expect((1...12).contains(zone?.local(time ?? .max).month ?? 1))

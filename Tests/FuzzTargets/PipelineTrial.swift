@@ -4,6 +4,7 @@ internal import BSON
 internal import Bytes
 internal import DocumentQuery
 internal import Environment
+internal import Model
 internal import Synchronization
 
 /// Runs one pipeline or update on a few documents, in one thread, with a short deadline and little memory.
@@ -44,8 +45,7 @@ final class PipelineTrial: Sendable {
 
     private static let files: MemoryFileSystem = MemoryFileSystem()
     private static let collation: Collation? = try? Collation.parse(["locale": "en", "strength": 2, "numericOrdering": true])
-    private static let zoneFile: [UInt8]? =
-        try? SmallFile(path: "/usr/share/zoneinfo/America/New_York", fileSystem: POSIXFileSystem()).read()
+    private static let loadsZones: Void = TimeZoneNames.shared.useSystemFiles()
     private static let indexes: [PlannerIndex] = ([["a": 1, "n": -1], ["s": "text"], ["g": "2dsphere"]] as [Value]).compactMap {
         key in
         (try? IndexDefinition(specification: ["name": "i", "key": key])).map { PlannerIndex(definition: $0, multikeyFields: 1) }
@@ -92,7 +92,7 @@ final class PipelineTrial: Sendable {
         // Constant random numbers make a repeated step give the same result.
         var context: QueryContext = QueryContext(now: 1_700_000_000_000) { 1 << 62 }
         (context.request, context.memoryMax, context.collator) = (self, 1 << 20, isCollated ? Self.collation : nil)
-        context.timeZoneFile = { _ in Self.zoneFile }
+        Self.loadsZones
         if let statement = request.asDocument {
             guard statement["u"] == nil else { return try await context.compute { try update(statement, context) } }
             let filter: Filter = try Filter(statement["q"]?.asDocument ?? [:], context: context, allows: .query)

@@ -42,7 +42,7 @@ final class ProjectionNode: @unchecked Sendable {  // Only the parser that makes
     }
 
     private func position(of name: ByteView) -> Int {
-        byName.partitionPoint { entries[$0].bytes.withView { $0.compare(name) >= 0 } }
+        byName.prefixCount { entries[$0].bytes.withView { $0.compare(name) < 0 } }
     }
 
     private func index(of name: ByteView) -> Int? {

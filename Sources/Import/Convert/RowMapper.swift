@@ -26,7 +26,7 @@ final class RowMapper {
         self.ledger = ledger
         ignoresUnknown = job.options.ignoreUnknown
         mapping = try FieldMapping(table, renames: job.options.values.fieldColumns)
-        let format = try ValueFormat(job.options, environment: job.environment)
+        let format = try ValueFormat(job.options)
         converter = RowConverter(columns: columns, format: format, deletesNulls: job.options.writes.deletesNulls)
         times = CellTimes(converter.columns, format: format, options: job.options.writes)
         let byName = Dictionary(zip(columns.map(\.name), 0...)) { first, _ in first }

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import Bytes
-internal import DocumentQuery
 internal import Model
 
 /// Turns fields into timestamps, dates and times.
@@ -97,10 +96,12 @@ struct TimeConverter {
     /// Turns a local time of `--time-zone` into UTC.
     private func leaveZone(_ nanoseconds: inout Int128) -> Conversion {
         guard let zone = format.zone else { return .exact }
-        let second = Int(clamping: Self.divide(nanoseconds, by: TimeParser.second).quotient)
-        guard let offset = zone.offset(atLocalSecond: second) else { return .invalid(.skippedLocalTime) }
-        nanoseconds -= Int128(offset.seconds * TimeParser.second)
-        return offset.isRepeated ? .caution(.repeatedLocalTime) : .exact
+        let second = Int(max(-1 << 45, min(Self.divide(nanoseconds, by: TimeParser.second).quotient, 1 << 45)))
+        let offset = zone.offset(atLocalSecond: second, prefersEarlier: true)
+        guard zone.offset(atSecond: second - offset) == offset else { return .invalid(.skippedLocalTime) }
+        nanoseconds -= Int128(offset * TimeParser.second)
+        let later = zone.offset(atSecond: second + 86_400)
+        return later != offset && zone.offset(atSecond: second - later) == later ? .caution(.repeatedLocalTime) : .exact
     }
 
     /// Reads digits without a unit as CQL does, unless they look like seconds, microseconds or a date.

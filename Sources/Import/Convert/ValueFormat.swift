@@ -1,8 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import Bytes
-internal import DocumentQuery
-internal import Environment
+internal import Model
 
 /// `ValueOptions`, checked and ready for use.
 final class ValueFormat: Sendable {
@@ -12,14 +11,14 @@ final class ValueFormat: Sendable {
     let nulls: NullTexts
     let patterns: [DatePattern]
     /// The zone of local times; nil is UTC.
-    let zone: NamedTimeZone?
+    let zone: ZoneRules?
     /// The decimal separator if it is known; then numbers may have thousands separators too.
     let decimal: UInt8?
     let isCqlsh: Bool
 
     var hasDecimalComma: Bool { decimal == UInt8(ascii: ",") }
 
-    private init(_ options: ValueOptions, nulls: NullTexts, patterns: [DatePattern], zone: NamedTimeZone?) {
+    private init(_ options: ValueOptions, nulls: NullTexts, patterns: [DatePattern], zone: ZoneRules?) {
         self.options = options
         self.nulls = nulls
         self.patterns = patterns
@@ -29,15 +28,10 @@ final class ValueFormat: Sendable {
     }
 
     /// - Throws: `ImportError.usage` for a bad pattern or an unknown time zone.
-    convenience init(_ options: ImportOptions, environment: Environment) throws(ImportError) {
-        var zone: NamedTimeZone?
-        if let name = options.values.timeZone {
-            zone = NamedTimeZone(name) {
-                try? SmallFile(path: "/usr/share/zoneinfo/\($0)", fileSystem: environment.fileSystem).read()
-            }
-            guard zone != nil else {
-                throw .usage("--time-zone: expected a name such as Europe/Oslo or an offset such as +01:00, got \"\(name)\"")
-            }
+    convenience init(_ options: ImportOptions) throws(ImportError) {
+        let zone: ZoneRules? = options.values.timeZone.flatMap(TimeZoneNames.shared.rules)
+        if let name = options.values.timeZone, zone == nil {
+            throw .usage("--time-zone: expected a name such as Europe/Oslo or an offset such as +01:00, got \"\(name)\"")
         }
         let patterns = try options.values.dateFormats.map { (text) throws(ImportError) in try DatePattern(text) }
         self.init(options.values, nulls: NullTexts(options.nulls), patterns: patterns, zone: zone)

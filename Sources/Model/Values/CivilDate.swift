@@ -40,7 +40,10 @@ package struct CivilDate: Hashable, Sendable {
     }
 
     /// How many days after 1970-01-01 the day is; negative before.
-    package var daysSinceEpoch: Int64 {
+    package var daysSinceEpoch: Int64 { CivilDate.daysSinceEpoch(year: year, month: month, day: day) }
+
+    /// The same for a `month` from 1 to 12 and any `day`: day 0 is the last of the month before.
+    package static func daysSinceEpoch(year: Int64, month: Int, day: Int) -> Int64 {
         let fromMarch = month <= 2 ? year - 1 : year
         let cycle = fromMarch.dividedDown(by: 400)
         let yearOfCycle = fromMarch - cycle * 400

@@ -15,7 +15,7 @@ package final class TimeZoneNames: Sendable {
         var zones: [String: ZoneRules] = [:]
     }
 
-    /// The names that `CQLType.parse` accepts: none until the program calls `use`.
+    /// The zones of both query languages and of the import: only offsets until the program calls `use`.
     package static let shared: TimeZoneNames = TimeZoneNames()
 
     /// A region, the names of its standard time, and those of its daylight saving time.
@@ -63,9 +63,6 @@ package final class TimeZoneNames: Sendable {
         for name in region.daylight { aliases[name] = (region.file, false) }
     }
 
-    /// Bounds the cache: `Europe//Oslo` is another name of the same file.
-    private static let cachedCountMax: Int = 1024
-
     private let state: Mutex<State> = Mutex(State())
 
     package init() {}
@@ -81,11 +78,15 @@ package final class TimeZoneNames: Sendable {
         return rules(ofFile: file)?.offset(atLocalSecond: max(-1 << 54, min(second, 1 << 54)), prefersEarlier: !isStandard)
     }
 
+    /// The zone of a file's name such as `Europe/Oslo`, or of an offset such as `+01:00`; nil for other names.
+    package func rules(named name: String) -> ZoneRules? { ZoneRules(fixed: name) ?? rules(ofFile: name) }
+
     private func rules(ofFile name: String) -> ZoneRules? {
         let (known, readFile) = state.withLock { ($0.zones[name], $0.readFile) }
         if let known { return known }
         guard ZoneRules.isFileName(name), let rules = readFile?(name).flatMap(ZoneRules.init) else { return nil }
-        state.withLock { if $0.zones.count < Self.cachedCountMax { $0.zones[name] = rules } }
+        // `Europe//Oslo` is another name of the same file, and such names would grow the cache without bound.
+        if !name.contains("//") { state.withLock { $0.zones[name] = rules } }
         return rules
     }
 }

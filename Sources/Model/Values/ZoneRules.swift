@@ -11,6 +11,17 @@ package struct ZoneRules: Sendable {
 
     package init(offset: Int) { offsets = [offset] }
 
+    /// Nil unless the text is `UTC`, `GMT` or an offset: `+01`, `+0130` or `+01:30`.
+    init?(fixed name: String) {
+        let text: [UInt8] = Array((name == "UTC" || name == "GMT" ? "+00" : name).utf8.prefix(8))
+        var digits: [Int] = text.dropFirst().map { Int($0) - Int(UInt8(ascii: "0")) }
+        if digits.count == 5, text[3] == UInt8(ascii: ":") { digits.remove(at: 2) }
+        if digits.count == 2 { digits += [0, 0] }
+        guard digits.count == 4, digits.allSatisfy((0...9).contains), "+-".utf8.contains(text[0]) else { return nil }
+        let minutes: Int = (digits[0] * 10 + digits[1]) * 60 + digits[2] * 10 + digits[3]
+        self.init(offset: minutes * (text[0] == UInt8(ascii: "-") ? -60 : 60))
+    }
+
     /// Nil unless the file is a well-formed TZif file of version 2 or later.
     package init?(file: [UInt8]) {
         let headerSize = 44
@@ -36,7 +47,7 @@ package struct ZoneRules: Sendable {
     }
 
     /// Whether a name could be that of a TZif file, and cannot lead out of their folder.
-    package static func isFileName(_ name: String) -> Bool {
+    static func isFileName(_ name: String) -> Bool {
         name.utf8.count <= 64 && name.first?.isUppercase == true
             && name.allSatisfy { $0.isASCII && ($0.isLetter || $0.isNumber || "/_+-".contains($0)) }
     }

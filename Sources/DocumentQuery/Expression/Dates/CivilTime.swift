@@ -1,13 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import Model
+
 /// A date and time in the proleptic Gregorian calendar, without a time zone.
 ///
 /// Fields may be set out of their range: month 13 is January of the next year.
 struct CivilTime {
     static let dayLength = 86_400_000
-    /// Days from 0000-03-01, where the calendar's cycle of 400 years begins, to 1970-01-01.
-    private static let epochDay = 719_468
-    private static let cycleDays = 146_097
 
     var year: Int
     var month = 1
@@ -22,10 +21,8 @@ struct CivilTime {
 
     /// Days since 1970-01-01.
     var dayNumber: Int {
-        let (years, sinceMarch) = (month - 3).floorDivided(by: 12)
-        let (cycle, year) = (year + years).floorDivided(by: 400)
-        let dayOfCycle = year * 365 + year / 4 - year / 100 + (153 * sinceMarch + 2) / 5 + day - 1
-        return cycle * Self.cycleDays + dayOfCycle - Self.epochDay
+        let (years, months) = (month - 1).floorDivided(by: 12)
+        return Int(CivilDate.daysSinceEpoch(year: Int64(year + years), month: months + 1, day: day))
     }
 
     /// Milliseconds since 1970-01-01, which may exceed 64 bits.
@@ -48,12 +45,8 @@ struct CivilTime {
 
 extension CivilTime {
     init(dayNumber: Int, time: Int = 0) {
-        let (cycle, dayOfCycle) = (dayNumber + Self.epochDay).floorDivided(by: Self.cycleDays)
-        let year = (dayOfCycle - dayOfCycle / 1460 + dayOfCycle / 36524 - dayOfCycle / 146_096) / 365
-        let days = dayOfCycle - (365 * year + year / 4 - year / 100)
-        let sinceMarch = (5 * days + 2) / 153
-        let day = days - (153 * sinceMarch + 2) / 5 + 1
-        self.init(year: cycle * 400 + year + sinceMarch / 10, month: (sinceMarch + 2) % 12 + 1, day: day, time: time)
+        let date: CivilDate = CivilDate(daysSinceEpoch: Int64(dayNumber))
+        self.init(year: Int(date.year), month: date.month, day: date.day, time: time)
     }
 
     /// The time `offset` seconds east of UTC.

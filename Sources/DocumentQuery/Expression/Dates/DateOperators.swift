@@ -181,6 +181,6 @@ extension Call {
         guard has(index) else { return .utc }
         guard let value = try self[index].nonNull else { return nil }
         let name = try string(value, else: 40517)
-        return try site.cached(name) { try TimeZone(name, context: site.context) }
+        return try site.cached(name) { try TimeZone(name) }
     }
 }

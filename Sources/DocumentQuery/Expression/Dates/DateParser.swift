@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import BSON
+internal import Model
 
 /// Reads a date from text: by a format, or in the usual notations, such as ISO 8601, `1/31/2020` and `31 Jan 2020 10:00 PM EST`.
 struct DateParser {
@@ -32,7 +33,7 @@ struct DateParser {
         guard offset == nil || zone.isUTC else {
             throw DocumentError(.conversionFailure, "\(text.excerpt) names its time zone; leave out the timezone argument")
         }
-        return (offset.map { TimeZone(offset: $0 * 60) } ?? zone).time(of: local) ?? 0
+        return (offset.map { TimeZone(rules: ZoneRules(offset: $0 * 60)) } ?? zone).time(of: local) ?? 0
     }
 
     private func civilTime() -> CivilTime? {

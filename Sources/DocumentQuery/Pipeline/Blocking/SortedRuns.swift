@@ -177,9 +177,9 @@ final class RunMerge {
 
     private func insert(_ reader: Reader) throws {
         guard try reader.advance() else { return }
-        let place: Int = readers.partitionPoint { other in
+        let place: Int = readers.prefixCount { other in
             let order: Int = other.key.compare(reader.key)
-            return order == 0 ? other.number < reader.number : order < 0
+            return order == 0 ? other.number >= reader.number : order > 0
         }
         readers.insert(reader, at: place)
     }

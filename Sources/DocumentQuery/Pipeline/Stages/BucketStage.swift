@@ -17,7 +17,7 @@ enum BucketStage {
         let input = try groupBy(given[0], parser, else: 40202)
         let boundaries = try boundaries(given[1], parser)
         let index: @Sendable (Value) -> Int? = { value in
-            let above = boundaries.partitionPoint { $0.compare(value, collator: context.collator) > 0 }
+            let above = boundaries.prefixCount { $0.compare(value, collator: context.collator) <= 0 }
             return above == 0 || above == boundaries.count ? nil : above - 1
         }
         let fallback = try given[2].map { value in

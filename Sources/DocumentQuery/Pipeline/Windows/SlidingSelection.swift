@@ -90,8 +90,8 @@ struct SlidingSelection: SlidingAccumulator {
     /// Where the first entry stands that follows a key and a position; the end of the last block if none does.
     private func place(after key: [UInt8], at position: Int) -> (block: Int, index: Int) {
         guard !blocks.isEmpty else { return (0, 0) }
-        let block: Int = min(blocks.partitionPoint { $0[$0.count - 1].follows(key, at: position) }, blocks.count - 1)
-        return (block, blocks[block].partitionPoint { $0.follows(key, at: position) })
+        let block: Int = min(blocks.prefixCount { !$0[$0.count - 1].follows(key, at: position) }, blocks.count - 1)
+        return (block, blocks[block].prefixCount { !$0.follows(key, at: position) })
     }
 
     private func entry(at rank: Int) throws -> Entry {

@@ -78,7 +78,7 @@ final class WindowPartition {
             if let block = cache.first(where: { $0.documents.indices.contains(index - $0.start) }) {
                 return block.documents[index - block.start]
             }
-            try load(blocks.partitionPoint { $0.start > index } - 1, of: run)
+            try load(blocks.prefixCount { $0.start <= index } - 1, of: run)
             return cache[0].documents[index - cache[0].start]
         }
     }
