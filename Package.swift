@@ -88,6 +88,9 @@ let package = Package(
         .target(name: "Model", dependencies: ["Bytes"], swiftSettings: settings),
         .testTarget(name: "ModelTests", dependencies: ["Model"], swiftSettings: settings),
 
+        // TextFormat: values, numbers, tables and JSON as the tools print them.
+        .target(name: "TextFormat", dependencies: ["Bytes", "Model"], swiftSettings: settings),
+
         // Access: roles, permissions, password verifiers and SCRAM. No I/O.
         system("CCrypto", "libssl-dev"),
         .target(name: "Access", dependencies: ["Bytes", "CCrypto", "CICU", "Model"], swiftSettings: settings),
@@ -281,9 +284,9 @@ let package = Package(
         .target(
             name: "Server",
             dependencies: [
-                "Access", "Admission", "Assembly", "BSON", "CConsoleFiles", "Client", "ClientOptions", "Documents", "ShellLanguage",
-                "AdminProtocol", "Bytes", "CQL", "CQLProtocol", "Environment", "Model", "Node", "Storage",
-                "Transport",
+                "Access", "AdminProtocol", "Admission", "Assembly", "BSON", "Bytes", "CConsoleFiles", "CQL", "CQLProtocol",
+                "Client", "ClientOptions", "Cluster", "Documents", "Environment", "Model", "MongoProtocol", "Node",
+                "ShellLanguage", "Storage", "TextFormat", "Transport",
                 .product(name: "ArgumentParser", package: "swift-argument-parser"),
                 .product(name: "Yams", package: "Yams"),
                 .product(name: "Logging", package: "swift-log"),
@@ -303,7 +306,7 @@ let package = Package(
         .target(
             name: "Admin",
             dependencies: [
-                "AdminProtocol", "Bytes", "Client", "ClientOptions", "Environment", "Model",
+                "AdminProtocol", "Bytes", "Client", "ClientOptions", "Environment", "Model", "TextFormat",
                 .product(name: "ArgumentParser", package: "swift-argument-parser"),
                 .product(name: "NIOCore", package: "swift-nio"),
                 .product(name: "NIOHTTP1", package: "swift-nio"),
@@ -321,7 +324,7 @@ let package = Package(
         // Node: shards over the engine, the schema and its log.
         .target(
             name: "Node",
-            dependencies: ["Access", "Admission", "Bytes", "Cluster", "Environment", "Model", "Storage"],
+            dependencies: ["Access", "Bytes", "Cluster", "Environment", "Model", "Storage"],
             swiftSettings: settings
         ),
         // A node in one thread for tests, and the engine's model test; tools/model-test runs it.
@@ -351,8 +354,8 @@ let package = Package(
         .target(
             name: "Simulator",
             dependencies: [
-                "Assembly", "BSON", "Documents",
-                "Bytes", "CQL", "CQLProtocol", "Cluster", "Environment", "Model", "Node", "Storage",
+                "Assembly", "BSON", "Bytes", "CQL", "CQLProtocol", "Cluster", "Documents", "Environment", "Model", "Node",
+                "Storage", "TextFormat",
                 .product(name: "ArgumentParser", package: "swift-argument-parser"),
             ],
             swiftSettings: settings
@@ -366,10 +369,10 @@ let package = Package(
             swiftSettings: settings
         ),
 
-        // ShellLanguage: the syntax of MongoDB's shell, and values as text; for the shell and the web console.
+        // ShellLanguage: the syntax of MongoDB's shell, for the shell and the web console.
         .target(
             name: "ShellLanguage",
-            dependencies: ["BSON", "Bytes", "CQL", "Client", "Environment", "Model"],
+            dependencies: ["BSON", "Bytes", "Environment", "Model", "MongoProtocol", "TextFormat"],
             swiftSettings: settings
         ),
 
@@ -378,9 +381,8 @@ let package = Package(
         .target(
             name: "Shell",
             dependencies: [
-                "Assembly", "BSON",
-                "Bytes", "CEdit", "CQL", "CQLProtocol", "Client", "ClientOptions", "Environment", "Export", "Import", "Model", "Node",
-                "ShellLanguage", "Storage",
+                "Assembly", "BSON", "Bytes", "CEdit", "CQL", "CQLProtocol", "Client", "ClientOptions", "Environment", "Export",
+                "Import", "Model", "MongoProtocol", "Node", "ShellLanguage", "Storage", "TextFormat",
                 .product(name: "ArgumentParser", package: "swift-argument-parser"),
             ],
             swiftSettings: settings
@@ -388,7 +390,8 @@ let package = Package(
         .testTarget(
             name: "ShellTests",
             dependencies: [
-                "BSON", "Bytes", "CQL", "CQLProtocol", "Client", "Environment", "Export", "Import", "Model", "Shell", "ShellLanguage",
+                "BSON", "Bytes", "CQL", "CQLProtocol", "Client", "Environment", "Export", "Import", "Model", "Shell",
+                "ShellLanguage", "TextFormat",
             ],
             resources: [.copy("Golden")],
             swiftSettings: settings
@@ -400,7 +403,7 @@ let package = Package(
             name: "Import",
             dependencies: [
                 "Assembly", "BSON", "Bytes", "CArchive", "CQL", "CQLProtocol", "CZlib", "CassandraSSTable", "Client",
-                "ClientOptions", "Environment", "Model", "Node", "Storage",
+                "ClientOptions", "Environment", "Model", "MongoProtocol", "Node", "Storage", "TextFormat",
                 .product(name: "ArgumentParser", package: "swift-argument-parser"),
             ],
             swiftSettings: settings
@@ -417,7 +420,7 @@ let package = Package(
             name: "Export",
             dependencies: [
                 "Assembly", "BSON", "Bytes", "CQL", "CQLProtocol", "CZlib", "CZstd", "Client", "ClientOptions", "Environment",
-                "Import", "Model",
+                "Import", "Model", "MongoProtocol", "TextFormat",
                 .product(name: "ArgumentParser", package: "swift-argument-parser"),
             ],
             swiftSettings: settings
@@ -427,8 +430,8 @@ let package = Package(
         .target(
             name: "SSTableTool",
             dependencies: [
-                "Assembly", "BSON", "Bytes", "CQL", "CQLProtocol", "Documents", "Environment", "Model", "Node", "Shell", "Storage",
-                "ClientOptions", "ShellLanguage",
+                "Assembly", "BSON", "Bytes", "CQL", "CQLProtocol", "ClientOptions", "Documents", "Environment", "Model", "Node",
+                "Storage", "TextFormat",
                 .product(name: "ArgumentParser", package: "swift-argument-parser"),
             ],
             swiftSettings: settings
@@ -444,6 +447,7 @@ let package = Package(
             name: "Bench",
             dependencies: [
                 "Bytes", "Client", "ClientOptions", "Cluster", "Environment", "Model", "Node", "Simulator", "Storage",
+                "TextFormat",
                 .product(name: "ArgumentParser", package: "swift-argument-parser"),
             ],
             swiftSettings: settings

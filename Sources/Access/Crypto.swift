@@ -50,20 +50,9 @@ package enum Crypto {
     /// Compares in a time that does not depend on the contents.
     static func areEqual(_ a: [UInt8], _ b: [UInt8]) -> Bool { a.count == b.count && CRYPTO_memcmp(a, b, a.count) == 0 }
 
-    package static func base64(_ bytes: [UInt8]) -> String {
-        var text = [UInt8](repeating: 0, count: bytes.count / 3 * 4 + 5)
-        let count = EVP_EncodeBlock(&text, bytes, Int32(bytes.count))
-        return String(decoding: text.prefix(Int(count)), as: UTF8.self)
-    }
-
     /// Nil unless `text` is canonical Base64.
     static func bytes(base64 text: some Collection<UInt8>) -> [UInt8]? {
-        var bytes = [UInt8](repeating: 0, count: text.count + 3)
-        let count = Int(EVP_DecodeBlock(&bytes, Array(text), Int32(clamping: text.count)))
-        let padding = text.suffix(2).count { $0 == UInt8(ascii: "=") }
-        guard count >= padding else { return nil }
-        bytes.removeLast(bytes.count - count + padding)
-        return base64(bytes).utf8.elementsEqual(text) ? bytes : nil
+        Base64.decode(String(decoding: text, as: UTF8.self)).flatMap { Base64.encode($0).utf8.elementsEqual(text) ? $0 : nil }
     }
 
     /// The text after SASLprep (RFC 4013); nil if it has a prohibited character.

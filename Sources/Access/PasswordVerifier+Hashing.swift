@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import Bytes
 package import Model
 
 /// Making and checking verifiers. `init(password:…)` and `matches` take milliseconds: never call them on a shard's thread.
@@ -64,7 +65,7 @@ extension PasswordVerifier {
     ///
     /// An imported bcrypt hash is returned as it came.
     package var text: String {
-        bcrypt ?? "\(Self.scheme)$\(iterations):\(Crypto.base64(salt))$\(Crypto.base64(storedKey)):\(Crypto.base64(serverKey))"
+        bcrypt ?? "\(Self.scheme)$\(iterations):\(Base64.encode(salt))$\(Base64.encode(storedKey)):\(Base64.encode(serverKey))"
     }
 
     /// Parses `text`.

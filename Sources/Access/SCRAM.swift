@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import Bytes
 package import Model
 
 // SCRAM-SHA-256 (RFC 5802 and RFC 7677), without channel binding.
@@ -44,7 +45,7 @@ package struct SCRAMServer: Sendable {
     /// For an unknown user, pass `PasswordVerifier.decoy`.
     package mutating func challenge(_ verifier: PasswordVerifier, random: () -> UInt64) -> [UInt8] {
         let nonce = clientNonce + SCRAMMessage.nonce(random).utf8
-        let message = Array("r=".utf8) + nonce + ",s=\(Crypto.base64(verifier.salt)),i=\(verifier.iterations)".utf8
+        let message = Array("r=".utf8) + nonce + ",s=\(Base64.encode(verifier.salt)),i=\(verifier.iterations)".utf8
         challenged = (verifier, nonce, message)
         return message
     }
@@ -63,7 +64,7 @@ package struct SCRAMServer: Sendable {
         let signed = SCRAMMessage.signed(clientFirstBare, serverFirst, Array(clientFinal.dropLast(encoded.count + 3)))
         let clientKey = zip(proof, Crypto.hmac(key: verifier.storedKey, signed)).map { $0 ^ $1 }
         guard Crypto.areEqual(Crypto.sha256(clientKey), verifier.storedKey) else { throw .wrongProof }
-        return Array("v=\(Crypto.base64(Crypto.hmac(key: verifier.serverKey, signed)))".utf8)
+        return Array("v=\(Base64.encode(Crypto.hmac(key: verifier.serverKey, signed)))".utf8)
     }
 
     private static func unescaped(_ name: [UInt8]) throws(SCRAMError) -> String {
@@ -119,7 +120,7 @@ package struct SCRAMClient: Sendable {
         let signed = SCRAMMessage.signed(clientFirstBare, serverFirst, withoutProof)
         serverSignature = Crypto.hmac(key: keys.verifier.serverKey, signed)
         let proof = zip(keys.clientKey, Crypto.hmac(key: keys.verifier.storedKey, signed)).map { $0 ^ $1 }
-        return withoutProof + ",p=\(Crypto.base64(proof))".utf8
+        return withoutProof + ",p=\(Base64.encode(proof))".utf8
     }
 
     /// Checks that the server knows the verifier.
@@ -150,7 +151,7 @@ private struct SCRAMMessage {
         return Array(fields[index].dropFirst(2))
     }
 
-    static func nonce(_ random: () -> UInt64) -> String { Crypto.base64((0..<24).map { _ in UInt8(truncatingIfNeeded: random()) }) }
+    static func nonce(_ random: () -> UInt64) -> String { Base64.encode((0..<24).map { _ in UInt8(truncatingIfNeeded: random()) }) }
 
     /// RFC 5802's AuthMessage.
     static func signed(_ messages: [UInt8]...) -> [UInt8] { Array(messages.joined(separator: [UInt8(ascii: ",")])) }

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import AdminProtocol
+internal import TextFormat
 
 extension AnswerText {
     static func gossipinfo(_ answer: GossipFacts) -> String {

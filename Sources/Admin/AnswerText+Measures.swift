@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import AdminProtocol
+internal import TextFormat
 
 /// Answers about how much the node has to do, and how long that takes.
 extension AnswerText {

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import AdminProtocol
+internal import TextFormat
 
 /// Answers about tables, compactions and snapshots.
 extension AnswerText {

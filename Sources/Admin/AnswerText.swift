@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import AdminProtocol
+internal import TextFormat
 
 /// Answers as nodetool prints them.
 enum AnswerText {
@@ -166,7 +167,8 @@ enum AnswerText {
             guard value >= 1024 else { break }
             (value, unit) = (value / 1024, next)
         }
-        return "\(decimal(value, places: 2, trims: true)) \(unit)"
+        let digits = decimal(value, places: 2)
+        return "\(digits.dropLast(digits.hasSuffix(".00") ? 3 : digits.hasSuffix("0") ? 1 : 0)) \(unit)"
     }
 
     static func percent(_ part: Double, decimals: Int) -> String {
@@ -174,13 +176,5 @@ enum AnswerText {
     }
 
     /// A number that isn't negative, rounded to some places.
-    static func decimal(_ value: Double, places: Int, trims: Bool = false) -> String {
-        let factor = (0..<places).reduce(1) { factor, _ in factor * 10 }
-        let scaled = Int(min(max(value, 0), 1e12) * Double(factor) + 0.5)
-        var digits = String(scaled % factor)
-        digits = String(repeating: "0", count: max(0, places - digits.count)) + digits
-        if trims { while digits.hasSuffix("0") { digits.removeLast() } }
-        let whole = String(scaled / factor)
-        return places == 0 || digits.isEmpty ? whole : "\(whole).\(digits)"
-    }
+    static func decimal(_ value: Double, places: Int) -> String { Text.decimal(min(max(value, 0), 1e12), digits: places) }
 }

@@ -13,18 +13,6 @@ enum BenchOutput {
         _ = StandardOutput.write(Array((text + "\n").utf8), to: descriptor)
     }
 
-    /// A number with so many digits behind the point.
-    static func text(_ value: Double, digits: Int = 2) -> String {
-        var scale = 1.0
-        for _ in 0..<digits { scale *= 10 }
-        let scaled = Int((abs(value) * scale).rounded())
-        let whole = String(scaled / Int(scale))
-        let sign = value < 0 && scaled > 0 ? "-" : ""
-        guard digits > 0 else { return sign + whole }
-        let rest = String(scaled % Int(scale))
-        return sign + whole + "." + String(repeating: "0", count: digits - rest.count) + rest
-    }
-
     /// A text moved to the right end of a column.
     static func padded(_ text: String, _ width: Int) -> String {
         String(repeating: " ", count: max(0, width - text.utf8.count)) + text

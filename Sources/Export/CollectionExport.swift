@@ -4,6 +4,7 @@ internal import BSON
 internal import Bytes
 internal import Client
 internal import Model
+internal import MongoProtocol
 
 /// Reads a collection with a cursor and hands its documents, encoded, to a writer.
 struct CollectionExport: Sendable {

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import Environment
+internal import TextFormat
 
 /// Counts what has been exported and words the progress line and the summary.
 struct ExportProgress {
@@ -24,8 +25,8 @@ struct ExportProgress {
     var erasure: String { isTerminal && lastShown != start ? "\r\u{1B}[K" : "" }
 
     private var seconds: Double { max(Double(clock.monotonicNanoseconds() - start) / Double(Self.second), 0.001) }
-    private var counted: String { "\(Self.grouped(count)) \(unit)\(count == 1 ? "" : "s")" }
-    private var rate: String { "\(Self.grouped(Int(Double(count) / seconds))) \(unit)s/s" }
+    private var counted: String { Text.count(count, unit) }
+    private var rate: String { "\(Int(Double(count) / seconds).grouped) \(unit)s/s" }
 
     /// Returns the progress line if one is due.
     mutating func add(_ chunk: ExportChunk, byteCount: Int) -> String? {
@@ -47,12 +48,8 @@ struct ExportProgress {
     }
 
     private static func size(_ count: Int) -> String {
-        count < 100_000 ? "\(grouped(count)) bytes" : "\(tenths(Double(count) / 1e6)) MB"
+        count < 100_000 ? "\(count.grouped) bytes" : "\(tenths(Double(count) / 1e6)) MB"
     }
 
     private static func tenths(_ value: Double) -> String { "\(Int(value * 10) / 10).\(Int(value * 10) % 10)" }
-
-    private static func grouped(_ number: Int) -> String {
-        number < 1000 ? String(number) : grouped(number / 1000) + "," + String(1000 + number % 1000).dropFirst()
-    }
 }

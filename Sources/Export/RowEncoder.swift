@@ -19,7 +19,7 @@ struct RowEncoder: Sendable {
         self.types = types
         csv = CSVWriter(style)
         keys = names.enumerated().map { Array((($0 == 0 ? "{" : ",") + ExtendedJSON.quoted($1) + ":").utf8) }
-        isNumber = types.map { [.tinyint, .smallint, .int, .bigint, .counter, .varint, .decimal, .float, .double].contains($0) }
+        isNumber = types.map(\.isNumeric)
     }
 
     var header: [UInt8] { csv.style.format == .csv ? csv.header(names) : [] }
@@ -57,7 +57,7 @@ struct RowEncoder: Sendable {
     }
 
     private func appendJSON(_ cells: inout RowsResult.CellCursor, to out: inout ByteWriter) throws(MalformedBytes) {
-        let json = JSONValueWriter(isExtended: csv.style.format == .extendedJSON)
+        let json = ExportJSON(isExtended: csv.style.format == .extendedJSON)
         // The rows of SELECT JSON are objects already.
         let isVerbatim = names == ["[json]"]
         while cells.left > 0 {

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import TextFormat
+
 /// The progress line: rows, rates, share done and time left.
 struct Progress {
     private let output: ImportOutput

@@ -43,6 +43,13 @@ package indirect enum CQLType: Hashable, Sendable {
     /// Whether values are made of others.
     package var isComposed: Bool { isCollection || isVector || fieldTypes != nil }
 
+    package var isNumeric: Bool {
+        switch self {
+        case .tinyint, .smallint, .int, .bigint, .counter, .varint, .decimal, .float, .double: true
+        default: false
+        }
+    }
+
     /// The types of the fields of a tuple or a user-defined type; nil for other types.
     package var fieldTypes: [CQLType]? {
         switch self {

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import TextFormat
+
 /// A statement that did not succeed, or a database that cannot be reached.
 package struct ShellError: Error, Sendable, Equatable, CustomStringConvertible {
     /// The name that the message begins with, such as `InvalidRequest`.

@@ -1,9 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import Client
 import Testing
+import TextFormat
 
 @testable import Bench
-import Client
 
 @Suite struct MeasurementTests {
     @Test func percentilesAreWithinAnEighth() {
@@ -21,10 +22,10 @@ import Client
     }
 
     @Test func numbersKeepTheirZeros() {
-        #expect(BenchOutput.text(1.005, digits: 3) == "1.005")
-        #expect(BenchOutput.text(-0.0624, digits: 2) == "-0.06")
-        #expect(BenchOutput.text(12, digits: 0) == "12")
-        #expect(BenchOutput.text(-0.001, digits: 2) == "0.00")
+        #expect(Text.decimal(1.005, digits: 3) == "1.005")
+        #expect(Text.decimal(-0.0624, digits: 2) == "-0.06")
+        #expect(Text.decimal(12, digits: 0) == "12")
+        #expect(Text.decimal(-0.001, digits: 2) == "0.00")
     }
 }
 

@@ -3,8 +3,8 @@
 import Environment
 import Foundation
 import Shell
-import ShellLanguage
 import Testing
+import TextFormat
 
 /// What Tab offers.
 @Suite struct CompletionTests {

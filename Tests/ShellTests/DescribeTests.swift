@@ -4,6 +4,7 @@ import CQLProtocol
 import Model
 import Shell
 import Testing
+import TextFormat
 
 /// What a person sees of `DESCRIBE`.
 @Suite struct DescribeTests {

@@ -3,8 +3,8 @@
 import Foundation
 import Model
 import Shell
-import ShellLanguage
 import Testing
+import TextFormat
 
 /// The layout of results, against `Golden/tables.txt`.
 ///
@@ -63,8 +63,8 @@ import Testing
     @Test(arguments: [false, true])
     func aLongValueDoesNotWidenTheOtherRows(isExpanded: Bool) {
         let long = String(repeating: "x", count: 100_000)
-        let cells = [[Cell(long, .text)]] + Array(repeating: [Cell("a", .text)], count: 20)
-        var layout = TableLayout(header: [Cell("v", .column)], colour: false)
+        let cells = [[TextCell(long, .text)]] + Array(repeating: [TextCell("a", .text)], count: 20)
+        var layout = TableLayout(header: [TextCell("v", .column)], colour: false)
         let text = isExpanded ? layout.expanded(cells) : layout.page(cells, withHeader: true)
         #expect(text.contains(long))
         #expect(text.utf8.count < 2 * long.utf8.count)

@@ -5,6 +5,7 @@ import Model
 import Shell
 import ShellLanguage
 import Testing
+import TextFormat
 
 /// Whole conversations, against a database that answers from a script.
 @Suite struct SessionTests {

@@ -2,6 +2,7 @@
 
 import AdminProtocol
 internal import ArgumentParser
+internal import TextFormat
 
 /// `tholos admin toppartitions`, with nodetool's arguments.
 struct TopPartitions: AdminSubcommand {

@@ -2,6 +2,7 @@
 
 import AdminProtocol
 internal import ArgumentParser
+internal import TextFormat
 
 /// The commands for rate limits, circuit breakers and running requests.
 enum OverloadCommands {

@@ -92,17 +92,10 @@ struct JSONWriter {
     }
 
     private mutating func append(_ scalar: Unicode.Scalar) {
-        switch scalar.value {
-        case 0x22, 0x5C: bytes += [UInt8(ascii: "\\"), UInt8(scalar.value)]
-        case 0x08: bytes += #"\b"#.utf8
-        case 0x09: bytes += #"\t"#.utf8
-        case 0x0A: bytes += #"\n"#.utf8
-        case 0x0C: bytes += #"\f"#.utf8
-        case 0x0D: bytes += #"\r"#.utf8
         // Beyond what JSON asks: terminals act on DEL, C1 controls, line separators and changes of direction.
-        case 0..<0x20, 0x7F...0x9F, 0x2028...0x202E, 0x2066...0x2069:
-            bytes += (#"\u"# + TextDigits.padded(String(scalar.value, radix: 16), 4)).utf8
-        default: UTF8.encode(scalar) { bytes.append($0) }
+        guard scalar == "\"" || scalar == "\\" || TerminalText.needsEscape(scalar) else {
+            return UTF8.encode(scalar) { bytes.append($0) }
         }
+        bytes += JSONString.mongo.escape(scalar).utf8
     }
 }

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import Bytes
 internal import Model
 
 /// Reads objects such as `{"$oid": "…"}`.

@@ -4,6 +4,7 @@ internal import Environment
 internal import Model
 internal import Node
 internal import Storage
+internal import TextFormat
 
 /// One table under one strategy, in one thread and in memory; see `CompactionBench`.
 final class CompactionRun {
@@ -107,13 +108,13 @@ final class CompactionRun {
     /// The result as a line under the heading of `CompactionBench`.
     func row(_ name: String) -> String {
         func ratio(_ bytes: Int) -> String {
-            BenchOutput.text(Double(bytes) / Double(max(merged, 1)))
+            Text.decimal(Double(bytes) / Double(max(merged, 1)))
         }
         let columns: [(String, Int)] = [
-            (BenchOutput.text(Double(written) / Double(max(flushed, 1))), 7),
+            (Text.decimal(Double(written) / Double(max(flushed, 1))), 7),
             (ratio(sum / max(samples, 1)), 7), (ratio(restMax), 9), (ratio(peak), 7),
-            (BenchOutput.text(100 * Double(growthMax) / Double(max(merged, 1)), digits: 1), 8),
-            (String(filesMax), 7), (BenchOutput.text(Double(merged) / 0x1p20, digits: 1), 12),
+            (Text.decimal(100 * Double(growthMax) / Double(max(merged, 1)), digits: 1), 8),
+            (String(filesMax), 7), (Text.decimal(Double(merged) / 0x1p20, digits: 1), 12),
         ]
         let head = name + String(repeating: " ", count: max(0, 12 - name.utf8.count))
         return columns.reduce(head) { $0 + BenchOutput.padded($1.0, $1.1) }

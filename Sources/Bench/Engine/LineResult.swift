@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import TextFormat
+
 /// What one line of a benchmark has measured.
 struct LineResult: Sendable {
     let name: String
@@ -25,11 +27,11 @@ struct LineResult: Sendable {
     var row: String {
         let cells = [
             (String(operations), 12),
-            (BenchOutput.text(operationsPerSecond, digits: 0), 10),
-            (BenchOutput.text(cpuMicroseconds, digits: 3), 13),
-            (BenchOutput.text(latencies.percentile(0.5) / 1000), 10),
-            (BenchOutput.text(latencies.percentile(0.99) / 1000), 10),
-            (BenchOutput.text(settleSeconds, digits: 1), 11),
+            (Text.decimal(operationsPerSecond, digits: 0), 10),
+            (Text.decimal(cpuMicroseconds, digits: 3), 13),
+            (Text.decimal(latencies.percentile(0.5) / 1000), 10),
+            (Text.decimal(latencies.percentile(0.99) / 1000), 10),
+            (Text.decimal(settleSeconds, digits: 1), 11),
             (String(bytesWritten / 1_000_000), 13),
             (String(found), 11),
         ]
@@ -41,11 +43,11 @@ struct LineResult: Sendable {
         let members = [
             "\"line\":\"\(name)\"",
             "\"operations\":\(operations)",
-            "\"ops_per_second\":\(BenchOutput.text(operationsPerSecond, digits: 0))",
-            "\"cpu_us_per_op\":\(BenchOutput.text(cpuMicroseconds, digits: 4))",
-            "\"p50_us\":\(BenchOutput.text(latencies.percentile(0.5) / 1000))",
-            "\"p99_us\":\(BenchOutput.text(latencies.percentile(0.99) / 1000))",
-            "\"settle_seconds\":\(BenchOutput.text(settleSeconds))",
+            "\"ops_per_second\":\(Text.decimal(operationsPerSecond, digits: 0))",
+            "\"cpu_us_per_op\":\(Text.decimal(cpuMicroseconds, digits: 4))",
+            "\"p50_us\":\(Text.decimal(latencies.percentile(0.5) / 1000))",
+            "\"p99_us\":\(Text.decimal(latencies.percentile(0.99) / 1000))",
+            "\"settle_seconds\":\(Text.decimal(settleSeconds))",
             "\"bytes_written\":\(bytesWritten)",
             "\"found\":\(found)",
         ]

@@ -4,6 +4,7 @@ internal import Bytes
 internal import Environment
 internal import Model
 internal import Storage
+internal import TextFormat
 
 /// Kinds of cells beside plain ones.
 struct CellLines {
@@ -86,7 +87,7 @@ struct CellLines {
         _ = try FormatRow.scan(reader)
         let scanSeconds = scanning.cpuSeconds
         let number = { (value: Double, width: Int) in
-            BenchOutput.padded(BenchOutput.text(value, digits: 1), width)
+            BenchOutput.padded(Text.decimal(value, digits: 1), width)
         }
         BenchOutput.line(
             name.padding(12) + BenchOutput.padded("\(cells.count)", 7)
@@ -124,7 +125,7 @@ struct MemoryLines {
             let filter = reader.filterShape?.count ?? 0
             let each = Double(memory.count) / Double(reader.count) * 1024
             let number = { (value: Double, width: Int) in
-                BenchOutput.padded(BenchOutput.text(value, digits: 1), width)
+                BenchOutput.padded(Text.decimal(value, digits: 1), width)
             }
             BenchOutput.line(
                 BenchOutput.padded("\(entries.count / rowCount)", 9)

@@ -4,6 +4,7 @@ internal import Bytes
 internal import Environment
 internal import Model
 internal import Storage
+internal import TextFormat
 
 /// The codecs over rows of some kinds.
 struct CodecLines {
@@ -55,7 +56,7 @@ struct CodecLines {
             settings.blockCount = options.blockCount
             options.dictionary = DictionaryTrainer.train(from: [input], settings)
             BenchOutput.note(
-                "training took \(BenchOutput.text(training.cpuSeconds * 1000, digits: 0)) ms"
+                "training took \(Text.decimal(training.cpuSeconds * 1000, digits: 0)) ms"
             )
         }
         let writing = Stopwatch(clock: clock)
@@ -71,13 +72,13 @@ struct CodecLines {
         let dictionary = reader.dictionary.map { "\($0.bytes.count)" } ?? "-"
         BenchOutput.line(
             name.padding(6) + BenchOutput.padded("\(kilobytes)", 6) + "  " + codec.name.padding(20)
-                + BenchOutput.padded(BenchOutput.text(ratio, digits: 3), 8)
-                + BenchOutput.padded(BenchOutput.text(megabytes / writeSeconds, digits: 0), 12)
-                + BenchOutput.padded(BenchOutput.text(megabytes / scanSeconds, digits: 0), 11)
-                + BenchOutput.padded(BenchOutput.text(blockSeconds * 1e6, digits: 1), 10)
+                + BenchOutput.padded(Text.decimal(ratio, digits: 3), 8)
+                + BenchOutput.padded(Text.decimal(megabytes / writeSeconds, digits: 0), 12)
+                + BenchOutput.padded(Text.decimal(megabytes / scanSeconds, digits: 0), 11)
+                + BenchOutput.padded(Text.decimal(blockSeconds * 1e6, digits: 1), 10)
                 + BenchOutput.padded(dictionary, 12)
         )
-        BenchOutput.note("all of it took \(BenchOutput.text(watch.seconds, digits: 1)) s")
+        BenchOutput.note("all of it took \(Text.decimal(watch.seconds, digits: 1)) s")
     }
 
     /// Seconds of processor time to read one row at a random key without a cache.

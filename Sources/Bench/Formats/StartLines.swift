@@ -4,6 +4,7 @@ internal import Bytes
 internal import Environment
 internal import Model
 internal import Storage
+internal import TextFormat
 
 /// The time to open a folder with many SSTables.
 ///
@@ -36,8 +37,8 @@ struct StartLines {
         let seconds = watch.seconds
         let bytes = Double(fileCount * fileSize) / 1e9
         BenchOutput.line(
-            "start: \(fileCount) files, \(BenchOutput.text(bytes, digits: 1)) GB open in "
-                + "\(BenchOutput.text(seconds, digits: 3)) s (\(BenchOutput.text(watch.cpuSeconds, digits: 3))"
+            "start: \(fileCount) files, \(Text.decimal(bytes, digits: 1)) GB open in "
+                + "\(Text.decimal(seconds, digits: 3)) s (\(Text.decimal(watch.cpuSeconds, digits: 3))"
                 + " s of processor time)"
         )
         try await node.close()

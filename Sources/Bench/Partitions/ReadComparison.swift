@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import TextFormat
+
 /// What a read costs beside another one.
 struct ReadComparison: Sendable {
     /// What was measured of a read.
@@ -29,20 +31,20 @@ struct ReadComparison: Sendable {
     static let heading = line("line", ["CPU us", "beside", "ratio", "aim", "deletions"])
 
     var row: String {
-        let aimed = aim.map { BenchOutput.text($0) } ?? "-"
-        let times = [cost.time, other.time].map { BenchOutput.text($0, digits: 3) }
-        return ReadComparison.line(name, times + [BenchOutput.text(ratio), aimed, String(cost.deletions)])
+        let aimed = aim.map { Text.decimal($0) } ?? "-"
+        let times = [cost.time, other.time].map { Text.decimal($0, digits: 3) }
+        return ReadComparison.line(name, times + [Text.decimal(ratio), aimed, String(cost.deletions)])
     }
 
     var json: String {
         var members = [
             "\"line\":\"\(name)\"",
-            "\"cpu_us_per_op\":\(BenchOutput.text(cost.time, digits: 4))",
-            "\"beside_cpu_us_per_op\":\(BenchOutput.text(other.time, digits: 4))",
-            "\"ratio\":\(BenchOutput.text(ratio))",
+            "\"cpu_us_per_op\":\(Text.decimal(cost.time, digits: 4))",
+            "\"beside_cpu_us_per_op\":\(Text.decimal(other.time, digits: 4))",
+            "\"ratio\":\(Text.decimal(ratio))",
             "\"deletions\":\(cost.deletions)",
         ]
-        if let aim { members.append("\"aim\":\(BenchOutput.text(aim))") }
+        if let aim { members.append("\"aim\":\(Text.decimal(aim))") }
         return "{" + members.joined(separator: ",") + "}"
     }
 

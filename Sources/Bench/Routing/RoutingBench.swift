@@ -2,6 +2,7 @@
 
 internal import ArgumentParser
 internal import Client
+internal import TextFormat
 
 /// `tholos bench routing`: the strategies by which a client chooses nodes, side by side.
 struct RoutingBench: ParsableCommand {
@@ -61,10 +62,10 @@ struct RoutingBench: ParsableCommand {
         let model = RoutingModel(place, strategy, hedging: hedging, seed: seed)
         model.run(seconds: seconds)
         let times = [0.5, 0.99, 0.999].map { share in
-            BenchOutput.padded(BenchOutput.text(model.latencies.percentile(share) / 1e6), 9)
+            BenchOutput.padded(Text.decimal(model.latencies.percentile(share) / 1e6), 9)
         }
         let total = Double(max(model.latencies.count + model.failedCount, 1))
-        let failed = BenchOutput.text(Double(model.failedCount) * 1000 / total, digits: 2)
+        let failed = Text.decimal(Double(model.failedCount) * 1000 / total, digits: 2)
         let name = strategy.rawValue + (hedging ? " + hedging" : "")
         let padding = String(repeating: " ", count: max(0, 32 - name.count))
         BenchOutput.line("  " + name + padding + times.joined() + BenchOutput.padded(failed, 9))

@@ -91,13 +91,3 @@ extension Literal {
         return CQLType.decimal.compare(exact, shown) == 0
     }
 }
-
-extension CQLType {
-    /// Whether sums and averages are possible.
-    var isNumeric: Bool {
-        switch self {
-        case .tinyint, .smallint, .int, .bigint, .counter, .varint, .decimal, .float, .double: true
-        default: false
-        }
-    }
-}

@@ -3,6 +3,7 @@
 internal import Access
 internal import BSON
 internal import Environment
+internal import MongoProtocol
 
 /// Logs a connection to the document port in, with SCRAM-SHA-256.
 struct DocumentLogin {

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import BSON
+internal import Bytes
 
 /// Converts values to one type, as `$convert` does.
 struct Conversion: Sendable {

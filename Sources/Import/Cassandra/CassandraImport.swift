@@ -6,6 +6,7 @@ internal import Client
 internal import Environment
 internal import Model
 internal import Storage
+internal import TextFormat
 
 /// One run of `tholos import --format cassandra`.
 ///
@@ -66,7 +67,7 @@ struct CassandraImport {
         let scanners = try finder.sstables.map { (sstable) throws(ImportError) in try scanner(sstable, destination) }
         let size = scanners.reduce(0) { $0 + $1.size }
         let versions = Set(finder.sstables.map(\.version)).sorted().joined(separator: ", ")
-        output.line("Found \(Self.count(scanners.count, "SSTable")) (\(versions)), \(Self.count(size, "byte"))")
+        output.line("Found \(Text.count(scanners.count, "SSTable")) (\(versions)), \(Text.count(size, "byte"))")
         for folder in finder.skippedFolders { output.line("Skipping the subfolder \(folder); name it to load it") }
         var checkpoint = CassandraCheckpoint(
             describing: ["\(destination.table.storageID) \(options.ignoreUnknown) \(destination.dropTimes.sorted(by: <))"]
@@ -74,7 +75,7 @@ struct CassandraImport {
         )
         if let saved = try savedCheckpoint(like: checkpoint) {
             checkpoint = saved
-            output.line("Resuming after \(Self.count(saved.counts.rows, "row")); --fresh starts over")
+            output.line("Resuming after \(Text.count(saved.counts.rows, "row")); --fresh starts over")
         } else {
             try verify(finder.sstables, destination, size: size)
         }
@@ -90,9 +91,9 @@ struct CassandraImport {
         let counts = merge.counts
         let seconds = Int((now - start + 999_999_999) / 1_000_000_000)
         output.line(
-            "Imported \(Self.count(counts.rows, "row")) in \(Self.count(counts.partitions, "partition")) into \(options.table), "
-                + "with \(Self.count(counts.partitionDeletions, "partition deletion")) and "
-                + "\(Self.count(counts.rangeDeletions, "range deletion")), in \(Progress.duration(seconds))"
+            "Imported \(Text.count(counts.rows, "row")) in \(Text.count(counts.partitions, "partition")) into \(options.table), "
+                + "with \(Text.count(counts.partitionDeletions, "partition deletion")) and "
+                + "\(Text.count(counts.rangeDeletions, "range deletion")), in \(Progress.duration(seconds))"
         )
     }
 
@@ -139,7 +140,7 @@ struct CassandraImport {
                 ValueCoding.timestamp(milliseconds: $0 / 1000).withView(CQLType.timestamp.literal)
             }
             let reason = time.map { "was dropped at \($0)" } ?? "is not in the table"
-            output.line("Skipping \(Self.count(count, "value")) of the column \(column), which \(reason)")
+            output.line("Skipping \(Text.count(count, "value")) of the column \(column), which \(reason)")
         }
     }
 
@@ -198,6 +199,4 @@ struct CassandraImport {
     private func reading<Value>(_ suffix: String = "", _ body: () throws(CassandraError) -> Value) throws(ImportError) -> Value {
         do { return try body() } catch { throw error.kind == .mismatch ? .usage("\(error)") : .failure("\(error)\(suffix)") }
     }
-
-    private static func count(_ number: Int, _ noun: String) -> String { "\(number.grouped) \(noun)\(number == 1 ? "" : "s")" }
 }

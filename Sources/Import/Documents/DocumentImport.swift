@@ -4,6 +4,7 @@ internal import BSON
 internal import Bytes
 internal import Client
 internal import Environment
+internal import TextFormat
 
 /// The loop of `tholos import --documents`: one batch is written while the next is read.
 ///

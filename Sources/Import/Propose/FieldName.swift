@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import Model
+internal import TextFormat
 
 /// Names of columns, made from those of a file's fields.
 enum FieldName {

@@ -2,6 +2,7 @@
 
 internal import Bytes
 internal import Model
+internal import TextFormat
 
 /// A table that would hold a file's records.
 struct TableProposal {
@@ -132,18 +133,5 @@ struct TableProposal {
                 return ImportColumn(name: column.name, type: role.isKey ? column.type.frozen : column.type, role: role)
             }
         )
-    }
-}
-
-extension Int {
-    /// The number with commas between groups of three digits.
-    var grouped: String {
-        let digits = Array(String(magnitude))
-        var text = self < 0 ? "-" : ""
-        for (index, digit) in digits.enumerated() {
-            if index > 0, (digits.count - index) % 3 == 0 { text.append(",") }
-            text.append(digit)
-        }
-        return text
     }
 }

@@ -2,6 +2,7 @@
 
 internal import BSON
 internal import Bytes
+internal import TextFormat
 
 /// Finds the JSON values that follow each other, on one line or several, or that are the elements of a top-level array.
 ///

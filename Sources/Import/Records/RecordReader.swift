@@ -3,6 +3,7 @@
 package import Bytes
 import Glibc
 internal import Model
+internal import TextFormat
 
 /// Reads a file's records one after the other, and knows which bytes and lines each came from.
 package final class RecordReader {

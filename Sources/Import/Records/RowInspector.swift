@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import Bytes
+internal import TextFormat
 
 /// Drops the empty rows, comment rows and trailing delimiters of a CSV file, and watches for signs of a wrong dialect.
 struct RowInspector {

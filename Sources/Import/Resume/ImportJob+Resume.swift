@@ -2,6 +2,7 @@
 
 internal import Client
 internal import Environment
+internal import TextFormat
 
 extension ImportJob {
     var stateArguments: String {

@@ -2,6 +2,7 @@
 
 internal import Bytes
 internal import Environment
+internal import TextFormat
 
 /// The bookkeeping that imports of rows and of documents share: the reject file, the saved state, progress and the final count.
 final class ImportLedger {

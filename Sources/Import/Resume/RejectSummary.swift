@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import Bytes
+internal import TextFormat
 
 /// Counts rejected records by the kind of their reason, to show the commonest with an example.
 struct RejectSummary {

@@ -2,6 +2,7 @@
 
 internal import Bytes
 internal import Environment
+internal import TextFormat
 
 /// Turns the paths of an import into its files: lists folders and zip archives, decompresses, and unwraps reject files.
 struct InputFinder {

@@ -1,32 +1,52 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// Writes strings of JSON (RFC 8259).
-package enum JSONString {
-    /// Appends a text in double quotes, with what JSON doesn't allow in a string escaped.
-    package static func append(_ text: String, to bytes: inout [UInt8]) {
-        let digits: StaticString = "0123456789ABCDEF"
-        bytes.append(UInt8(ascii: "\""))
-        for byte in text.utf8 {
-            let escaped: UInt8
-            switch byte {
-            case UInt8(ascii: "\""), UInt8(ascii: "\\"): escaped = byte
-            case 0x08: escaped = UInt8(ascii: "b")
-            case 0x09: escaped = UInt8(ascii: "t")
-            case 0x0A: escaped = UInt8(ascii: "n")
-            case 0x0C: escaped = UInt8(ascii: "f")
-            case 0x0D: escaped = UInt8(ascii: "r")
-            case 0..<0x20:
-                bytes.append(contentsOf: "\\u00".utf8)
-                bytes.append(digits.utf8Start[Int(byte >> 4)])
-                bytes.append(digits.utf8Start[Int(byte & 15)])
-                continue
-            default:
-                bytes.append(byte)
-                continue
-            }
-            bytes.append(UInt8(ascii: "\\"))
-            bytes.append(escaped)
+package import Bytes
+
+/// Writes strings of JSON (RFC 8259), in one of the spellings that JSON allows for control characters.
+package enum JSONString: Sendable {
+    /// `\b`, `\f` and `\u001B`.
+    case cassandra
+    /// `\b`, `\f` and `\u001b`.
+    case mongo
+    /// `\u0008`, `\u000c` and `\u001b`.
+    case plain
+
+    package func quoted(_ text: String) -> String {
+        var out: ByteWriter = ByteWriter(capacity: text.utf8.count + 2)
+        append(text, to: &out)
+        defer { extendLifetime(out) }
+        return String(cql: out.view)
+    }
+
+    package func append(_ text: String, to out: inout ByteWriter) {
+        var text: String = text
+        text.withUTF8 { append(ByteView(UnsafeRawBufferPointer($0)), to: &out) }
+    }
+
+    /// Appends UTF-8 in double quotes, with what JSON doesn't allow in a string escaped.
+    package func append(_ text: ByteView, to out: inout ByteWriter) {
+        out.append(UInt8(ascii: "\""))
+        var start: Int = 0
+        for (index, byte) in text.buffer.enumerated() where byte < 0x20 || byte == 0x22 || byte == 0x5C {
+            out.append(text[start..<index])
+            out.append(utf8: escape(Unicode.Scalar(byte)))
+            start = index + 1
         }
-        bytes.append(UInt8(ascii: "\""))
+        out.append(text.dropFirst(start))
+        out.append(UInt8(ascii: "\""))
+    }
+
+    /// The escape sequence of a scalar below U+10000.
+    package func escape(_ scalar: Unicode.Scalar) -> String {
+        switch scalar {
+        case "\"": #"\""#
+        case "\\": #"\\"#
+        case "\n": #"\n"#
+        case "\r": #"\r"#
+        case "\t": #"\t"#
+        case "\u{8}" where self != .plain: #"\b"#
+        case "\u{C}" where self != .plain: #"\f"#
+        default: #"\u"# + TextDigits.padded(String(scalar.value, radix: 16, uppercase: self == .cassandra), 4)
+        }
     }
 }

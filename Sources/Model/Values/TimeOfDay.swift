@@ -13,7 +13,7 @@ package enum TimeOfDay {
     }
 
     /// Seconds since midnight as `HH:MM:SS`.
-    static func clock(seconds: Int64) -> String {
+    package static func clock(seconds: Int64) -> String {
         [seconds / 3_600, seconds / 60 % 60, seconds % 60]
             .map { TextDigits.padded($0.magnitudeOrMax, 2) }
             .joined(separator: ":")

@@ -79,7 +79,7 @@ package struct AuditEvent: Sendable {
         var bytes: [UInt8] = []
         for case (let name, let value?) in fields {
             bytes += "\(bytes.isEmpty ? "{" : ",")\"\(name)\":".utf8
-            JSONString.append(value, to: &bytes)
+            bytes += JSONString.cassandra.quoted(value).utf8
         }
         if let count { bytes += ",\"count\":\(count)".utf8 }
         return Array(TerminalText.escaped(json: String(decoding: bytes, as: UTF8.self)).utf8) + "}\n".utf8

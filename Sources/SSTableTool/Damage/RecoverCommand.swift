@@ -7,6 +7,7 @@ internal import Documents
 internal import Environment
 internal import Model
 internal import Node
+internal import TextFormat
 
 /// `tholos sstable recover`.
 struct RecoverCommand: ParsableCommand {

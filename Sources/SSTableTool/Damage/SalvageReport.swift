@@ -3,6 +3,7 @@
 package import Environment
 internal import Model
 package import Storage
+internal import TextFormat
 
 /// `tholos sstable salvage`: saves what can be read of damaged files, and names what is lost.
 package struct SalvageReport {
@@ -62,19 +63,19 @@ package struct SalvageReport {
                 + "\(result.path)  \(Text.size(result.byteCount))"
         )
         output.line(
-            "         readable: \(Text.number(result.partitionCount)) partitions, "
-                + "\(Text.number(result.rowCount)) rows, \(Text.number(result.entryCount)) entries "
-                + "in \(Text.number(result.blockCount)) blocks"
+            "         readable: \(result.partitionCount.grouped) partitions, "
+                + "\(result.rowCount.grouped) rows, \(result.entryCount.grouped) entries "
+                + "in \(result.blockCount.grouped) blocks"
         )
         if let stated = result.stated, !result.isSound {
             output.line(
-                "         lost:     \(Text.number(stated.partitionCount - result.partitionCount)) "
-                    + "whole partitions, \(Text.number(stated.rowCount - result.rowCount)) rows, of "
-                    + "\(Text.number(stated.partitionCount)) and \(Text.number(stated.rowCount))"
+                "         lost:     \((stated.partitionCount - result.partitionCount).grouped) "
+                    + "whole partitions, \((stated.rowCount - result.rowCount).grouped) rows, of "
+                    + "\(stated.partitionCount.grouped) and \(stated.rowCount.grouped)"
             )
         }
         for run in result.lost {
-            let count = run.entryCount.map { ", \(Text.number($0)) entries" } ?? ""
+            let count = run.entryCount.map { ", \($0.grouped) entries" } ?? ""
             output.line("         lost: offset \(run.offset), \(run.length) bytes\(count)")
             for line in LostKeys(run, of: result).lines { output.line("           " + line) }
         }

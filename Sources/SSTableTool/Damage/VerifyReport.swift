@@ -3,6 +3,7 @@
 package import Environment
 internal import Model
 internal import Storage
+internal import TextFormat
 
 /// `tholos sstable verify`: checks files and tells what is wrong with them.
 package struct VerifyReport {
@@ -63,8 +64,8 @@ package struct VerifyReport {
         guard !result.isSound else {
             return output.line(
                 "ok       \(result.path)  \(Text.size(result.byteCount)), "
-                    + "\(Text.number(result.blockCount)) blocks, "
-                    + "\(Text.number(result.entryCount)) entries"
+                    + "\(result.blockCount.grouped) blocks, "
+                    + "\(result.entryCount.grouped) entries"
             )
         }
         output.line("DAMAGED  \(result.path)")

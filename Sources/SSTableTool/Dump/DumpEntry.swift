@@ -5,6 +5,7 @@ internal import Bytes
 internal import CQL
 internal import Documents
 internal import Model
+internal import TextFormat
 
 /// One entry of an SSTable, decoded by its schema, as lines and as JSON.
 struct DumpEntry {

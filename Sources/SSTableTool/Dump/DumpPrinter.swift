@@ -2,6 +2,7 @@
 
 internal import Bytes
 internal import Model
+internal import TextFormat
 
 /// Prints the entries of one file, or of one merged table, as the options of `dump` ask.
 struct DumpPrinter {

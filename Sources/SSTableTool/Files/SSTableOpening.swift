@@ -3,6 +3,7 @@
 internal import Environment
 internal import Model
 internal import Storage
+internal import TextFormat
 
 /// Opens files for reports, and reports those that can't be opened.
 struct SSTableOpening {

@@ -2,6 +2,7 @@
 
 internal import Model
 internal import Storage
+internal import TextFormat
 
 /// An index whose postings a file has.
 struct IndexFacts {
@@ -34,8 +35,8 @@ struct IndexFacts {
     /// As people read it: `i on v: 3 terms, 5 postings, 120 B`.
     var text: String {
         let size = storedCount.map { Text.size($0) } ?? "of unknown size"
-        return "\(name ?? "#\(id)") on \(target ?? "?"): \(Text.number(termCount)) "
-            + (termCount == 1 ? "term, " : "terms, ") + Text.number(postingCount)
+        return "\(name ?? "#\(id)") on \(target ?? "?"): \(termCount.grouped) "
+            + (termCount == 1 ? "term, " : "terms, ") + postingCount.grouped
             + (postingCount == 1 ? " posting, " : " postings, ") + size
     }
 

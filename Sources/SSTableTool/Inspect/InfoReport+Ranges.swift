@@ -3,6 +3,7 @@
 internal import Bytes
 internal import Model
 internal import Storage
+internal import TextFormat
 
 /// Between what the values of a column lie in a file, by which reads with conditions pass over it.
 struct RangeFacts {

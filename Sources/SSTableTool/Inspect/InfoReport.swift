@@ -4,6 +4,7 @@ internal import Bytes
 package import Environment
 internal import Model
 internal import Storage
+internal import TextFormat
 
 /// `tholos sstable info`: what files say of themselves.
 package struct InfoReport {
@@ -67,7 +68,7 @@ package struct InfoReport {
         }
         for (index, partition) in statistics.largestPartitions.enumerated() {
             let text =
-                "\(Text.size(partition.byteCount)), \(Text.number(partition.rowCount)) "
+                "\(Text.size(partition.byteCount)), \(partition.rowCount.grouped) "
                 + (partition.rowCount == 1 ? "row: " : "rows: ")
                 + keys.show(partition.partition)
             lines.append((index == 0 ? "largest partitions" : "", text))
@@ -78,10 +79,10 @@ package struct InfoReport {
     private func sizes(_ reader: SSTableReader) -> [(String, String)] {
         let statistics = reader.statistics
         var lines = [
-            ("size", "\(Text.size(reader.count)) (\(Text.number(reader.count)) bytes)"),
+            ("size", "\(Text.size(reader.count)) (\(reader.count.grouped) bytes)"),
             (
                 "blocks",
-                "\(Text.number(statistics.dataBlockCount)) of \(Text.size(statistics.blockCount)), "
+                "\(statistics.dataBlockCount.grouped) of \(Text.size(statistics.blockCount)), "
                     + "\(statistics.codec.name): \(Text.size(statistics.uncompressedCount)) stored in "
                     + "\(Text.size(statistics.storedCount)), ratio "
                     + Text.decimal(statistics.compressionRatio, digits: 3)
@@ -136,17 +137,17 @@ package struct InfoReport {
             lines.append(("first key", keys.show(statistics.firstKey)))
             lines.append(("last key", keys.show(statistics.lastKey)))
         }
-        lines.append(("partitions", Text.number(statistics.partitionCount)))
-        lines.append(("rows per partition", percentiles(statistics.rowsPerPartition, Text.number)))
+        lines.append(("partitions", statistics.partitionCount.grouped))
+        lines.append(("rows per partition", percentiles(statistics.rowsPerPartition, \.grouped)))
         lines.append(("partition size", percentiles(statistics.bytesPerPartition, Text.size)))
         lines.append(
             (
                 "rows",
-                "\(Text.number(statistics.rowCount)), static rows "
-                    + Text.number(statistics.staticRowCount)
+                "\(statistics.rowCount.grouped), static rows "
+                    + statistics.staticRowCount.grouped
             )
         )
-        lines.append(("cells", Text.number(statistics.cellCount)))
+        lines.append(("cells", statistics.cellCount.grouped))
         return lines + deletions(statistics)
     }
 
@@ -159,20 +160,20 @@ package struct InfoReport {
         lines.append(
             (
                 "tombstones",
-                "\(Text.number(statistics.tombstoneCount)): cells "
-                    + "\(Text.number(statistics.cellTombstoneCount)), collections "
-                    + "\(Text.number(statistics.collectionDeletionCount)), rows "
-                    + "\(Text.number(statistics.rowDeletionCount)), range bounds "
-                    + "\(Text.number(statistics.rangeMarkerCount)), partitions "
-                    + Text.number(statistics.partitionDeletionCount)
+                "\(statistics.tombstoneCount.grouped): cells "
+                    + "\(statistics.cellTombstoneCount.grouped), collections "
+                    + "\(statistics.collectionDeletionCount.grouped), rows "
+                    + "\(statistics.rowDeletionCount.grouped), range bounds "
+                    + "\(statistics.rangeMarkerCount.grouped), partitions "
+                    + statistics.partitionDeletionCount.grouped
             )
         )
         if statistics.tombstoneCount > 0 {
             lines.append(
                 (
                     "tombstone blocks",
-                    "\(Text.number(statistics.deletedBlockCount)) of \(Text.number(statistics.dataBlockCount)) blocks; "
-                        + "longest run of deleted entries \(Text.number(statistics.deadEntries?.runMax ?? 0))"
+                    "\(statistics.deletedBlockCount.grouped) of \(statistics.dataBlockCount.grouped) blocks; "
+                        + "longest run of deleted entries \((statistics.deadEntries?.runMax ?? 0).grouped)"
                 )
             )
         }
@@ -183,8 +184,8 @@ package struct InfoReport {
             lines.append(
                 (
                     "expiring",
-                    "\(Text.number(statistics.expiringCellCount)) cells, "
-                        + "\(Text.number(statistics.expiringRowCount)) rows" + ttl
+                    "\(statistics.expiringCellCount.grouped) cells, "
+                        + "\(statistics.expiringRowCount.grouped) rows" + ttl
                 )
             )
         }
@@ -217,7 +218,7 @@ package struct InfoReport {
     private func columns(_ statistics: SSTableStatistics, _ keys: KeyText) -> [(String, String)] {
         let counts = statistics.columnCellCounts.sorted { $0.key < $1.key }
         guard !counts.isEmpty else { return [] }
-        let text = counts.map { "\(name($0.key, keys)) \(Text.number($0.value))" }
+        let text = counts.map { "\(name($0.key, keys)) \($0.value.grouped)" }
         return [("cells by column", text.joined(separator: ", "))]
     }
 

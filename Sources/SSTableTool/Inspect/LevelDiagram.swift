@@ -3,6 +3,7 @@
 internal import Environment
 internal import Model
 internal import Storage
+internal import TextFormat
 
 /// A table's files as bars over the token ring, ordered by level.
 struct LevelDiagram {

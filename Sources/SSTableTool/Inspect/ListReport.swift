@@ -3,6 +3,7 @@
 package import Environment
 internal import Model
 internal import Storage
+internal import TextFormat
 
 /// `tholos sstable ls`: a line a file, and totals.
 package struct ListReport {
@@ -64,8 +65,8 @@ package struct ListReport {
         let newest = statistics.maxTimestamp
         return [
             name, table, Text.size(count), Text.decimal(statistics.compressionRatio, digits: 2),
-            Text.number(statistics.partitionCount), Text.number(statistics.rowCount),
-            Text.number(statistics.tombstoneCount), origin,
+            statistics.partitionCount.grouped, statistics.rowCount.grouped,
+            statistics.tombstoneCount.grouped, origin,
             newest == Int64.min ? "-" : Text.time(microseconds: newest),
         ]
     }

@@ -4,6 +4,7 @@ internal import ArgumentParser
 internal import Bytes
 internal import Model
 internal import Storage
+internal import TextFormat
 
 /// `tholos sstable top`.
 struct TopCommand: ParsableCommand {
@@ -57,8 +58,8 @@ struct TopCommand: ParsableCommand {
         guard !ranking.partitions.isEmpty else { return ["  none"] }
         let rows: [[String]] = ranking.partitions.map { totals in
             [
-                Text.size(totals.size), totals.liveRows.map(Text.number) ?? "?", Text.number(totals.tombstones),
-                Text.number(totals.expired), Text.number(totals.files), totals.table.qualifiedName,
+                Text.size(totals.size), totals.liveRows.map(\.grouped) ?? "?", totals.tombstones.grouped,
+                totals.expired.grouped, totals.files.grouped, totals.table.qualifiedName,
                 KeyText(table: totals.table).show(totals.partition),
             ]
         }

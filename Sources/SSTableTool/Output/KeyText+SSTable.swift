@@ -6,6 +6,7 @@ internal import CQL
 internal import Documents
 internal import Model
 internal import Storage
+internal import TextFormat
 
 extension KeyText {
     /// By the schema that a file holds.

@@ -3,6 +3,7 @@
 internal import Bytes
 internal import Environment
 internal import Glibc
+internal import TextFormat
 
 /// Where reports go: lines in large pieces to a file descriptor, or kept for a test.
 package final class ReportOutput {
@@ -25,7 +26,7 @@ package final class ReportOutput {
     package func line(_ text: String) { append(TerminalText.escaped(text)) }
 
     /// Writes a JSON value as a line.
-    func line(_ json: JSON) { append(TerminalText.escaped(json: json.line)) }
+    func line(_ json: JSON) { append(TerminalText.escaped(json: json.line())) }
 
     /// Writes a line at once.
     func note(_ text: String) {

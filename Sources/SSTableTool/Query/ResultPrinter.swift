@@ -2,8 +2,7 @@
 
 internal import CQLProtocol
 internal import Model
-internal import Shell
-import ShellLanguage
+internal import TextFormat
 
 /// Prints the pages of a result as the shell does: a table, or one JSON object per row.
 struct ResultPrinter {

@@ -4,6 +4,7 @@ internal import Environment
 internal import Model
 internal import Node
 internal import Storage
+internal import TextFormat
 
 /// One thing that keeps tombstones or a file on disk, and what would free them.
 struct KeepReason {
@@ -53,7 +54,7 @@ struct KeepReasons {
         var reasons: [KeepReason] = []
         func add(_ code: String, _ count: Int, _ message: String, _ remedy: String, until: Int64? = nil, files: [String] = []) {
             guard count > 0 else { return }
-            let text: String = "\(Text.number(count)) \(message)"
+            let text: String = "\(count.grouped) \(message)"
             reasons.append(KeepReason(code: code, message: text, remedy: remedy, count: count, until: until, files: files))
         }
         if rule.mode == .disabled {
@@ -133,7 +134,7 @@ struct KeepReasons {
             }
         return KeepReason(
             code: "not_compacted",
-            message: "\(Text.number(analysis.droppable)) only waiting for a compaction; \(cause)",
+            message: "\(analysis.droppable.grouped) only waiting for a compaction; \(cause)",
             remedy: admin("compact"),
             count: analysis.droppable
         )

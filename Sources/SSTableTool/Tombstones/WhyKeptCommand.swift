@@ -4,6 +4,7 @@ internal import ArgumentParser
 internal import Model
 internal import Node
 internal import Storage
+internal import TextFormat
 
 /// `tholos sstable why-kept`.
 struct WhyKeptCommand: ParsableCommand {

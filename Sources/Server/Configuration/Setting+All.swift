@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import Environment
+internal import TextFormat
 
 extension Setting {
     /// Settings that belong together, under a heading.
@@ -505,26 +506,10 @@ extension Setting {
 
     /// The name that somebody who wrote `name` most likely meant.
     package static func nameMeant(by name: String) -> String? {
-        let lowered = name.lowercased()
-        let nearest = all.map { (name: $0.name, distance: editDistance($0.name, lowered)) }
+        let lowered = Array(name.lowercased().utf8.prefix(128))
+        let nearest = all.map { (name: $0.name, distance: Spelling.distance(Array($0.name.utf8), lowered, swaps: false)) }
             .min { $0.distance < $1.distance }
         guard let nearest, nearest.distance <= max(2, name.count / 4) else { return nil }
         return nearest.name
     }
-}
-
-/// How many letters have to be added, removed or changed to make `a` of `b` (Levenshtein).
-private func editDistance(_ a: String, _ b: String) -> Int {
-    let (a, b) = (Array(a.utf8), Array(b.utf8.prefix(128)))
-    var row = Array(0...b.count)
-    for (i, letter) in a.enumerated() {
-        var diagonal = row[0]
-        row[0] = i + 1
-        for j in b.indices {
-            let changed = diagonal + (letter == b[j] ? 0 : 1)
-            diagonal = row[j + 1]
-            row[j + 1] = min(changed, row[j] + 1, row[j + 1] + 1)
-        }
-    }
-    return row[b.count]
 }

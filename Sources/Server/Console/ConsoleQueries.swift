@@ -5,22 +5,23 @@ import AdminProtocol
 internal import Admission
 internal import Assembly
 internal import BSON
+import Bytes
 import CQL
 import CQLProtocol
-internal import Client
 internal import Documents
 internal import Environment
 import Model
+internal import MongoProtocol
 internal import Node
 internal import ShellLanguage
+internal import TextFormat
 import Transport
 
 /// Runs the statements of the console's query page, with the permissions, limits and audit of a driver's.
 ///
 /// A response is one page. Its JSON has every digit of its numbers, and the fields of documents in their order.
 struct ConsoleQueries: Sendable {
-    /// The members of the response: names, and values as JSON.
-    private typealias Members = [(name: String, json: String)]
+    private typealias Members = [(String, JSON)]
 
     private static let pageSize: Int32 = 100
     private static let command: AdminCommandDescription = AdminCommandDescription(
@@ -75,14 +76,11 @@ struct ConsoleQueries: Sendable {
         let shard: Shard = node.shards[Int(node.environment.random.next() % UInt64(node.shards.count))]
         do throws(ShellError) {
             let members: Members = try await isCQL ? cql(arguments, caller, on: shard) : documents(arguments, caller, on: shard)
-            let text: String = members.map { "\"\($0.name)\":\($0.json)" }.joined(separator: ",")
-            return HTTPResponse(status: 200, body: Array("{\(text)}\n".utf8))
+            return HTTPResponse(status: 200, body: Array(JSON.object(members).line(.plain).utf8) + [0x0A])
         } catch {
             return ConsoleGate.failure(error.name == "Unauthorized" ? 403 : 400, error.description)
         }
     }
-
-    private static func array(_ elements: some Sequence<String>) -> String { "[" + elements.joined(separator: ",") + "]" }
 
     // MARK: CQL
 
@@ -104,18 +102,16 @@ struct ConsoleQueries: Sendable {
                 database.cql.query(statement, parameters, origin) { continuation.resume(returning: $0) }
             }
         }
-        var members: Members = [("warnings", Self.array(outcome.warnings.map(ValueText.jsonString)))]
+        var members: Members = [("warnings", .array(outcome.warnings.map(JSON.text)))]
         switch outcome.result {
         case .failure(let error): throw ShellError(code: error.code, message: error.message)
-        case .success(.setKeyspace(let name)): members.append(("keyspace", ValueText.jsonString(name)))
+        case .success(.setKeyspace(let name)): members.append(("keyspace", .text(name)))
         case .success(.rows(let result)):
             let columns: [ColumnSpecification] = result.metadata.columns.columns
-            let heads: [String] = columns.map {
-                "{\"name\":\(ValueText.jsonString($0.name)),\"type\":\(ValueText.jsonString($0.type.description))}"
-            }
-            let rows: [String] = result.arrays.map { row in Self.array(zip(row, columns).map { ValueText.json($0, $1.type) }) }
-            members += [("columns", Self.array(heads)), ("rows", Self.array(rows))]
-            if let state = result.metadata.pagingState { members.append(("next", ValueText.jsonString(Base64.encode(state)))) }
+            let heads: [JSON] = columns.map { .object([("name", .text($0.name)), ("type", .text($0.type.description))]) }
+            let rows: [JSON] = result.arrays.map { row in .array(zip(row, columns).map { .encoded(ValueText.json($0, $1.type)) }) }
+            members += [("columns", .array(heads)), ("rows", .array(rows))]
+            if let state = result.metadata.pagingState { members.append(("next", .text(Base64.encode(state)))) }
         case .success: break
         }
         return members
@@ -168,16 +164,16 @@ struct ConsoleQueries: Sendable {
             explains: arguments.flag("explain", default: false)
         )
         switch outcome {
-        case .help(let text): return [("text", ValueText.jsonString(text))]
+        case .help(let text): return [("text", .text(text))]
         case .login: throw .usage("db.auth does not work in the console; log out, and log in as the other user")
-        case .value(let value): return [("value", ExtendedJSON.text(value))]
+        case .value(let value): return [("value", .encoded(ExtendedJSON.text(value)))]
         case .cursor(let cursor, _): return Self.members(cursor)
         }
     }
 
     private static func members(_ cursor: DocumentCursor) -> Members {
-        let documents: Members = [("documents", array(cursor.batch.map { ExtendedJSON.text(.document($0)) }))]
+        let documents: Members = [("documents", .array(cursor.batch.map { .encoded(ExtendedJSON.text(.document($0))) }))]
         guard let collection = cursor.getMore?["collection"]?.asString else { return documents }
-        return documents + [("next", ValueText.jsonString("\(cursor.id):\(cursor.database).\(collection)"))]
+        return documents + [("next", .text("\(cursor.id):\(cursor.database).\(collection)"))]
     }
 }

@@ -2,6 +2,7 @@
 
 import Access
 internal import BSON
+import Bytes
 internal import Environment
 import Model
 import Synchronization

@@ -2,7 +2,7 @@
 
 internal import Export
 internal import Import
-import ShellLanguage
+internal import TextFormat
 
 /// The options of COPY, with cqlsh's names and defaults, as settings of the import or the export.
 struct CopyOptions {

@@ -2,6 +2,7 @@
 
 internal import Bytes
 import ShellLanguage
+internal import TextFormat
 
 /// Renders a failed statement's error with the place that it speaks of.
 ///

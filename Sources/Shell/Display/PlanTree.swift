@@ -2,7 +2,7 @@
 
 internal import CQLProtocol
 internal import Model
-import ShellLanguage
+internal import TextFormat
 
 /// Draws the rows of `EXPLAIN` as a tree.
 struct PlanTree {

@@ -4,7 +4,9 @@ internal import BSON
 internal import Client
 internal import ClientOptions
 internal import Environment
+internal import MongoProtocol
 import ShellLanguage
+internal import TextFormat
 
 /// The document half of a shell session: runs `db.…`, `it`, `show dbs` and `show collections`, and shows their results.
 final class DocumentSession {
@@ -166,13 +168,8 @@ final class DocumentSession {
     private func showDatabases() async throws(ShellError) {
         let databases = try await send(["listDatabases": 1], to: "admin")["databases"]?.asArray ?? []
         if isJSON { return show(.array(databases)) }
-        let rows = databases.compactMap(\.asDocument).map {
-            (name: Cell(ValueText.escaped($0["name"]?.asString ?? ""), .plain), size: Cell(Self.size($0["sizeOnDisk"]), .plain))
-        }
-        let widths = (rows.map(\.name.width).max() ?? 0, rows.map(\.size.width).max() ?? 0)
-        for row in rows {
-            shell.writeResult(row.name.left(widths.0 + 2, colour: false) + row.size.right(widths.1, colour: false) + "\n")
-        }
+        let rows = databases.compactMap(\.asDocument).map { [$0["name"]?.asString ?? "", Self.size($0["sizeOnDisk"])] }
+        for line in Text.table(rows, right: [1]) { shell.writeResult(line + "\n") }
     }
 
     private static func size(_ value: Value?) -> String {

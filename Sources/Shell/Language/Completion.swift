@@ -2,6 +2,7 @@
 
 internal import Model
 import ShellLanguage
+internal import TextFormat
 
 /// What the Tab key offers at a place of a statement: words of the language, and names of the schema.
 package struct Completion: Sendable {

@@ -2,7 +2,7 @@
 
 internal import CQLProtocol
 internal import Model
-import ShellLanguage
+internal import TextFormat
 
 /// What the shell knows of the schema: names to complete, and which columns are keys.
 struct Catalog {

@@ -1,7 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import Bytes
 internal import CQLProtocol
-import ShellLanguage
+internal import Model
+internal import TextFormat
 
 /// Turns the pages of a result into text in the session's format.
 struct RowPrinter {
@@ -31,14 +33,14 @@ struct RowPrinter {
         terminalWidth: Int?
     ) {
         self.columns = columns
-        self.jsonNames = settings.format == .json ? columns.map { ValueText.jsonString($0.name) + ": " } : []
+        self.jsonNames = settings.format == .json ? columns.map { JSONString.plain.quoted($0.name) + ": " } : []
         self.format = settings.format
         self.isExpanded = settings.isExpanded ?? false
         self.widthMax = settings.isExpanded == nil && columns.count > 1 ? terminalWidth : nil
         self.colour = colour
         self.repeatsHeader = repeatsHeader
         let header = columns.map {
-            Cell(ValueText.escaped($0.name), styles[$0.name] ?? .column)
+            TextCell(ValueText.escaped($0.name), styles[$0.name] ?? .column)
         }
         self.layout = TableLayout(header: header, colour: colour)
     }
@@ -56,7 +58,7 @@ struct RowPrinter {
     mutating func page(_ rows: [[[UInt8]?]], isLast: Bool) -> String {
         rowCount += rows.count
         switch format {
-        case .json: return rows.map(jsonLine).joined()
+        case .json: return jsonLines(rows)
         case .csv:
             let lines = rows.map { row -> String in
                 let fields: [String?] = zip(columns, row).map { $1 == nil ? nil : ValueText.plain($1, $0.type) }
@@ -86,13 +88,17 @@ struct RowPrinter {
         return (isSpaced ? "" : "\n") + count + "\n"
     }
 
-    private func jsonLine(_ row: [[UInt8]?]) -> String {
-        var line = "{"
-        for (index, column) in columns.enumerated() where index < row.count {
-            if index > 0 { line += ", " }
-            line += jsonNames[index]
-            line += ValueText.json(row[index], column.type)
+    private func jsonLines(_ rows: [[[UInt8]?]]) -> String {
+        var out = ByteWriter()
+        for row in rows {
+            out.append(utf8: "{")
+            for (index, column) in columns.enumerated() where index < row.count {
+                if index > 0 { out.append(utf8: ", ") }
+                out.append(utf8: jsonNames[index])
+                DisplayJSON().append(bytes: row[index], column.type, to: &out)
+            }
+            out.append(utf8: "}\n")
         }
-        return line + "}\n"
+        return String(decoding: out.array, as: UTF8.self)
     }
 }

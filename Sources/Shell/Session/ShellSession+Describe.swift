@@ -2,7 +2,7 @@
 
 internal import Bytes
 internal import CQLProtocol
-import ShellLanguage
+internal import TextFormat
 
 extension ShellSession {
     /// Shows what `DESCRIBE` yielded: statements that make a thing again, names, or the cluster.

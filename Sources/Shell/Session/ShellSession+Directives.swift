@@ -4,6 +4,7 @@ internal import CQLProtocol
 internal import ClientOptions
 internal import Model
 import ShellLanguage
+internal import TextFormat
 
 extension ShellSession {
     /// Carries out a command of the shell; whether it succeeded.

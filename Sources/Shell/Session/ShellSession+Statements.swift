@@ -5,6 +5,7 @@ internal import CQLProtocol
 internal import Environment
 internal import Model
 import ShellLanguage
+internal import TextFormat
 
 extension ShellSession {
     /// Sends a statement to the database and shows what it yields; whether it succeeded.

@@ -3,7 +3,8 @@
 internal import Bytes
 internal import CQL
 package import Environment
-import ShellLanguage
+internal import Model
+internal import TextFormat
 
 /// Where a script's statement stands.
 struct ScriptPlace {

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import BSON
-internal import CQL
+internal import Model
 
 /// Reads the names, strings, numbers and regular expressions of a statement in MongoDB's shell syntax.
 struct DocumentLexer {

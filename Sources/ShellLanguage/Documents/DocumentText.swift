@@ -3,6 +3,7 @@
 package import BSON
 internal import Bytes
 internal import Model
+internal import TextFormat
 
 /// Renders values as mongosh does, in a form that the shell reads back.
 ///
@@ -64,26 +65,26 @@ package struct DocumentText {
         return members?.isEmpty == false ? members : nil
     }
 
-    private func scalar(_ value: Value) -> Cell {
+    private func scalar(_ value: Value) -> TextCell {
         switch value {
-        case .document: Cell("{}", .plain)
-        case .array: Cell("[]", .plain)
-        case .string(let text): Cell(Self.quoted(text), .text)
-        case .null: Cell("null", .null)
-        case .undefined: Cell("undefined", .null)
-        case .bool(let flag): Cell(String(flag), .number)
-        case .int32(let number): Cell(String(number), .number)
-        case .int64(let number): Cell("Long('\(number)')", .number)
-        case .double(let number): Cell(Self.text(of: number), .number)
-        case .decimal(let number): Cell("Decimal128('\(number)')", .number)
-        case .objectID(let id): Cell("ObjectId('\(id)')", .blob)
-        case .date(let milliseconds): Cell("ISODate('\(TimestampText.iso(milliseconds: milliseconds))')", .blob)
-        case .binary(let subtype, let bytes): Cell(Self.binary(subtype: subtype, bytes), .blob)
-        case .timestamp(let seconds, let increment): Cell("Timestamp({ t: \(seconds), i: \(increment) })", .blob)
-        case .regex(let pattern, let options): Cell(Self.regex(pattern, options), .text)
-        case .minKey: Cell("MinKey()", .blob)
-        case .maxKey: Cell("MaxKey()", .blob)
-        case .code, .codeWithScope, .symbol, .dbPointer: Cell(ExtendedJSON.text(value), .blob)
+        case .document: TextCell("{}", .plain)
+        case .array: TextCell("[]", .plain)
+        case .string(let text): TextCell(Self.quoted(text), .text)
+        case .null: TextCell("null", .null)
+        case .undefined: TextCell("undefined", .null)
+        case .bool(let flag): TextCell(String(flag), .number)
+        case .int32(let number): TextCell(String(number), .number)
+        case .int64(let number): TextCell("Long('\(number)')", .number)
+        case .double(let number): TextCell(Self.text(of: number), .number)
+        case .decimal(let number): TextCell("Decimal128('\(number)')", .number)
+        case .objectID(let id): TextCell("ObjectId('\(id)')", .blob)
+        case .date(let milliseconds): TextCell("ISODate('\(TimestampText.iso(milliseconds: milliseconds))')", .blob)
+        case .binary(let subtype, let bytes): TextCell(Self.binary(subtype: subtype, bytes), .blob)
+        case .timestamp(let seconds, let increment): TextCell("Timestamp({ t: \(seconds), i: \(increment) })", .blob)
+        case .regex(let pattern, let options): TextCell(Self.regex(pattern, options), .text)
+        case .minKey: TextCell("MinKey()", .blob)
+        case .maxKey: TextCell("MaxKey()", .blob)
+        case .code, .codeWithScope, .symbol, .dbPointer: TextCell(ExtendedJSON.text(value), .blob)
         }
     }
 

@@ -2,6 +2,7 @@
 
 package import BSON
 package import Environment
+internal import TextFormat
 
 /// Turns the steps behind `db` into an operation: the database, the collection, a method, and the methods of its cursor.
 package enum MethodChain {

@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
 package import BSON
-package import Client
+package import MongoProtocol
+internal import TextFormat
 
 /// Runs a statement in the syntax of MongoDB's shell, as the commands that it stands for.
 package struct OperationRunner {

@@ -18,10 +18,4 @@ enum SimulateOutput {
     private static func write(_ text: String, to descriptor: Int32) {
         _ = StandardOutput.write(Array(text.utf8), to: descriptor)
     }
-
-    /// A number with one digit behind the point.
-    static func tenths(_ value: Double) -> String {
-        let tenths = Int((value * 10).rounded())
-        return "\(tenths / 10).\(tenths % 10)"
-    }
 }

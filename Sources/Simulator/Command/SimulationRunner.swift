@@ -2,6 +2,7 @@
 
 internal import Bytes
 internal import Environment
+internal import TextFormat
 
 /// Runs the seeds that a command line asks for, and says what came of them.
 struct SimulationRunner {
@@ -56,7 +57,7 @@ struct SimulationRunner {
             note(seed)
             SimulateOutput.progress(
                 "seed \(seed): \(totals.seeds) done, \(failed.count) failed,"
-                    + " \(SimulateOutput.tenths(elapsed)) s"
+                    + " \(Text.decimal(elapsed, digits: 1)) s"
             )
             let options = try command.options(seed: seed)
             if command.printSchedule { SimulateOutput.line("# \(command.replay(options))\n\(options.plan.text)") }
@@ -134,7 +135,7 @@ struct SimulationRunner {
         SimulateOutput.line(
             """
             seeds        \(totals.seeds), of which \(failed.count) failed
-            time         \(thousandths(hours)) hours in \(SimulateOutput.tenths(elapsed)) s: \
+            time         \(Text.decimal(hours, digits: 3)) hours in \(Text.decimal(elapsed, digits: 1)) s: \
             \(Int(speed)) times as fast
             events       \(totals.events)
             operations   \(totals.answered) answered, \(totals.refused) refused, \
@@ -149,11 +150,5 @@ struct SimulationRunner {
             let seeds = failed.map { "\($0)" }.joined(separator: ", ")
             SimulateOutput.line("FAILED       seeds \(seeds)")
         }
-    }
-
-    private func thousandths(_ value: Double) -> String {
-        let all = Int((value * 1000).rounded())
-        let rest = String(all % 1000)
-        return "\(all / 1000)." + String(repeating: "0", count: 3 - rest.count) + rest
     }
 }

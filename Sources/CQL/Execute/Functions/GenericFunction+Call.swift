@@ -64,7 +64,7 @@ extension GenericFunction {
         case .toJSON:
             // Where no bytes mean nothing they are null, as in Cassandra.
             let isNull = arguments[0]?.isEmpty == true && ![.text, .ascii, .blob].contains(types[0])
-            return ValueCoding.text(try JSONText.value(isNull ? nil : arguments[0], types[0]))
+            return try JSONText().json(isNull ? nil : arguments[0], types[0])
         case .composed: return try Self.composed(arguments, result)
         case .jsonRow(let keys): return try JSONText.object(keys, arguments, types)
         default: break

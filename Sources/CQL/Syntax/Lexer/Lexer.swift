@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import Bytes
+internal import Model
 
 /// Cuts a statement into tokens, one at a time and without copying.
 ///

@@ -1,7 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import ShellLanguage
-
 /// Lays rows out in aligned columns or, expanded, one value a line.
 ///
 ///      id | name        @ Row 1
@@ -13,20 +11,20 @@ package struct TableLayout {
     /// blanks, which may be more than fits into memory.
     static let alignedWidthMax = 1000
 
-    private let header: [Cell]
+    private let header: [TextCell]
     private let colour: Bool
     /// The widest of each column so far: a later page is never narrower than an earlier one.
     private var widths: [Int]
     private var rowCount = 0
 
-    package init(header: [Cell], colour: Bool) {
+    package init(header: [TextCell], colour: Bool) {
         self.header = header
         self.colour = colour
         self.widths = header.map(\.width)
     }
 
     /// A page of rows in aligned columns, with the header above if wanted.
-    package mutating func page(_ rows: [[Cell]], withHeader: Bool) -> String {
+    package mutating func page(_ rows: [[TextCell]], withHeader: Bool) -> String {
         for row in rows {
             for (index, cell) in row.enumerated() where index < widths.count {
                 widths[index] = max(widths[index], min(cell.width, TableLayout.alignedWidthMax))
@@ -42,12 +40,12 @@ package struct TableLayout {
     }
 
     /// How many columns of a terminal the lines would take with these rows added.
-    func width(with rows: [[Cell]]) -> Int {
+    package func width(with rows: [[TextCell]]) -> Int {
         rows.reduce(widths) { zip($0, $1).map { max($0, $1.width) } }.reduce(-1) { $0 + $1 + 3 }
     }
 
     /// A page of rows with one value a line. The rule above each row is at most `widthMax` wide.
-    package mutating func expanded(_ rows: [[Cell]], widthMax: Int? = nil) -> String {
+    package mutating func expanded(_ rows: [[TextCell]], widthMax: Int? = nil) -> String {
         let nameWidth = header.map(\.width).max() ?? 0
         let valueWidth = min(rows.joined().map(\.width).max() ?? 0, TableLayout.alignedWidthMax)
         let rule = TableLayout.rule([nameWidth, min(valueWidth, max(1, (widthMax ?? .max) - nameWidth - 5))])
@@ -98,7 +96,7 @@ package struct TableLayout {
         var text = ""
         for line in 0..<lineCount {
             let row = stride(from: line, to: names.count, by: lineCount).map {
-                Cell(names[$0], .plain)
+                TextCell(names[$0], .plain)
             }
             for (column, cell) in row.enumerated() {
                 let isLast = column == row.count - 1

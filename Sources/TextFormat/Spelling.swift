@@ -16,14 +16,14 @@ package enum Spelling {
         nearest(to: word, among: candidates).map { "; did you mean \($0)?" } ?? ""
     }
 
-    /// Counts insertions, deletions, replacements and swaps of neighbours.
-    private static func distance(_ a: [Unicode.Scalar], _ b: [Unicode.Scalar]) -> Int {
+    /// Counts insertions, deletions, replacements and, if `swaps` is set, swaps of neighbours.
+    package static func distance<Letter: Equatable>(_ a: [Letter], _ b: [Letter], swaps: Bool = true) -> Int {
         var (older, previous) = ([Int](), Array(0...b.count))
         for i in a.indices {
             var row = [i + 1]
             for j in b.indices {
                 var best = min(previous[j] + (a[i] == b[j] ? 0 : 1), previous[j + 1] + 1, row[j] + 1)
-                if i > 0, j > 0, a[i] == b[j - 1], a[i - 1] == b[j] { best = min(best, older[j - 1] + 1) }
+                if swaps, i > 0, j > 0, a[i] == b[j - 1], a[i - 1] == b[j] { best = min(best, older[j - 1] + 1) }
                 row.append(best)
             }
             (older, previous) = (previous, row)

@@ -51,7 +51,7 @@ package enum Style: Sendable, Equatable {
 }
 
 /// A piece of text with its style and the columns it takes.
-package struct Cell: Sendable, Equatable {
+package struct TextCell: Sendable, Equatable {
     package let text: String
     package let style: Style
     package let width: Int
