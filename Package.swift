@@ -200,11 +200,11 @@ let package = Package(
             swiftSettings: settings
         ),
 
-        // Client: the Swift CQL driver, and a small client for documents.
+        // Client: the Swift CQL driver.
         .target(
             name: "Client",
             dependencies: [
-                "Access", "BSON", "Bytes", "CQLProtocol", "Cluster", "Environment", "Model", "MongoProtocol",
+                "Bytes", "CQLProtocol", "Cluster", "Environment", "Model",
                 .product(name: "NIOCore", package: "swift-nio"),
                 .product(name: "NIOPosix", package: "swift-nio"),
             ] + (isEmbeddedOnly ? [] : clientTLS),
@@ -285,8 +285,8 @@ let package = Package(
             name: "Server",
             dependencies: [
                 "Access", "AdminProtocol", "Admission", "Assembly", "BSON", "Bytes", "CConsoleFiles", "CQL", "CQLProtocol",
-                "Client", "ClientOptions", "Cluster", "Documents", "Environment", "Model", "MongoProtocol", "Node",
-                "ShellLanguage", "Storage", "TextFormat", "Transport",
+                "ClientOptions", "Cluster", "Documents", "Environment", "Model", "MongoProtocol", "Node", "ShellLanguage",
+                "Storage", "TextFormat", "Transport",
                 .product(name: "ArgumentParser", package: "swift-argument-parser"),
                 .product(name: "Yams", package: "Yams"),
                 .product(name: "Logging", package: "swift-log"),
@@ -369,6 +369,17 @@ let package = Package(
             swiftSettings: settings
         ),
 
+        // ToolSupport: how the shell, the import and the export reach a database, and the client for documents.
+        .target(
+            name: "ToolSupport",
+            dependencies: [
+                "Access", "Assembly", "BSON", "Bytes", "CQL", "CQLProtocol", "Client", "Environment", "Model", "MongoProtocol",
+                .product(name: "NIOCore", package: "swift-nio"),
+                .product(name: "NIOPosix", package: "swift-nio"),
+            ],
+            swiftSettings: settings
+        ),
+
         // ShellLanguage: the syntax of MongoDB's shell, for the shell and the web console.
         .target(
             name: "ShellLanguage",
@@ -382,7 +393,7 @@ let package = Package(
             name: "Shell",
             dependencies: [
                 "Assembly", "BSON", "Bytes", "CEdit", "CQL", "CQLProtocol", "Client", "ClientOptions", "Environment", "Export",
-                "Import", "Model", "MongoProtocol", "Node", "ShellLanguage", "Storage", "TextFormat",
+                "Import", "Model", "MongoProtocol", "Node", "ShellLanguage", "Storage", "TextFormat", "ToolSupport",
                 .product(name: "ArgumentParser", package: "swift-argument-parser"),
             ],
             swiftSettings: settings
@@ -391,7 +402,7 @@ let package = Package(
             name: "ShellTests",
             dependencies: [
                 "BSON", "Bytes", "CQL", "CQLProtocol", "Client", "Environment", "Export", "Import", "Model", "Shell",
-                "ShellLanguage", "TextFormat",
+                "ShellLanguage", "TextFormat", "ToolSupport",
             ],
             resources: [.copy("Golden")],
             swiftSettings: settings
@@ -403,14 +414,14 @@ let package = Package(
             name: "Import",
             dependencies: [
                 "Assembly", "BSON", "Bytes", "CArchive", "CQL", "CQLProtocol", "CZlib", "CassandraSSTable", "Client",
-                "ClientOptions", "Environment", "Model", "MongoProtocol", "Node", "Storage", "TextFormat",
+                "ClientOptions", "Environment", "Model", "MongoProtocol", "Node", "Storage", "TextFormat", "ToolSupport",
                 .product(name: "ArgumentParser", package: "swift-argument-parser"),
             ],
             swiftSettings: settings
         ),
         .testTarget(
             name: "ImportTests",
-            dependencies: ["BSON", "Bytes", "Environment", "Import", "Model", "Node", "Storage"],
+            dependencies: ["BSON", "Bytes", "Environment", "Import", "Model", "Node", "Storage", "ToolSupport"],
             exclude: ["testdata"],
             swiftSettings: settings
         ),
@@ -420,7 +431,7 @@ let package = Package(
             name: "Export",
             dependencies: [
                 "Assembly", "BSON", "Bytes", "CQL", "CQLProtocol", "CZlib", "CZstd", "Client", "ClientOptions", "Environment",
-                "Import", "Model", "MongoProtocol", "TextFormat",
+                "Model", "MongoProtocol", "TextFormat", "ToolSupport",
                 .product(name: "ArgumentParser", package: "swift-argument-parser"),
             ],
             swiftSettings: settings
@@ -486,7 +497,7 @@ let package = Package(
 // test target, except for tools/fuzz, which sets the variable and runs it under libFuzzer.
 let fuzzed: [Target.Dependency] = [
     "BSON", "Bytes", "CQL", "CQLProtocol", "CassandraSSTable", "Cluster", "DocumentQuery", "Environment", "Import", "Model",
-    "MongoProtocol", "Shell", "ShellLanguage", "Storage",
+    "MongoProtocol", "Shell", "ShellLanguage", "Storage", "ToolSupport",
 ]
 if Context.environment["THOLOS_FUZZ"] == nil {
     package.targets.append(.testTarget(name: "FuzzTargets", dependencies: fuzzed, swiftSettings: settings))

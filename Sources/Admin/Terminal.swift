@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import Environment
 import Glibc
 import NIOCore
 import NIOPosix
@@ -9,23 +10,9 @@ import Synchronization
 enum Terminal {
     /// Ends the process when there is no room for an answer, as on a full disk: a part must not pass for the whole.
     static func write(_ text: String, toError isError: Bool = false) {
-        var bytes = Array(text.utf8)[...]
-        while !bytes.isEmpty {
-            let count = bytes.withUnsafeBytes { Glibc.write(isError ? 2 : 1, $0.baseAddress, $0.count) }
-            if count < 0, errno == EINTR { continue }
-            if count < 0, errno == EAGAIN {
-                // A pipe whose other end has made it non-blocking, and reads slowly.
-                var waiting = pollfd(fd: isError ? 2 : 1, events: Int16(POLLOUT), revents: 0)
-                _ = poll(&waiting, 1, -1)
-                continue
-            }
-            if count < 0, !isError, errno != EPIPE {
-                write("tholos admin: cannot write the output: \(String(cString: strerror(errno)))\n", toError: true)
-                exit(1)
-            }
-            guard count > 0 else { return }
-            bytes = bytes.dropFirst(count)
-        }
+        guard let failure = StandardOutput.write(Array(text.utf8), to: isError ? 2 : 1, ignoresClosedPipe: true), !isError else { return }
+        write("tholos admin: cannot write the output: \(failure)\n", toError: true)
+        exit(1)
     }
 
     /// Whether a person sees what is written to the standard error, on a terminal that can write a line anew.

@@ -2,41 +2,44 @@
 
 package import CQL
 package import CQLProtocol
-internal import Environment
+package import Environment
 internal import Node
 internal import Storage
 
 /// A database that a tool opens in its own process, with the threads that run it.
 package final class EmbeddedDatabase: Sendable {
     package struct Failure: Error, CustomStringConvertible {
-        package let description: String
+        let action: String
+        package let reason: String
+        package var description: String { "cannot \(action): \(reason)" }
     }
 
     package let folder: String
     package let database: Database
     private let shards: [ThreadExecutor]
-    private let background: ThreadPoolExecutor
+    private let background: ThreadPoolExecutor?
 
     /// Opens the folder, creating it if it is missing, and finishes the logged batches that a crash interrupted.
     ///
+    /// Without an `environment` it uses the system's, with background threads of its own.
+    ///
     /// - Throws: if another process has the folder open, or it is damaged.
-    package init(folder: String, shardCount: Int) async throws(Failure) {
-        let background = ThreadPoolExecutor(threads: 2)
+    package init(
+        folder: String,
+        shardCount: Int = ProcessLimits.shardCount(),
+        environment given: Environment? = nil
+    ) async throws(Failure) {
+        let environment = given ?? .system()
+        let background = given == nil ? environment.background as? ThreadPoolExecutor : nil
         let shards = (0..<shardCount).map { ThreadExecutor(name: "shard \($0)") }
-        let environment = Environment(
-            fileSystem: POSIXFileSystem(),
-            clock: SystemClock(),
-            random: SystemRandom(),
-            background: background
-        )
         var options = NodeOptions(dataDirectory: folder, shardCount: shardCount)
         options.isEmbedded = true
         do {
             database = try Database(environment: environment, options: options, executors: shards)
         } catch {
             for shard in shards { shard.stop() }
-            background.stop()
-            throw Failure(description: "cannot open \(folder): \(error)")
+            background?.stop()
+            throw Failure(action: "open \(folder)", reason: "\(error)")
         }
         self.folder = folder
         self.shards = shards
@@ -45,7 +48,7 @@ package final class EmbeddedDatabase: Sendable {
             database.batches.replayAll { continuation.resume(returning: $0) }
         }
         if case .failure(let error) = replayed {
-            throw Failure(description: "cannot replay the logged batches in \(folder): \(error.message)")
+            throw Failure(action: "replay the logged batches in \(folder)", reason: error.message)
         }
     }
 
@@ -66,7 +69,7 @@ package final class EmbeddedDatabase: Sendable {
     package func close() async throws(Failure) {
         let failure = await database.close()
         for shard in shards { shard.stop() }
-        background.stop()
-        if let failure { throw Failure(description: "cannot close \(folder) cleanly: \(failure)") }
+        background?.stop()
+        if let failure { throw Failure(action: "close \(folder) cleanly", reason: "\(failure)") }
     }
 }

@@ -78,7 +78,7 @@ extension ClientConnection {
                 way = try await bootstrap.connect(host: host, port: port, channelInitializer: initializer)
             }
         } catch {
-            throw ClientError(.connection, "cannot connect to \(host):\(port): \(reason(error))")
+            throw ClientError(.connection, "cannot connect to \(host):\(port): \(ClientError.reason(error))")
         }
         let connection = way.connection
         let timeout = TimeAmount.nanoseconds(Int64(clamping: settings.connectTimeout))
@@ -104,17 +104,7 @@ extension ClientConnection {
         }
     }
 
-    private static func seconds(_ time: TimeAmount) -> Double { Double(time.nanoseconds) / 1e9 }
-
-    /// Why there is no connection, in a few words.
-    static func reason(_ error: any Error) -> String {
-        if let failure = error as? NIOConnectionError {
-            return failure.connectionErrors.first.map { reason($0.error) } ?? "no such host"
-        }
-        if let failure = error as? IOError { return String(cString: strerror(failure.errnoCode)) }
-        if case ChannelError.connectTimeout(let time) = error { return "timed out after \(seconds(time)) s" }
-        return "\(error)"
-    }
+    fileprivate static func seconds(_ time: TimeAmount) -> Double { Double(time.nanoseconds) / 1e9 }
 
     private static func dial(
         _ bootstrap: ClientBootstrap,
@@ -194,5 +184,17 @@ extension ClientConnection.Sharding {
             ignoredBits: ignoredBits,
             shardAwarePort: number("SCYLLA_SHARD_AWARE_PORT")
         )
+    }
+}
+
+extension ClientError {
+    /// Why there is no connection, in a few words.
+    package static func reason(_ error: any Error) -> String {
+        if let failure = error as? NIOConnectionError {
+            return failure.connectionErrors.first.map { reason($0.error) } ?? "no such host"
+        }
+        if let failure = error as? IOError { return String(cString: strerror(failure.errnoCode)) }
+        if case ChannelError.connectTimeout(let time) = error { return "timed out after \(ClientConnection.seconds(time)) s" }
+        return "\(error)"
     }
 }

@@ -104,7 +104,7 @@ package struct ClientError: Error, Sendable, CustomStringConvertible {
         return error
     }
 
-    static func loginFailed(_ credentials: ClientSettings.Credentials, at place: String, _ reason: String) -> ClientError {
+    package static func loginFailed(_ credentials: ClientSettings.Credentials, at place: String, _ reason: String) -> ClientError {
         let message = "cannot log in to \(place) as \(credentials.user): \(reason)"
         return security(message, kind: .server(CQLError(.badCredentials, message)))
     }

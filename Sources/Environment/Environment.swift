@@ -49,6 +49,11 @@ package struct Environment: Sendable {
         self.computing = computing ?? self.reading
         self.planted = planted
     }
+
+    /// The real files, clock and randomness, with two background threads: what a command-line tool needs.
+    package static func system() -> Environment {
+        Environment(fileSystem: POSIXFileSystem(), clock: SystemClock(), random: SystemRandom(), background: ThreadPoolExecutor(threads: 2))
+    }
 }
 
 /// The time. `Sendable` and cheap to ask.

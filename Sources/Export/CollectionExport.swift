@@ -5,6 +5,7 @@ internal import Bytes
 internal import Client
 internal import Model
 internal import MongoProtocol
+internal import ToolSupport
 
 /// Reads a collection with a cursor and hands its documents, encoded, to a writer.
 struct CollectionExport: Sendable {

@@ -2,29 +2,24 @@
 
 internal import Environment
 internal import TextFormat
+internal import ToolSupport
 
 /// Counts what has been exported and words the progress line and the summary.
 struct ExportProgress {
-    private static let second: UInt64 = 1_000_000_000
-
     private let unit: String
-    private let isTerminal: Bool
     private let clock: any Clock
     private let start: UInt64
-    private var lastShown: UInt64
+    var status: StatusLine
     private var count: Int = 0
 
     /// - Parameter unit: in the singular.
     init(unit: String, isTerminal: Bool, clock: any Clock) {
-        (self.unit, self.isTerminal, self.clock) = (unit, isTerminal, clock)
+        (self.unit, self.clock) = (unit, clock)
         start = clock.monotonicNanoseconds()
-        lastShown = start
+        status = StatusLine(isTerminal: isTerminal, now: start)
     }
 
-    /// What erases the progress line.
-    var erasure: String { isTerminal && lastShown != start ? "\r\u{1B}[K" : "" }
-
-    private var seconds: Double { max(Double(clock.monotonicNanoseconds() - start) / Double(Self.second), 0.001) }
+    private var seconds: Double { max(Double(clock.monotonicNanoseconds() - start) / 1e9, 0.001) }
     private var counted: String { Text.count(count, unit) }
     private var rate: String { "\(Int(Double(count) / seconds).grouped) \(unit)s/s" }
 
@@ -32,15 +27,14 @@ struct ExportProgress {
     mutating func add(_ chunk: ExportChunk, byteCount: Int) -> String? {
         count += chunk.rowCount
         let now = clock.monotonicNanoseconds()
-        guard now - lastShown >= (isTerminal ? Self.second / 5 : 5 * Self.second) else { return nil }
-        lastShown = now
+        guard status.isDue(at: now) else { return nil }
         var line = "\(counted) · \(rate) · \(Self.size(byteCount))"
         if let share = chunk.share.map({ min($0, 1) }) {
             line += " · \(Int(share * 100)) %"
             let left = share > 0.01 && seconds > 1 ? Int(seconds * (1 - share) / share) : 0
             if left > 0 { line += left < 120 ? " · \(left) s left" : " · \(left / 60) min left" }
         }
-        return isTerminal ? "\r\(line)\u{1B}[K" : line + "\n"
+        return status.show(line, at: now)
     }
 
     func summary(byteCount: Int, destination: String) -> String {

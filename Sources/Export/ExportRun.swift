@@ -6,8 +6,8 @@ internal import CQL
 internal import CQLProtocol
 internal import Environment
 import Glibc
-internal import Import
 internal import Model
+internal import ToolSupport
 
 /// One run of `tholos export`: connects a source to a file and reports on standard error.
 struct ExportRun {
@@ -120,7 +120,7 @@ struct ExportRun {
         let showsProgress = !command.quiet && !(command.path == nil && isatty(STDOUT_FILENO) == 1)
         var progress = ExportProgress(unit: unit, isTerminal: isTerminal && showsProgress, clock: SystemClock())
         do throws(ExportError) {
-            defer { Self.show(progress.erasure) }
+            defer { progress.status.erase().map(Self.show) }
             try await produce { chunk throws(ExportError) in
                 if Interruption.bySignal.isRequested { throw .interrupted }
                 try file.write(chunk.bytes)

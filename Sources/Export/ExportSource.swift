@@ -1,21 +1,18 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import Assembly
-internal import CQL
 internal import CQLProtocol
 internal import Client
 internal import ClientOptions
-import Glibc
-internal import Import
 internal import Model
+internal import ToolSupport
 
 /// The database that `tholos export` reads: a folder opened in this process, or a node.
 final class ExportSource {
     private static let attemptsMax: Int = 5
 
     private let command: ExportCommand
-    private var embedded: EmbeddedDatabase?
-    private var cluster: ClusterClient?
+    private var connection: DatabaseConnection?
     private var documentClient: DocumentClient?
     private var loadedSecurity: ConnectionSecurity?
 
@@ -23,52 +20,51 @@ final class ExportSource {
 
     func rows() async throws(ExportError) -> RowExport.Fetch {
         let level = Consistency(name: command.consistency) ?? .localQuorum
-        @Sendable func parameters(_ size: Int, _ state: [UInt8]?) -> QueryParameters {
-            QueryParameters(consistency: level, pageSize: Int32(clamping: size), pagingState: state)
+        let connection = try await connect()
+        return { text, size, state throws(ExportError) in
+            let parameters = QueryParameters(consistency: level, pageSize: Int32(clamping: size), pagingState: state)
+            guard case .rows(let rows) = try await Self.fetch(text, parameters, from: connection) else {
+                throw .failure("the statement returned no result set")
+            }
+            return rows
         }
-        if let database = try await openFolder() {
-            return { text, size, state throws(ExportError) in
-                try Self.rows(await database.query(text, parameters(size, state)).result)
+    }
+
+    private func connect() async throws(ExportError) -> DatabaseConnection {
+        if let connection { return connection }
+        let opened: DatabaseConnection
+        if let folder = command.embedded {
+            guard EmbeddedDatabase.exists(in: folder) else { throw .usage("there is no database in \(folder)") }
+            do { opened = .embedded(try await EmbeddedDatabase(folder: folder)) } catch { throw .failure("\(error)") }
+        } else {
+            let address = try address(port: command.port, default: 9042)
+            let settings = ClientSettings(hosts: [address.host], port: address.port, security: try security())
+            do { opened = .cluster(try await DatabaseConnection.connect(settings, toDo: "read a folder")) } catch {
+                throw .failure(error.message)
             }
         }
-        let address = try address(port: command.port, default: 9042)
-        let settings = ClientSettings(hosts: [address.host], port: address.port, security: try security())
-        let client: ClusterClient
-        do {
-            client = try await ClusterClient.connect(settings)
-        } catch {
-            if error.isSecurityFailure { throw .failure(error.message) }
-            throw .failure("\(error)\nStart a node with `tholos serve`, or read a folder without one: --embedded FOLDER")
-        }
-        cluster = client
-        return { text, size, state throws(ExportError) in
-            try await Self.fetch(text, parameters(size, state), from: client)
-        }
+        connection = opened
+        return opened
     }
 
     /// Retries a page that failed for a passing reason, such as a replica that has died and is not yet known to be down.
     private static func fetch(
         _ text: String,
         _ parameters: QueryParameters,
-        from client: ClusterClient
-    ) async throws(ExportError) -> RowsResult {
+        from connection: DatabaseConnection
+    ) async throws(ExportError) -> StatementResult {
         var attempt = 1
         while true {
-            let response: Response
             do throws(ClientError) {
-                response = try await client.query(text, parameters, isIdempotent: true).response
+                return try await connection.query(text, parameters, isIdempotent: true)
             } catch {
                 guard isTransient(error), attempt < attemptsMax, !Task.isCancelled, !Interruption.bySignal.isRequested else {
-                    guard let refusal = error.serverError else { throw .failure(error.message) }
-                    return try rows(.failure(refusal))
+                    throw failure(error)
                 }
-                // tidy: sleep: a command-line tool, outside of the simulator
-                try? await Task.sleep(for: .milliseconds(500 * attempt))
-                attempt += 1
-                continue
             }
-            guard case .result(let result) = response else { throw .failure("the node did not answer with a result") }
-            return try rows(.success(result))
+            // tidy: sleep: a command-line tool, outside of the simulator
+            try? await Task.sleep(for: .milliseconds(500 * attempt))
+            attempt += 1
         }
     }
 
@@ -79,30 +75,26 @@ final class ExportSource {
         }
     }
 
-    private static func rows(_ result: Result<StatementResult, CQLError>) throws(ExportError) -> RowsResult {
-        switch result {
-        case .success(.rows(let rows)): return rows
-        case .success: throw .failure("the statement returned no result set")
-        case .failure(let error):
-            switch error.kind {
-            case .invalid, .syntax: throw .usage(error.message)
-            case .unavailable:
-                throw .failure(error.message + "; --consistency ONE needs fewer replicas, but may miss recent writes")
-            default: throw .failure(error.message)
-            }
+    private static func failure(_ error: ClientError) -> ExportError {
+        switch error.serverError?.kind {
+        case .invalid, .syntax: .usage(error.message)
+        case .unavailable: .failure(error.message + "; --consistency ONE needs fewer replicas, but may miss recent writes")
+        default: .failure(error.message)
         }
     }
 
     func documents() async throws(ExportError) -> any DocumentEndpoint {
-        if let opened = try await openFolder() { return LocalEndpoint(place: opened.folder, run: opened.database.run) }
+        if command.embedded != nil, case .embedded(let opened) = try await connect() {
+            return LocalEndpoint(place: opened.folder, run: opened.database.run)
+        }
         // With --documents, the port in HOST:PORT is the document port.
-        let address = try address(port: nil, default: cluster == nil ? DocumentClient.defaultPort : 9042)
-        let hasCQLPort = (command.port ?? 9042) != 9042 || (cluster != nil && address.port != 9042)
+        let address = try address(port: nil, default: connection == nil ? DocumentClient.defaultPort : 9042)
+        let hasCQLPort = (command.port ?? 9042) != 9042 || (connection != nil && address.port != 9042)
         // Otherwise the documents would come from whatever listens on the default port.
         guard command.documentPort != nil || !hasCQLPort else {
             throw .usage("a collection is read through --document-port; pass it")
         }
-        let port = command.documentPort.map(Int.init) ?? (cluster == nil ? address.port : DocumentClient.defaultPort)
+        let port = command.documentPort.map(Int.init) ?? (connection == nil ? address.port : DocumentClient.defaultPort)
         let client = DocumentClient(host: address.host, port: port, timeoutSeconds: 120, security: try security())
         documentClient = client
         return client
@@ -126,23 +118,10 @@ final class ExportSource {
         return (address.host, (port ?? address.port).map(Int.init) ?? standard)
     }
 
-    /// Nil when a node is read.
-    private func openFolder() async throws(ExportError) -> EmbeddedDatabase? {
-        guard embedded == nil, let folder = command.embedded else { return embedded }
-        guard EmbeddedDatabase.exists(in: folder) else { throw .usage("there is no database in \(folder)") }
-        do {
-            embedded = try await EmbeddedDatabase(folder: folder, shardCount: max(1, Int(sysconf(Int32(_SC_NPROCESSORS_ONLN)))))
-        } catch {
-            throw .failure("\(error)")
-        }
-        return embedded
-    }
-
     /// Returns a warning if the folder was not closed cleanly, which does not affect the output.
     func close() async -> String? {
-        await cluster?.close()
         await documentClient?.close()
-        do { try await embedded?.close() } catch { return "\(error)" }
+        do { try await connection?.close() } catch { return "\(error)" }
         return nil
     }
 }

@@ -2,6 +2,7 @@
 
 package import ArgumentParser
 internal import ClientOptions
+internal import ToolSupport
 
 /// The arguments of `tholos import`.
 package struct ImportArguments: ParsableArguments {

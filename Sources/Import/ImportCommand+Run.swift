@@ -6,6 +6,7 @@ internal import Client
 internal import ClientOptions
 internal import Environment
 import Glibc
+internal import ToolSupport
 
 extension ImportCommand {
     package func run() async throws { throw ExitCode(await start()) }
@@ -16,12 +17,7 @@ extension ImportCommand {
             let options = try arguments.options()
             let security = try security(options)
             Interruption.catchSignals()
-            let environment = Environment(
-                fileSystem: POSIXFileSystem(),
-                clock: SystemClock(),
-                random: SystemRandom(),
-                background: ThreadPoolExecutor(threads: 2)
-            )
+            let environment = Environment.system()
             if options.format == .cassandra {
                 let output = ImportCommand.output(isQuiet: options.quiet)
                 try await CassandraImport(options: options, environment: environment, output: output, interruption: .bySignal)
@@ -70,7 +66,7 @@ extension ImportCommand {
         if options.isDocuments { return nil }
         if options.dryRun, arguments.embedded == nil, arguments.host == nil { return nil }
         if let folder = arguments.embedded {
-            return try EmbeddedImportTarget(folder: folder, environment: environment)
+            return try await EmbeddedImportTarget(folder: folder, environment: environment)
         }
         return try await RemoteImportTarget(
             host: arguments.host ?? "127.0.0.1",
@@ -86,7 +82,7 @@ extension ImportCommand {
         _ environment: Environment
     ) async throws(ImportError) -> (any DocumentEndpoint)? {
         guard options.isDocuments, !options.dryRun else { return nil }
-        if let folder = arguments.embedded { return try EmbeddedImportTarget(folder: folder, environment: environment).documents }
+        if let folder = arguments.embedded { return try await EmbeddedImportTarget(folder: folder, environment: environment).documents }
         let port = arguments.documentPort.map(Int.init) ?? DocumentClient.defaultPort
         return DocumentClient(host: arguments.host ?? "127.0.0.1", port: port, timeoutSeconds: 120, security: security)
     }
@@ -102,12 +98,6 @@ extension ImportCommand {
 
     /// Writes all of a text; what nobody reads any more is dropped.
     private static func write(_ text: String, to descriptor: Int32) {
-        var bytes = Array(text.utf8)[...]
-        while !bytes.isEmpty {
-            let count = bytes.withUnsafeBytes { Glibc.write(descriptor, $0.baseAddress, $0.count) }
-            if count < 0, errno == EINTR { continue }
-            guard count > 0 else { return }
-            bytes = bytes.dropFirst(count)
-        }
+        _ = StandardOutput.write(Array(text.utf8), to: descriptor, ignoresClosedPipe: true)
     }
 }

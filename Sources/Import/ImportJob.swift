@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import Bytes
-package import Client
 package import Environment
 internal import Model
+package import ToolSupport
 
 /// One run of `tholos import`, from the arguments to the final count.
 package struct ImportJob: Sendable {

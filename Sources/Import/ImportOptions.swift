@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+package import ToolSupport
+
 /// What to import, from what, and how: the arguments of `tholos import` without its target.
 package struct ImportOptions: Equatable, Sendable {
     /// How records are written in a file.

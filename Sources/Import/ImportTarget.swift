@@ -2,6 +2,7 @@
 
 package import Environment
 package import Model
+package import ToolSupport
 
 /// Where imported rows go: an embedded engine, a node behind a connection, or memory in tests.
 ///
@@ -42,33 +43,6 @@ package protocol ImportTarget: AnyObject, Sendable {
 
     /// Gives back what the target holds. What was acknowledged stays so, whatever this throws.
     func close() async throws(ImportError)
-}
-
-/// A table's full name, as stored: without quotes.
-package struct TableName: Hashable, Sendable, CustomStringConvertible {
-    package let keyspace: String
-    package let table: String
-
-    package init(keyspace: String, table: String) {
-        self.keyspace = keyspace
-        self.table = table
-    }
-
-    /// The name that a text such as `flights.by_day` or `"Demo"."By day"` writes; nil for any other.
-    ///
-    /// Names without quotes are lower-cased, as CQL does.
-    package init?(_ text: String) {
-        var parser = IdentifierParser(text)
-        guard let keyspace = parser.identifier(), parser.take("."),
-            let table = parser.identifier(), parser.isAtEnd
-        else { return nil }
-        self.init(keyspace: keyspace, table: table)
-    }
-
-    /// The name as CQL writes it, quoted where CQL asks for it.
-    package var cql: String { "\(CQLIdentifier.quotedIfNeeded(keyspace)).\(CQLIdentifier.quotedIfNeeded(table))" }
-
-    package var description: String { "\(keyspace).\(table)" }
 }
 
 /// A table that rows are imported into.

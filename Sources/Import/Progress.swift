@@ -1,20 +1,19 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import TextFormat
+internal import ToolSupport
 
 /// The progress line: rows, rates, share done and time left.
 struct Progress {
     private let output: ImportOutput
     private let start: UInt64
-    private let interval: UInt64
-    private var last: UInt64
+    private var status: StatusLine
     private var startBytes: Int
     /// Since when the rates are measured.
     private var rateStart: UInt64
     private let startRows: Int
     private let totalBytes: Int?
     private let unit: String
-    private var isShown = false
 
     private static let second: UInt64 = 1_000_000_000
 
@@ -31,9 +30,7 @@ struct Progress {
         self.output = output
         start = now
         rateStart = now
-        last = now
-        // A person wants to see it move; a log does not want to fill.
-        interval = output.isTerminal ? Progress.second / 5 : 5 * Progress.second
+        status = StatusLine(isTerminal: output.isTerminal, now: now)
         self.totalBytes = totalBytes
         self.startBytes = startBytes
         self.startRows = startRows
@@ -52,26 +49,12 @@ struct Progress {
     ///
     /// `bytes` is of the disk, `rows` counts from the beginning.
     mutating func update(now: UInt64, rows: Int, rejected: Int, bytes: Int) {
-        guard now - last >= interval else { return }
-        last = now
-        let text = line(now: now, rows: rows, rejected: rejected, bytes: bytes)
-        if output.isTerminal {
-            isShown = true
-            output.progress("\r\(text)\(Progress.eraseRest)")
-        } else {
-            output.progress(text + "\n")
-        }
+        guard status.isDue(at: now) else { return }
+        output.progress(status.show(line(now: now, rows: rows, rejected: rejected, bytes: bytes), at: now))
     }
-
-    /// What a terminal takes for an order to empty the line from the cursor on: also of the ^C that it shows itself.
-    private static let eraseRest = "\u{1B}[K"
 
     /// Wipes the line from a terminal.
-    mutating func clear() {
-        guard isShown else { return }
-        output.progress("\r" + Progress.eraseRest)
-        isShown = false
-    }
+    mutating func clear() { status.erase().map(output.progress) }
 
     /// The line.
     func line(now: UInt64, rows: Int, rejected: Int, bytes: Int) -> String {

@@ -8,6 +8,7 @@ internal import Environment
 import Glibc
 internal import Model
 import ShellLanguage
+internal import ToolSupport
 
 extension ShellCommand {
     /// Connects, runs what was asked for, and lets go of the database; the process's exit code.

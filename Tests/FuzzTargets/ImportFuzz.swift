@@ -2,8 +2,9 @@
 
 package import Bytes
 internal import Model
+internal import ToolSupport
 
-@testable import Import
+@testable internal import Import
 
 /// Feeds arbitrary bytes to what reads files that are imported: their records, and the values in them.
 package enum ImportFuzz {

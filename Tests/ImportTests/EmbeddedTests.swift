@@ -30,7 +30,7 @@ struct EmbeddedTests {
         options.create = true
         options.key = key
         options.batchRows = 7
-        let target = try EmbeddedImportTarget(folder: "db", environment: environment)
+        let target = try await EmbeddedImportTarget(folder: "db", environment: environment)
         let job = ImportJob(
             options: options,
             environment: environment,
@@ -103,7 +103,7 @@ struct EmbeddedTests {
 
     @Test("An empty text in a set has the path that CQL gives it")
     func emptyElement() async throws {
-        let target = try EmbeddedImportTarget(folder: "db", environment: environment)
+        let target = try await EmbeddedImportTarget(folder: "db", environment: environment)
         try await target.createKeyspace("demo", statement: Replication.automatic.createStatement(keyspace: "demo", nodes: []))
         try await target.createTable(Fixture.table(["id": .int, "s": .set(.text, frozen: false)]))
         try await target.close()

@@ -6,6 +6,7 @@ import Import
 import Model
 import Synchronization
 import Testing
+import ToolSupport
 
 /// An import in memory: files, a target, and what was said.
 final class Fixture {

@@ -5,6 +5,7 @@ import Environment
 import Import
 import Model
 import Synchronization
+import ToolSupport
 
 /// A database in memory: rows by their primary key, upserted.
 final class MemoryTarget: ImportTarget {

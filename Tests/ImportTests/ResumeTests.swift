@@ -7,6 +7,7 @@ import Import
 import Model
 import Synchronization
 import Testing
+import ToolSupport
 
 @Suite("Interrupted imports")
 struct ResumeTests {

@@ -2,6 +2,7 @@
 
 import Glibc
 import Testing
+import ToolSupport
 
 @testable import Import
 

@@ -1,13 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import CQLProtocol
-import Client
 import Environment
 import Import
 import Model
 import Shell
 import ShellLanguage
 import Synchronization
+import ToolSupport
 
 /// A database that answers from a script, and remembers what it was asked.
 final class ScriptedBackend: ShellBackend {

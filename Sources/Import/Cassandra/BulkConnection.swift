@@ -1,25 +1,20 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import Assembly
 internal import Bytes
-internal import CQL
 internal import CQLProtocol
 internal import Client
 internal import Environment
 internal import Model
 internal import Storage
+internal import ToolSupport
 
 /// Sends `BULK` statements (`BulkStatement`) for one table to an embedded database or a cluster.
 struct BulkConnection: Sendable {
-    private enum Backend {
-        case embedded(EmbeddedImportTarget)
-        case remote(ClusterClient)
-    }
-
     typealias Insert = @Sendable (_ mutation: [UInt8]) async throws(ImportError) -> Void
-    private typealias Send = @Sendable (QueryParameters) async throws(ClientError) -> Void
 
-    private let backend: Backend
+    /// Opens and closes the database.
+    private let target: any ImportTarget
+    private let connection: DatabaseConnection
     private let table: TableName
     private let environment: Environment
 
@@ -32,27 +27,20 @@ struct BulkConnection: Sendable {
                     "there is no database in \(embedded); create the table first, with `tholos shell --embedded \(embedded)`"
                 )
             }
-            backend = .embedded(try EmbeddedImportTarget(folder: embedded, environment: environment))
-            return
-        }
-        do throws(ClientError) {
-            backend = .remote(try await ClusterClient.connect(node))
-        } catch {
-            throw ImportError(connecting: error)
+            let opened = try await EmbeddedImportTarget(folder: embedded, environment: environment)
+            (target, connection) = (opened, .embedded(opened.embedded))
+        } else {
+            let opened = try await RemoteImportTarget(host: node.hosts[0], port: node.port, security: node.security)
+            (target, connection) = (opened, .cluster(opened.client))
         }
     }
 
-    func close() async throws(ImportError) {
-        switch backend {
-        case .embedded(let target): try await target.close()
-        case .remote(let client): await client.close()
-        }
-    }
+    func close() async throws(ImportError) { try await target.close() }
 
     func schema() async throws(ImportError) -> TableSchema {
         let result: StatementResult
         do throws(ClientError) {
-            result = try await query("BULK DESCRIBE \(table.cql)", QueryParameters())
+            result = try await connection.query("BULK DESCRIBE \(table.cql)")
         } catch {
             switch error.serverError?.kind {
             case .syntax?: throw .usage("the node cannot load Cassandra's SSTables; it must run this version of Tholos")
@@ -79,18 +67,9 @@ struct BulkConnection: Sendable {
     ///
     /// Writes are idempotent, so it retries when the database is overloaded or slow.
     func prepareInsert(at consistency: Consistency) async throws(ImportError) -> Insert {
-        let text = "BULK INSERT INTO \(table.cql) VALUES (?, ?)"
-        let send: Send
-        switch backend {
-        case .embedded: send = { (parameters) throws(ClientError) in _ = try await query(text, parameters) }
-        case .remote(let client):
-            do throws(ClientError) {
-                let statement = try await client.prepare(text)
-                send = { (parameters) throws(ClientError) in _ = try await client.execute(statement, parameters, isIdempotent: true)
-                }
-            } catch {
-                throw .failure("\(error)")
-            }
+        let send: DatabaseConnection.Execute
+        do { send = try await connection.prepare("BULK INSERT INTO \(table.cql) VALUES (?, ?)") } catch {
+            throw .failure("\(error)")
         }
         return { (mutation) throws(ImportError) in
             let parameters = QueryParameters(consistency: consistency, values: Self.values(mutation))
@@ -127,18 +106,5 @@ struct BulkConnection: Sendable {
         }
         builder.append(mutation)
         return builder.finish()
-    }
-
-    private func query(_ text: String, _ parameters: QueryParameters) async throws(ClientError) -> StatementResult {
-        switch backend {
-        case .remote(let client):
-            guard case .result(let result) = try await client.query(text, parameters).response else { return .void }
-            return result
-        case .embedded(let target):
-            let outcome: StatementOutcome = await withCheckedContinuation { continuation in
-                target.database.cql.query(text, parameters, StatementOrigin()) { continuation.resume(returning: $0) }
-            }
-            return try outcome.result.mapError { ClientError(.server($0), $0.message) }.get()
-        }
     }
 }

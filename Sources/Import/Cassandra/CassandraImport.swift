@@ -7,6 +7,7 @@ internal import Environment
 internal import Model
 internal import Storage
 internal import TextFormat
+internal import ToolSupport
 
 /// One run of `tholos import --format cassandra`.
 ///

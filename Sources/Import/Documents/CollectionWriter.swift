@@ -4,6 +4,7 @@ internal import BSON
 internal import Bytes
 internal import Client
 internal import MongoProtocol
+internal import ToolSupport
 
 /// Inserts batches of records into a collection, and finds out which of them were refused.
 struct CollectionWriter: Sendable {

@@ -2,51 +2,35 @@
 
 package import Assembly
 internal import Bytes
-internal import CQL
-internal import CQLProtocol
-internal import Client
 package import Environment
 package import Model
 internal import Node
 internal import Storage
 internal import Synchronization
+package import ToolSupport
 
 /// The engine inside this process: rows become mutations of its shards, without CQL between.
 package final class EmbeddedImportTarget: ImportTarget {
     package let name: String
-    let database: Database
-    private var node: Node { database.node }
-    /// Empty if the database belongs to the caller.
-    private let executors: [ThreadExecutor]
+    let embedded: EmbeddedDatabase
+    private var node: Node { embedded.database.node }
+    /// False if the database belongs to the caller.
+    private let ownsDatabase: Bool
     private let plan = Mutex<RowMutationPlan?>(nil)
 
     /// Opens the database in `folder`, making it if there is none.
     ///
     /// - Throws: `ImportError.failure` when another process has it, or it is damaged.
-    package init(folder: String, environment: Environment) throws(ImportError) {
-        let count = ProcessLimits.shardCount()
-        let executors = (0..<count).map { ThreadExecutor(name: "shard-\($0)") }
-        name = "the embedded database \(folder)"
-        self.executors = executors
-        var options = NodeOptions(dataDirectory: folder, shardCount: count)
-        options.isEmbedded = true
-        do {
-            database = try Database(environment: environment, options: options, executors: executors)
-        } catch {
-            for executor in executors { executor.stop() }
-            throw .failure("\(error)")
-        }
+    package init(folder: String, environment: Environment) async throws(ImportError) {
+        do { embedded = try await EmbeddedDatabase(folder: folder, environment: environment) } catch { throw .failure(error.reason) }
+        (name, ownsDatabase) = ("the embedded database \(folder)", true)
     }
 
     /// Writes to a database that is open already, and that `close` leaves open.
-    package init(database: Database, name: String) {
-        self.database = database
-        self.name = name
-        executors = []
-    }
+    package init(_ embedded: EmbeddedDatabase) { (self.embedded, name, ownsDatabase) = (embedded, embedded.folder, false) }
 
     /// The same database, for documents. Closing it closes this target.
-    var documents: LocalEndpoint { LocalEndpoint(place: name, run: database.run, close: close) }
+    var documents: LocalEndpoint { LocalEndpoint(place: name, run: embedded.database.run, close: close) }
 
     package func hasKeyspace(_ name: String) async throws -> Bool {
         node.schema.keyspaces[name] != nil
@@ -81,10 +65,7 @@ package final class EmbeddedImportTarget: ImportTarget {
     package func createTable(_ table: ImportTable) async throws { try await execute(table.createStatement) }
 
     private func execute(_ statement: String) async throws {
-        let outcome: StatementOutcome = await withCheckedContinuation { continuation in
-            database.cql.query(statement, QueryParameters(), StatementOrigin()) { continuation.resume(returning: $0) }
-        }
-        if case .failure(let error) = outcome.result { throw ImportError.failure("\(error)") }
+        _ = try await DatabaseConnection.embedded(embedded).query(statement)
     }
 
     // MARK: Rows
@@ -159,14 +140,9 @@ package final class EmbeddedImportTarget: ImportTarget {
     package func sync() async throws {}
 
     package func close() async throws(ImportError) {
-        guard !executors.isEmpty else { return }
-        let failure = await database.close()
-        // Their last job has run, but may still be returning: stopping waits for it.
-        for executor in executors { executor.stop() }
-        guard let failure else { return }
-        throw .failure(
-            "every written row is in the commit log of \(name), but not all of it could be flushed:"
-                + " \(failure)"
-        )
+        guard ownsDatabase else { return }
+        do { try await embedded.close() } catch {
+            throw .failure("every written row is in the commit log of \(name), but not all of it could be flushed: \(error.reason)")
+        }
     }
 }

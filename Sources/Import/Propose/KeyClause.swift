@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import Model
+internal import ToolSupport
 
 /// A primary key as `--key` and CQL write it: `((origin, year), day, flight)`.
 struct KeyClause: Equatable {

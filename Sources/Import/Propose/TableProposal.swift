@@ -3,6 +3,7 @@
 internal import Bytes
 internal import Model
 internal import TextFormat
+internal import ToolSupport
 
 /// A table that would hold a file's records.
 struct TableProposal {

@@ -6,10 +6,11 @@ package import Client
 package import Environment
 package import Model
 internal import Synchronization
+package import ToolSupport
 
 /// A node or its cluster, through the CQL driver: rows go in unlogged batches to the nodes and shards that own them.
 package final class RemoteImportTarget: ImportTarget {
-    private let client: ClusterClient
+    let client: ClusterClient
     private let address: String
     private let writer = Mutex<RemoteRowWriter?>(nil)
 
@@ -19,9 +20,9 @@ package final class RemoteImportTarget: ImportTarget {
     package init(host: String, port: Int, security: ConnectionSecurity) async throws(ImportError) {
         address = "\(host):\(port)"
         do throws(ClientError) {
-            client = try await ClusterClient.connect(ClientSettings(hosts: [host], port: port, security: security))
+            client = try await DatabaseConnection.connect(ClientSettings(hosts: [host], port: port, security: security), toDo: "write")
         } catch {
-            throw ImportError(connecting: error)
+            throw .failure(error.message)
         }
     }
 
@@ -32,14 +33,14 @@ package final class RemoteImportTarget: ImportTarget {
     package func hasKeyspace(_ name: String) async throws -> Bool {
         try await !rows(
             "SELECT keyspace_name FROM system_schema.keyspaces WHERE keyspace_name = "
-                + RemoteImportTarget.literal(name)
+                + CQLIdentifier.stringLiteral(name)
         ).isEmpty
     }
 
     package func table(_ name: TableName) async throws -> ImportTable? {
         let condition =
-            "WHERE keyspace_name = \(RemoteImportTarget.literal(name.keyspace)) "
-            + "AND table_name = \(RemoteImportTarget.literal(name.table))"
+            "WHERE keyspace_name = \(CQLIdentifier.stringLiteral(name.keyspace)) "
+            + "AND table_name = \(CQLIdentifier.stringLiteral(name.table))"
         let found = try await rows(
             "SELECT column_name, kind, position, type FROM system_schema.columns \(condition)"
         )
@@ -66,7 +67,7 @@ package final class RemoteImportTarget: ImportTarget {
     private func types(of keyspace: String) async throws -> [String: UserType] {
         let found = try await rows(
             "SELECT type_name, field_names, field_types FROM system_schema.types WHERE keyspace_name = "
-                + RemoteImportTarget.literal(keyspace)
+                + CQLIdentifier.stringLiteral(keyspace)
         )
         var types: [String: UserType] = [:]
         // Each is read after those that are inside of it: so many rounds are enough for any order.
@@ -138,14 +139,8 @@ package final class RemoteImportTarget: ImportTarget {
         return ImportColumn(name: column, type: type, role: role, indexes: own)
     }
 
-    private static func literal(_ text: String) -> String {
-        "'" + text.replacing("'", with: "''") + "'"
-    }
-
     private func rows(_ query: String) async throws -> [[[UInt8]?]] {
-        guard case .result(.rows(let rows)) = try await client.query(query).response else {
-            return []
-        }
+        guard case .rows(let rows) = try await DatabaseConnection.cluster(client).query(query) else { return [] }
         return rows.arrays
     }
 
@@ -189,11 +184,4 @@ package final class RemoteImportTarget: ImportTarget {
     package func sync() async throws {}
 
     package func close() async { await client.close() }
-}
-
-extension ImportError {
-    init(connecting error: ClientError) {
-        let advice = "\nStart a node with `tholos serve`, or write without one: --embedded FOLDER"
-        self = .failure(error.isSecurityFailure ? error.message : "\(error)" + advice)
-    }
 }

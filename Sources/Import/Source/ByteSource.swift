@@ -3,6 +3,7 @@
 internal import Bytes
 internal import Environment
 import Glibc
+internal import ToolSupport
 
 /// Bytes that are read front to back: a file, a pipe, or their decompressed content.
 package protocol ByteSource: AnyObject {

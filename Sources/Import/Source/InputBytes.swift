@@ -2,6 +2,7 @@
 
 internal import Bytes
 internal import Environment
+internal import ToolSupport
 
 /// The bytes of a file, pipe or archive entry, which can be read from their start again and again.
 struct InputBytes {

@@ -3,10 +3,10 @@
 internal import Assembly
 internal import CQL
 package import CQLProtocol
-package import Client
 package import Import
 internal import Node
 import ShellLanguage
+package import ToolSupport
 
 /// A database in this process, without a server: a node's engine over a data folder.
 package final class EmbeddedBackend: MessageBackend {
@@ -41,7 +41,7 @@ package final class EmbeddedBackend: MessageBackend {
         return ResponseMessage(stream: 0, tracingID: trace?.id, warnings: outcome.warnings, response: response)
     }
 
-    package func importTarget() -> any ImportTarget { EmbeddedImportTarget(database: embedded.database, name: place) }
+    package func importTarget() -> any ImportTarget { EmbeddedImportTarget(embedded) }
 
     package func close() async throws(ShellError) {
         do { try await embedded.close() } catch { throw ShellError(connection: "\(error)") }

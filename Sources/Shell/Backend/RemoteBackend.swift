@@ -5,6 +5,7 @@ internal import Client
 internal import Import
 import ShellLanguage
 import Synchronization
+internal import ToolSupport
 
 /// A node that is reached over the native protocol.
 final class RemoteBackend: MessageBackend {

@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 
 package import CQLProtocol
-package import Client
 package import Import
 package import Model
 import ShellLanguage
+package import ToolSupport
 
 /// A database as the shell sees it: statements in, results out.
 ///

@@ -8,6 +8,7 @@ internal import Import
 internal import Model
 import ShellLanguage
 import Synchronization
+internal import ToolSupport
 
 /// Runs COPY on the engines of `tholos import` and `tholos export`.
 final class CopyRunner {

@@ -9,17 +9,17 @@ package final class Interruption: Sendable {
 
     package init() {}
 
-    /// Whether somebody wants the import to stop.
+    /// Whether somebody wants the tool to stop.
     package var isRequested: Bool { flag.load(ordering: .relaxed) }
 
-    /// Asks the import to stop at the next batch.
+    /// Asks the tool to stop at the next batch.
     package func request() { flag.store(true, ordering: .relaxed) }
 
     /// The one that SIGINT and SIGTERM set.
     package static let bySignal = Interruption()
 
     /// Lets SIGINT and SIGTERM set `bySignal`; a second one ends the process as usual. That nobody reads any more what
-    /// the import says ends nothing.
+    /// the tool says ends nothing.
     package static func catchSignals() {
         // Touched here so that the handler never runs the lazy initialiser.
         _ = bySignal.isRequested

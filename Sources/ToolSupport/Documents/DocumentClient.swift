@@ -2,6 +2,7 @@
 
 package import BSON
 internal import Bytes
+package import Client
 internal import MongoProtocol
 internal import NIOCore
 internal import NIOPosix
@@ -66,7 +67,7 @@ package final class DocumentClient: DocumentEndpoint {
             // A late reply must not be taken for that of the next command.
             try? await channel.close()
             if let failure = connection.tls.failure { throw failure }
-            throw error as? ClientError ?? ClientError(.connection, "the connection broke: \(ClientConnection.reason(error))")
+            throw error as? ClientError ?? ClientError(.connection, "the connection broke: \(ClientError.reason(error))")
         }
     }
 
@@ -101,7 +102,7 @@ package final class DocumentClient: DocumentEndpoint {
         } catch {
             throw ClientError(
                 .connection,
-                "cannot connect: \(ClientConnection.reason(error)); check --document-port, and the node's document_port and "
+                "cannot connect: \(ClientError.reason(error)); check --document-port, and the node's document_port and "
                     + "document_address"
             )
         }

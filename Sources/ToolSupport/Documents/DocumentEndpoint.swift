@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 package import BSON
+package import Client
 
 /// Runs MongoDB commands for the shell and the import: over a connection, or on a database inside the process.
 package protocol DocumentEndpoint: AnyObject, Sendable {

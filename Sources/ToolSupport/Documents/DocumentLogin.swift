@@ -2,6 +2,7 @@
 
 internal import Access
 internal import BSON
+internal import Client
 internal import Environment
 internal import MongoProtocol
 

@@ -1,18 +1,18 @@
 // SPDX-License-Identifier: Apache-2.0
 
 /// Reads identifiers and punctuation from a short text such as a `--key` argument.
-struct IdentifierParser {
+package struct IdentifierParser {
     private let bytes: [UInt8]
     private var offset = 0
 
-    init(_ text: String) { bytes = Array(text.utf8) }
+    package init(_ text: String) { bytes = Array(text.utf8) }
 
     private mutating func skipSpace() {
         while offset < bytes.count, bytes[offset] == 0x20 || bytes[offset] == 0x09 { offset += 1 }
     }
 
     /// Whether only spaces are left.
-    var isAtEnd: Bool {
+    package var isAtEnd: Bool {
         mutating get {
             skipSpace()
             return offset == bytes.count
@@ -20,7 +20,7 @@ struct IdentifierParser {
     }
 
     /// Takes one character of punctuation if it stands here.
-    mutating func take(_ character: Unicode.Scalar) -> Bool {
+    package mutating func take(_ character: Unicode.Scalar) -> Bool {
         skipSpace()
         guard offset < bytes.count, UInt32(bytes[offset]) == character.value else { return false }
         offset += 1
@@ -28,7 +28,7 @@ struct IdentifierParser {
     }
 
     /// Takes a name: lower-cased, or as it is between quotes.
-    mutating func identifier() -> String? {
+    package mutating func identifier() -> String? {
         skipSpace()
         guard offset < bytes.count else { return nil }
         if bytes[offset] == UInt8(ascii: "\"") { return quotedIdentifier() }

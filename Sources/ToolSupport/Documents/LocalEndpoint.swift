@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 package import BSON
+package import Client
 internal import Synchronization
 
 /// The endpoint of a database inside the process.
