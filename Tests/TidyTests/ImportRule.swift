@@ -1,153 +1,73 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// Which modules each target may import: the layers of the architecture, lowest first.
-///
-/// A target that isn't listed fails, and so does one that is listed and gone.
+/// A target imports only its dependencies in Package.swift, and those stand below it in docs/layout.md.
 enum ImportRule {
-    static let allowed: [(target: String, modules: Set<String>)] = [
-        ("Bytes", ["CIntrinsics", "CLZ4", "CMessageDigest", "CSnappy", "CXXHash", "CZlib", "CZstd", "Glibc", "Synchronization"]),
-        ("Model", ["Bytes", "Synchronization"]),
-        ("Environment", ["Bytes", "CUIO", "Glibc", "Model", "Synchronization"]),
-        ("Access", ["Bytes", "CCrypto", "CICU", "Model", "Synchronization"]),
-        ("Admission", ["Bytes", "Environment", "Model", "Synchronization"]),
-        ("Cluster", ["Bytes", "Model"]),
-        ("BSON", ["Bytes", "CDecimal", "Glibc", "Model"]),
-        (
-            "DocumentQuery",
-            ["BSON", "Bytes", "CICU", "CPCRE2", "CSphere", "CStemmer", "Environment", "Glibc", "Model", "Synchronization"]
-        ),
-        ("CQLProtocol", ["Bytes", "Model"]),
-        ("MongoProtocol", ["BSON", "Bytes", "CZlib"]),
-        ("TLS", ["CCrypto", "Environment", "Glibc", "NIOCore", "NIOSSL"]),
-        (
-            "Transport",
-            [
-                "Access", "BSON", "MongoProtocol", "NIOTLS", "TLS",
-                "Bytes", "CQLProtocol", "Cluster", "Environment", "Glibc", "Model", "NIOCore",
-                "NIOHTTP1", "NIOPosix", "NIOSSL", "Synchronization",
-            ]
-        ),
-        (
-            "Client",
-            [
-                "Access", "NIOSSL", "NIOTLS", "TLS", "BSON", "MongoProtocol",
-                "Bytes", "CQLProtocol", "Cluster", "Environment", "Glibc", "Model", "NIOCore",
-                "NIOPosix", "Synchronization",
-            ]
-        ),
-        ("ClientOptions", ["ArgumentParser", "Bytes", "Client", "Glibc"]),
-        ("CassandraSSTable", ["Bytes", "CQLProtocol", "CZlib", "Environment", "Model"]),
-        ("TholosClient", ["Bytes", "CQLProtocol", "Client", "FoundationEssentials", "Model"]),
-        ("Storage", ["Bytes", "CVectorSearch", "Environment", "Model", "Synchronization"]),
-        ("Node", ["Access", "Admission", "Bytes", "Cluster", "Environment", "Model", "Storage", "Synchronization"]),
-        (
-            "CQL",
-            [
-                "Access", "Admission", "BSON", "Bytes", "CQLProtocol", "Cluster", "Environment", "Model", "Node", "Storage",
-                "Synchronization",
-            ]
-        ),
-        ("Assembly", ["Access", "Admission", "BSON", "CQL", "CQLProtocol", "Documents", "Environment", "Model", "Node", "Storage"]),
-        (
-            "Documents",
-            [
-                "Access", "Admission", "BSON", "Bytes", "Cluster", "DocumentQuery", "Environment", "Model", "Node", "Storage",
-                "Synchronization",
-            ]
-        ),
-        ("ShellLanguage", ["BSON", "Bytes", "CQL", "Client", "Environment", "Model"]),
-        (
-            "Server",
-            [
-                "Access", "Admission", "Assembly", "BSON", "CConsoleFiles", "Client", "ClientOptions", "Documents", "ShellLanguage",
-                "AdminProtocol", "ArgumentParser", "Bytes", "CQL", "CQLProtocol", "Cluster",
-                "Environment", "Foundation", "Logging", "Model", "Node", "Storage", "Synchronization", "Transport", "Yams",
-            ]
-        ),
-        ("AdminProtocol", []),
-        (
-            "Admin",
-            [
-                "AdminProtocol", "ArgumentParser", "Bytes", "Environment", "Foundation", "Glibc", "Model", "NIOCore", "NIOHTTP1",
-                "Client", "ClientOptions", "NIOPosix", "Synchronization",
-            ]
-        ),
-        (
-            "Shell",
-            [
-                "Assembly", "BSON", "ClientOptions", "ShellLanguage",
-                "ArgumentParser", "Bytes", "CEdit", "CQL", "CQLProtocol", "Client", "Environment",
-                "Export", "Glibc", "Import", "Model", "Node", "Storage", "Synchronization",
-            ]
-        ),
-        (
-            "Export",
-            [
-                "ArgumentParser", "Assembly", "BSON", "Bytes", "CQL", "CQLProtocol", "CZlib", "CZstd", "Client", "Environment",
-                "ClientOptions", "Glibc", "Import", "Model",
-            ]
-        ),
-        (
-            "Import",
-            [
-                "Assembly", "BSON", "CassandraSSTable", "ClientOptions", "DocumentQuery",
-                "ArgumentParser", "Bytes", "CArchive", "CQL", "CQLProtocol", "CZlib", "Client", "Environment",
-                "Glibc", "Model", "Node", "Storage", "Synchronization",
-            ]
-        ),
-        (
-            "FuzzTargets",
-            [
-                "BSON", "MongoProtocol", "Bytes", "CQL", "CQLProtocol", "CassandraSSTable", "Cluster", "DocumentQuery",
-                "Environment", "Import", "Model", "Shell", "ShellLanguage", "Storage", "Synchronization",
-            ]
-        ),
-        ("Fuzz", ["Bytes", "FuzzTargets", "Glibc"]),
-        (
-            "SSTableTool",
-            [
-                "ArgumentParser", "Assembly", "BSON", "Bytes", "CQL", "CQLProtocol", "Documents", "Environment", "Glibc", "Model",
-                "ClientOptions", "Node", "Shell", "ShellLanguage", "Storage",
-            ]
-        ),
-        (
-            "Bench",
-            [
-                "ArgumentParser", "Bytes", "Client", "ClientOptions", "Cluster", "Environment", "Glibc", "Model", "Node",
-                "Simulator", "Storage",
-            ]
-        ),
-        (
-            "Simulator",
-            [
-                "Assembly", "BSON", "Documents",
-                "ArgumentParser", "Bytes", "CQL", "CQLProtocol", "Cluster", "Environment", "Glibc",
-                "Model", "Node", "Storage",
-            ]
-        ),
-        (
-            "tholos",
-            [
-                "Admin", "ArgumentParser", "Bench", "Export", "Import", "Model", "SSTableTool", "Server", "Shell",
-                "Simulator",
-            ]
-        ),
+    /// The dependencies of each target that the manifest declares.
+    static let dependencies: [String: Set<String>] = parse(manifest: lines(of: "Package.swift"))
+
+    /// The row of each target in the first table of docs/layout.md.
+    static let rows: [String: Int] = {
+        let table = lines(of: "docs/layout.md").drop { !$0.hasPrefix("|") }.prefix { $0.hasPrefix("|") }
+        let names = table.enumerated().flatMap { row, line in quoted(in: line.split(separator: "|")[0], by: "`").map { ($0, row) } }
+        return Dictionary(names) { first, _ in first }
+    }()
+
+    /// The modules of the toolchain, which need no declaration, and who may import them.
+    private static let toolchain: [String: Set<String>] = [
+        "Foundation": ["Admin", "Server"],
+        "FoundationEssentials": ["TholosClient"],
+        "Glibc": tools.union([
+            "BSON", "Bytes", "Client", "ClientOptions", "DocumentQuery", "Environment", "Simulator", "TLS", "ToolSupport", "Transport",
+        ]),
     ]
+
+    private static func lines(of path: String) -> [String] { Repository.files.first { $0.path == path }?.lines ?? [] }
+
+    private static func quoted(in text: Substring, by mark: Character) -> [String] {
+        text.split(separator: mark, omittingEmptySubsequences: false).enumerated().filter { $0.offset % 2 == 1 }.map { String($0.element) }
+    }
+
+    /// Reads the names in quotes between a target's `dependencies:` and its `swiftSettings:`, and those of `clientTLS`.
+    static func parse(manifest: [String]) -> [String: Set<String>] {
+        let tls: String = manifest.drop { !$0.hasPrefix("let clientTLS") }.dropFirst().first ?? ""
+        let code: String = manifest.filter { !$0.trimmed.hasPrefix("//") }.joined()
+        var found: [String: Set<String>] = [:]
+        for declaration in code.split(separator: "arget(").dropFirst() {
+            guard let name = quoted(in: declaration, by: "\"").first else { continue }
+            let list = declaration.split(separator: "swiftSettings:")[0].split(separator: "dependencies:").dropFirst().first ?? ""
+            // The names of packages, which are in lower case or repeat a product's, may stay: nothing imports them.
+            found[name] = Set(quoted(in: list + (list.contains("clientTLS") ? tls : ""), by: "\""))
+        }
+        return found
+    }
+
+    /// The edges of the manifest that do not lead down in the layout, and the targets that it lacks.
+    static func misplaced(_ dependencies: [String: Set<String>], rows: [String: Int]) -> [String] {
+        dependencies.sorted { $0.key < $1.key }.flatMap { target, needs -> [String] in
+            guard let row = rows[target] else { return ["docs/layout.md doesn't say what \(target) is for"] }
+            return needs.sorted().filter { rows[$0] ?? .max <= row }.map { "\(target) depends on \($0), which is not below it" }
+        }
+    }
+
+    /// Everything that is built for a target.
+    static func closure(of target: String) -> Set<String> {
+        (dependencies[target] ?? []).reduce([target]) { $0.union(closure(of: $1)) }
+    }
 
     /// What a person runs: these may use Foundation sparingly, print, and read the time.
     static let tools: Set<String> = [
-        "Admin", "Bench", "Export", "Fuzz", "Import", "SSTableTool", "Server", "Shell", "tholos",
+        "Admin", "Bench", "Export", "Import", "SSTableTool", "Server", "Shell", "tholos",
     ]
 
     static func violations(in file: SourceFile) -> [Violation] {
         guard let target = file.target, file.isSwift else { return [] }
-        guard let modules = allowed.first(where: { $0.target == target })?.modules else {
-            let sentence = "target \(target) isn't in ImportRule.allowed"
-            return [Violation(file: file.path, line: 1, sentence: sentence)]
+        guard let modules = dependencies[target] else {
+            return [Violation(file: file.path, line: 1, sentence: "target \(target) isn't in Package.swift")]
         }
         var found: [Violation] = []
         for (index, line) in file.code.enumerated() {
             guard let module = importedModule(line), !modules.contains(module) else { continue }
+            if module == "Synchronization" || toolchain[module]?.contains(target) == true { continue }
             if file.isExcused("import", at: index) { continue }
             let sentence =
                 "\(target) must not import \(module); it may import "

@@ -18,11 +18,25 @@ import Testing
         let bad = file("Sources/Model/A.swift", "", "@testable import Storage")
         #expect(
             ImportRule.violations(in: bad).map(\.description) == [
-                "Sources/Model/A.swift:2: Model must not import Storage; it may import Bytes, Synchronization"
+                "Sources/Model/A.swift:2: Model must not import Storage; it may import Bytes"
             ]
         )
         let unknown = file("Sources/Nowhere/A.swift", "")
         #expect(ImportRule.violations(in: unknown).count == 1)
+    }
+
+    @Test func dependencyThatLeadsUpIsFound() {
+        let manifest = [
+            #".target(name: "Low", dependencies: ["High"], swiftSettings: s),"#, #".executableTarget(name: "High","#,
+            #"// "Gone""#, #"dependencies: ["Low"], swiftSettings: [.define("X")]), .target(name: "New")"#,
+        ]
+        let dependencies = ImportRule.parse(manifest: manifest)
+        #expect(dependencies == ["Low": ["High"], "High": ["Low"], "New": []])
+        #expect(
+            ImportRule.misplaced(dependencies, rows: ["High": 1, "Low": 2]) == [
+                "Low depends on High, which is not below it", "docs/layout.md doesn't say what New is for",
+            ]
+        )
     }
 
     @Test(arguments: [

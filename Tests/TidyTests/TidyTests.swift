@@ -19,9 +19,19 @@ import Testing
 
     @Test func importsFollowTheLayers() {
         report(Repository.files.flatMap(ImportRule.violations))
-        let targets = Set(Repository.files.filter(\.isSwift).compactMap(\.target))
-        let gone = ImportRule.allowed.map(\.target).filter { !targets.contains($0) }
-        #expect(gone.isEmpty, "ImportRule.allowed names targets that don't exist")
+    }
+
+    @Test func dependenciesLeadDownInTheLayout() {
+        let targets = Set(Repository.files.compactMap(\.target))
+        let declared = Dictionary(uniqueKeysWithValues: targets.map { ($0, ImportRule.dependencies[$0] ?? []) })
+        #expect(ImportRule.misplaced(declared, rows: ImportRule.rows) == [])
+        #expect(Set(ImportRule.rows.keys).subtracting(targets) == [], "docs/layout.md names targets that don't exist")
+    }
+
+    @Test func theClientLibraryNeedsNoLibraryOfTheDocuments() {
+        let built = ImportRule.closure(of: "TholosClient")
+        #expect(built.isSuperset(of: ["Client", "TLS", "CLZ4"]))
+        #expect(built.isDisjoint(with: ["CICU", "CDecimal", "Storage"]))
     }
 
     @Test func wordsStandWhereTheyMay() {
@@ -45,13 +55,5 @@ import Testing
         report(Repository.files.flatMap { TextRules.links($0, exists: Repository.exists) })
         report(Repository.files.flatMap(TextRules.machinePaths))
         report(Repository.files.flatMap(TextRules.examples))
-    }
-
-    @Test func everyTargetHasItsSentence() throws {
-        let layout = try #require(Repository.files.first { $0.path == "docs/layout.md" })
-        for target in Set(Repository.files.filter(\.isSwift).compactMap(\.target)).sorted() {
-            let isNamed = layout.lines.contains { $0.contains("`\(target)`") }
-            #expect(isNamed, "docs/layout.md doesn't say what \(target) is for")
-        }
     }
 }
