@@ -7,7 +7,7 @@ package import Model
 package struct VectorQuery: Sendable {
     /// Tests a merged row, with its partition's static row if that is wanted.
     ///
-    /// Used by one thread.
+    /// Used by one thread at a time. Its outcome is discarded if it is stopped by `Work`.
     package typealias Predicate = (_ key: ByteView, _ fragment: ByteView, _ statics: ByteView?) throws(MalformedBytes) -> Bool
 
     package var index: UInt32
@@ -87,6 +87,16 @@ package struct VectorMatch: Sendable {
         self.key = key
         self.fragment = fragment
         self.statics = statics
+    }
+
+    package func passes(_ predicate: VectorQuery.Predicate) throws(MalformedBytes) -> Bool {
+        try key.withView { (key) throws(MalformedBytes) in
+            try fragment.withView { (row) throws(MalformedBytes) in
+                try (statics ?? []).withView { (view) throws(MalformedBytes) in
+                    try predicate(key, row, statics == nil ? nil : view)
+                }
+            }
+        }
     }
 
     /// By distance, then by key.

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import Bytes
+internal import Environment
 internal import Model
 internal import Synchronization
 
@@ -13,6 +14,8 @@ package final class VectorSearch: @unchecked Sendable {  // Owner: the shard's e
     private static let readsPerTurn: Int = 64
     private static let rowsPerTurn: Int = 256
     private static let bytesPerTurn: Int = 1 << 20
+    /// The units of `Work` that the filter may take in one turn.
+    private static let unitsPerTurn: Int = 1 << 18
 
     private enum Unindexed {
         case memtable(Memtable)
@@ -40,6 +43,9 @@ package final class VectorSearch: @unchecked Sendable {  // Owner: the shard's e
     /// There may be any number of them.
     private var tieCount: Int = 0
     private var isScanDone: Bool = false
+    private var unitsLeft: Int = 0
+    /// A row at which the filter has used up its turn.
+    private var costlyRow: VectorMatch?
 
     package private(set) var nearest: NearestMatches
     /// How many rows were read, and how many of them failed the filter.
@@ -96,10 +102,35 @@ package final class VectorSearch: @unchecked Sendable {  // Owner: the shard's e
 
     private var hasEnoughTies: Bool { tieCount > query.limit + 32 }
 
+    /// Whether `testCostlyRow` and `settleCostlyRow` must come before the next step.
+    package var hasCostlyRow: Bool { costlyRow != nil }
+
+    /// Whether that row passes the filter. Call it off the shard; it may be stopped and called again.
+    package func testCostlyRow() -> Bool {
+        // A malformed row passes, so that the client gets the error with the rows.
+        (try? costlyRow?.passes(passesFilter)) ?? true
+    }
+
+    package func settleCostlyRow(passes: Bool) {
+        guard let row = costlyRow.take() else { return }
+        guard passes else { return filteredCount += 1 }
+        keep(VectorMatch(distance: row.distance, key: row.key, fragment: query.wantsRows ? row.fragment : [], statics: row.statics))
+    }
+
     /// Works for one turn, and returns whether all candidates up to an estimate of `bound` have been read.
     ///
     /// - Throws: `.wouldBlock` when a block has to come from the disk (`ShardStore.read`); the next call goes on there.
     package func step(_ table: TableStore, upTo bound: Double) throws(StorageError) -> Bool {
+        unitsLeft = Self.unitsPerTurn
+        do throws(StorageError) {
+            return try advance(table, upTo: bound)
+        } catch {
+            guard hasCostlyRow else { throw error }
+            return false
+        }
+    }
+
+    private func advance(_ table: TableStore, upTo bound: Double) throws(StorageError) -> Bool {
         for file in table.unreadable {
             for range in query.tokens { if let failure = file.failure(of: range) { throw failure } }
         }
@@ -166,9 +197,11 @@ package final class VectorSearch: @unchecked Sendable {  // Owner: the shard's e
             do throws(MalformedBytes) {
                 guard let distance = try reader.distance(of: row, from: query.vector, now: query.now), distance <= nearest.bound
                 else { return }
-                guard try passes(view, length, row, statics) else { return filteredCount += 1 }
-                tieCount = distance == nearest.bound ? tieCount + 1 : 0
-                nearest.add(VectorMatch(distance: distance, key: key, fragment: query.wantsRows ? row.array : [], statics: statics))
+                guard let passes = try passes(view, length, row, statics) else {
+                    return costlyRow = VectorMatch(distance: distance, key: key, fragment: row.array, statics: statics)
+                }
+                guard passes else { return filteredCount += 1 }
+                keep(VectorMatch(distance: distance, key: key, fragment: query.wantsRows ? row.array : [], statics: statics))
             } catch {
                 throw table.corrupt(error)
             }
@@ -176,11 +209,18 @@ package final class VectorSearch: @unchecked Sendable {  // Owner: the shard's e
         readCount += 1
         seen.insert(key)
         table.blocks.release()
+        // The turn ends as it does for a block, so the next one resumes here.
+        if hasCostlyRow { throw .wouldBlock }
     }
 
-    private func passes(_ key: ByteView, _ length: Int, _ row: ByteView, _ statics: [UInt8]?) throws(MalformedBytes) -> Bool {
-        if let matcher, try reader.cell(in: row, now: query.now).map(matcher) != true { return false }
-        return try (statics ?? []).withView { (view) throws(MalformedBytes) in
+    private func keep(_ match: VectorMatch) {
+        tieCount = match.distance == nearest.bound ? tieCount + 1 : 0
+        nearest.add(match)
+    }
+
+    /// Nil if the turn does not suffice for the filter.
+    private func passes(_ key: ByteView, _ length: Int, _ row: ByteView, _ statics: [UInt8]?) throws(MalformedBytes) -> Bool? {
+        try (statics ?? []).withView { (view) throws(MalformedBytes) -> Bool? in
             if let test {
                 test.enter(key.prefix(length))
                 if test.lacksStatic, statics != nil {
@@ -190,7 +230,20 @@ package final class VectorSearch: @unchecked Sendable {  // Owner: the shard's e
                 }
                 guard try test.passes(key: key, partitionLength: length, value: row) else { return false }
             }
-            return try predicate?(key, row, statics == nil ? nil : view) ?? true
+            return try withinTurn { () throws(MalformedBytes) in try passesFilter(key, row, statics == nil ? nil : view) }
+        }
+    }
+
+    private func passesFilter(_ key: ByteView, _ row: ByteView, _ statics: ByteView?) throws(MalformedBytes) -> Bool {
+        if let matcher, try reader.cell(in: row, now: query.now).map(matcher) != true { return false }
+        return try predicate?(key, row, statics) ?? true
+    }
+
+    /// Runs a filter with what is left of the turn; nil if that is too little.
+    private func withinTurn(_ filter: () throws(MalformedBytes) -> Bool) throws(MalformedBytes) -> Bool? {
+        try Work.limit(to: unitsLeft) { () throws(MalformedBytes) in
+            defer { unitsLeft = Work.credit ?? 0 }
+            return try filter()
         }
     }
 
@@ -223,7 +276,12 @@ package final class VectorSearch: @unchecked Sendable {  // Owner: the shard's e
         isScanDone = ranges.isEmpty
         do throws(MalformedBytes) {
             try MutationReader.forEachEntry(of: result.mutation) { (_, key, row) throws(MalformedBytes) in
-                if let matcher, try reader.cell(in: row, now: query.now).map(matcher) != true { return }
+                if let matcher {
+                    // A row that the turn does not suffice for is tested when it is read.
+                    guard let cell = try reader.cell(in: row, now: query.now), try withinTurn({ matcher(cell) }) != false else {
+                        return
+                    }
+                }
                 try suggest(key, row)
             }
         } catch {

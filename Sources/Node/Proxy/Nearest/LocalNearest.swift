@@ -22,6 +22,7 @@ final class LocalNearest: @unchecked Sendable {  // Each shard uses its own part
 
     private let query: VectorQuery
     private let storageID: UUID
+    private let node: Node
     private let parts: [Part]
     private let isCancelled: (@Sendable () -> Bool)?
     private let completion: NearestResult.Completion
@@ -35,6 +36,7 @@ final class LocalNearest: @unchecked Sendable {  // Each shard uses its own part
     ) {
         self.query = query
         self.storageID = storageID
+        self.node = node
         self.isCancelled = isCancelled
         self.completion = completion
         parts = node.shards.compactMap { shard in
@@ -90,7 +92,20 @@ final class LocalNearest: @unchecked Sendable {  // Each shard uses its own part
             case .failure(let error): gate.finish(error)
             case .success(true): gate.finish()
             case .success(false) where isCancelled?() == true: gate.finish(.storage(.stopped))
+            case .success(false) where part.search?.hasCostlyRow == true: testCostlyRow(part, upTo: bound, gate)
             case .success(false): part.shard.executor.yield { self.step(part, upTo: bound, gate) }
+            }
+        }
+    }
+
+    private func testCostlyRow(_ part: Part, upTo bound: Double, _ gate: Countdown<ProxyError>) {
+        let meter: NearestMeter = NearestMeter(node) { [isCancelled] in isCancelled?() == true ? .storage(.stopped) : nil }
+        meter.computeOffShard({ part.search?.testCostlyRow() == true }, returningTo: part.shard) { [self] result in
+            switch result {
+            case .failure(let error): gate.finish(error)
+            case .success(let passes):
+                part.search?.settleCostlyRow(passes: passes)
+                step(part, upTo: bound, gate)
             }
         }
     }

@@ -27,6 +27,8 @@ final class ReplicaNearest: FanOutQuery, @unchecked Sendable {  // Owner: the sh
     private var nearest: NearestMatches
     private var result: NearestResult = NearestResult()
     private var seen: Set<[UInt8]> = []
+    /// Rows that were read and are near enough, and have yet to be filtered; nearest last.
+    private var unfiltered: [VectorMatch] = []
 
     init(
         _ search: NearestSearch,
@@ -126,7 +128,7 @@ final class ReplicaNearest: FanOutQuery, @unchecked Sendable {  // Owner: the sh
                 } catch {
                     return completion(.failure(error))
                 }
-                read(rest, horizon: horizon)
+                filter { self.read(rest, horizon: horizon) }
             }
         }
     }
@@ -147,7 +149,8 @@ final class ReplicaNearest: FanOutQuery, @unchecked Sendable {  // Owner: the sh
                         if key[partition.count] == Key.staticRow { statics = (partition, row) }
                         try offer(key, row, statics?.partition == partition ? statics?.row : nil)
                     }
-                    scan((page.remaining.map { [$0] } ?? []) + ranges.dropFirst(), statics: statics)
+                    let rest: ArraySlice<KeyBounds> = (page.remaining.map { [$0] } ?? []) + ranges.dropFirst()
+                    filter { [statics] in self.scan(rest, statics: statics) }
                 } catch {
                     completion(.failure(error))
                 }
@@ -164,25 +167,36 @@ final class ReplicaNearest: FanOutQuery, @unchecked Sendable {  // Owner: the sh
             }
             guard let distance, distance <= nearest.bound else { return }
             let match: VectorMatch = VectorMatch(distance: distance, key: key, fragment: row, statics: statics)
-            if try predicate.map(match.passes) ?? true { nearest.add(match) } else { result.filteredCount += 1 }
+            if predicate == nil { nearest.add(match) } else { unfiltered.append(match) }
         } catch {
             throw .replicaRead(.malformed(fanOut.coordinator.local, error))
         }
     }
 
+    /// Filters the rows that were offered: for one time slice on the shard, and then off it.
+    private func filter(then next: @escaping @Sendable () -> Void) {
+        unfiltered.sort { $1.precedes($0) }
+        let meter: NearestMeter = NearestMeter(coordinator.node) { [self] in interruption }
+        guard !meter.completes(filterRows) else { return next() }
+        meter.computeOffShard({ self.filterRows() }, returningTo: owner) { [self] outcome in
+            if case .failure(let error) = outcome { completion(.failure(error)) } else { next() }
+        }
+    }
+
+    /// It may be stopped, and resumes at the same row.
+    private func filterRows() {
+        while let predicate, let match = unfiltered.last, match.distance <= nearest.bound {
+            // A malformed row passes, so that the client gets the error with the rows.
+            let passes: Bool = (try? match.passes(predicate)) ?? true
+            guard Work.charge(0) else { return }
+            if passes { nearest.add(match) } else { result.filteredCount += 1 }
+            unfiltered.removeLast()
+        }
+        unfiltered.removeAll()
+    }
+
     private func finish() {
         result.matches = nearest.matches
         completion(.success(result))
-    }
-}
-
-extension VectorMatch {
-    fileprivate func passes(_ predicate: VectorQuery.Predicate) throws(MalformedBytes) -> Bool {
-        try key.withView { (key) throws(MalformedBytes) in
-            try fragment.withView { (row) throws(MalformedBytes) in
-                try (statics ?? []).withView { (view) throws(MalformedBytes) in try predicate(key, row, statics == nil ? nil : view)
-                }
-            }
-        }
     }
 }
