@@ -17,6 +17,8 @@ struct Query: Sendable {
     var limit: Int?
     /// False if order cannot show in the result, so that an unsorted read may take the cheapest.
     var needsOrder = true
+    /// If set, the query may yield a random subset of at least this many documents.
+    var sampleSize: Int?
 
     init(_ filter: Filter, context: QueryContext) {
         self.filter = filter

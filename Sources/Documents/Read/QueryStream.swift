@@ -56,6 +56,7 @@ final class QueryStream: FoldableStream {
 
     /// The stages that read and sort, as `explain` shows them.
     var scanPlan: Document {
+        if input is SampleScan { return ["stage": "MULTI_ITERATOR"] }
         if let plan, !isFallback { return plan.winningPlan }
         let name: Value = scan == nil ? "EOF" : isTableLookup ? "CLUSTERED_IXSCAN" : "COLLSCAN"
         guard input is SortStream else { return ["stage": name] }
@@ -140,6 +141,7 @@ final class QueryStream: FoldableStream {
     private func open(_ collection: Collection, wanted: Int) async throws(DocumentError) -> any DocumentStream {
         let scan = ScanContext(collection.table, filter: query.filter, context: query.context, operation)
         self.scan = scan
+        if let size = query.sampleSize, let sample = try await SampleScan(size: size, of: collection, scan) { return sample }
         // A lookup by `_id` needs no index, and offering them to the planner costs more than the lookup.
         var indexes = query.hint == nil && query.filter.idKey != nil ? [] : collection.indexes
         while true {

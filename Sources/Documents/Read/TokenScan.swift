@@ -47,13 +47,15 @@ final class TokenScan: DocumentStream {
     private var hasLargeRows: Bool = false
 
     /// With a fold, the stream gives partial groups instead of documents.
-    init(_ scan: ScanContext, fold: GroupFold? = nil) {
+    ///
+    /// - Parameter ranges: the tokens to read, if not all.
+    init(_ scan: ScanContext, fold: GroupFold? = nil, ranges: [TokenRange]? = nil) {
         let node: Node = scan.operation.service.node
         self.scan = scan
         self.fold = fold
         laneCount = 2 * node.shards.count
-        waiting = node.proxy.shardRanges[...]
         program = node.proxy.isAlone ? [] : DocumentSink.program(scan, fold)
+        waiting = (ranges?.map { KeyBounds($0) } ?? node.proxy.shardRanges)[...]
     }
 
     func next(wanted: Int) async throws(DocumentError) -> [Document]? {

@@ -146,6 +146,7 @@ extension ShardStore {
         noteWritten(file.reader?.count ?? 0)
         // What is lost was no write, and the next repair must look at it all the same.
         table.changes.forget()
+        table.segmentCounts = nil
         publishIndexes(table)
         startCompaction(table)
         guard let report = file.report else { return }

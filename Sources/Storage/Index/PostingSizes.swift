@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import Bytes
+internal import Synchronization
 
 extension SSTableReader {
     /// What the postings of each attached index take in the file, in bytes, by the index's id: the stored
@@ -9,6 +10,7 @@ extension SSTableReader {
     /// Reads the index of the postings, not the postings.
     package func storedPostingCounts() throws(StorageError) -> [UInt32: Int] {
         guard let indexes else { return [:] }
+        if let known = knownPostingCounts { return known }
         var shares = PostingShares(indexes.entries)
         let source = UncachedBlocks()
         let top = BlockCursor()
@@ -29,8 +31,12 @@ extension SSTableReader {
             hasIndex = top.next()
         }
         guard !top.isMalformed else { throw malformedPostings(indexes.topHandle) }
+        postingSizes.withLock { [bytes = shares.bytes] in $0 = bytes }
         return shares.bytes
     }
+
+    /// `storedPostingCounts` if that needs no read.
+    package var knownPostingCounts: [UInt32: Int]? { indexes == nil ? [:] : postingSizes.withLock { $0 } }
 
     private func malformedPostings(_ handle: BlockHandle) -> StorageError {
         corruption(handle, "the index of postings", "malformed bytes")

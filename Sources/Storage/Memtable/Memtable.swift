@@ -45,6 +45,10 @@ package final class Memtable: @unchecked Sendable {  // Owner: the shard; read-o
     var isRotated = false
     /// The bytes of the largest row that was written at once.
     private(set) var largestWriteSize: Int = 0
+    /// How many of `rows` were inserted without a TTL and not deleted since.
+    private(set) var lastingRowCount: Int = 0
+    /// About the bytes of the keys and values of `rows`.
+    private(set) var rowBytes: Int = 0
     /// How many partition deletions it holds.
     package private(set) var partitionDeletionCount = 0
     /// The smallest write timestamps in it.
@@ -154,6 +158,8 @@ package final class Memtable: @unchecked Sendable {  // Owner: the shard; read-o
         postings?.note(key: key, value: value, isRewrite: slot.isTaken)
         guard slot.isTaken else {
             if value[0] & EntryHeader.partitionDeletion != 0 { partitionDeletionCount += 1 }
+            lastingRowCount &+= RowFragment.isLasting(value) ? 1 : 0
+            rowBytes &+= key.count &+ value.count
             rows.insert(key, value, at: slot)
             return true
         }
@@ -184,6 +190,9 @@ package final class Memtable: @unchecked Sendable {  // Owner: the shard; read-o
         // A row that keeps growing gets spare room only if the arena has four times its size.
         guard makeRoom(for: 4 * value.count) || makeRoom(for: value.count), rows.key(position).count + value.count <= rowSizeMax
         else { return false }
+        let old: ByteView = rows.value(position)
+        lastingRowCount &+= (RowFragment.isLasting(value) ? 1 : 0) - (RowFragment.isLasting(old) ? 1 : 0)
+        rowBytes &+= value.count &- old.count
         rows.replaceValue(position, with: value, isAddedTo: isAddedTo)
         return true
     }

@@ -42,6 +42,8 @@ package final class SSTableReader: Sendable {
     /// them. The file's other shards may give them up at any moment since.
     let postings: AttachedIndexes?
     private let arePostingsDamaged = Atomic(false)
+    /// The result of `storedPostingCounts`, once it was read.
+    let postingSizes: Mutex<[UInt32: Int]?> = Mutex(nil)
     /// `ColumnRanges` of each index block, with its length; nil when they weren't recorded.
     let rangeSets: Block?
 

@@ -399,6 +399,9 @@ package final class ShardStore: @unchecked Sendable {  // Owner: the shard's exe
         at position: CommitLogPosition
     ) throws(MalformedBytes) {
         table.changes.note(Key.token(of: key))
+        if table.latencies.partitionWrites & 15 == 0, table.schema.collection != nil {
+            table.recentWriteTime = environment.clock.monotonicNanoseconds()
+        }
         try apply(key, value, to: table, at: position)
     }
 
@@ -411,6 +414,7 @@ package final class ShardStore: @unchecked Sendable {  // Owner: the shard's exe
         to table: TableStore,
         at position: CommitLogPosition?
     ) throws(MalformedBytes) {
+        table.segmentCounts?.noteWrite(Key.token(of: key))
         let (added, isDone) = try table.apply(key, value, at: position)
         activeBytes += added
         unflushedBytes += added

@@ -125,6 +125,10 @@ package final class TableStore: @unchecked Sendable {  // Owner: the shard's exe
     package internal(set) var eras = CounterEras()
     /// What was written since it was last repaired.
     package var changes: TableChanges
+    /// Nil until the rows are counted. Reset it when rows arrive or vanish other than by writes.
+    var segmentCounts: SegmentCounts?
+    /// When one of the last 16 writes came, on the monotonic clock.
+    var recentWriteTime: UInt64?
     /// Before which moments deletions may be purged if repairs decide that; nil: no other node has rows of this one.
     var repairHorizon: PurgeHorizon?
 
@@ -398,5 +402,8 @@ package final class TableStore: @unchecked Sendable {  // Owner: the shard's exe
     }
 
     /// Adds SSTables that have become live. Together, since each change puts all of them in their orders anew.
-    func add(_ new: [LiveSSTable]) { sstables = (sstables + new).sorted { $0.number > $1.number } }
+    func add(_ new: [LiveSSTable]) {
+        sstables = (sstables + new).sorted { $0.number > $1.number }
+        segmentCounts = nil
+    }
 }

@@ -3,7 +3,7 @@
 internal import BSON
 
 struct CountStage: Stage {
-    private let name: String
+    let name: String
     let group: GroupStage
     var ordering: StageOrdering { .hides }
 

@@ -4,7 +4,7 @@ internal import BSON
 
 /// `$sample`: sorts by random keys and keeps the first documents.
 struct SampleStage: Stage {
-    private let size: Int
+    let size: Int
     private let context: QueryContext
     var ordering: StageOrdering { .hides }
 

@@ -17,13 +17,14 @@ struct DiskUsage: Sendable {
     private let tables: [UUID: Table]
     private let environment: Environment
 
-    init(of node: Node) async {
+    /// - Parameter only: the tables to look at, if not all.
+    init(of node: Node, only: [TableSchema]? = nil) async {
         let found = Collected<[UUID: Table]>([:])
         await withCheckedContinuation { (done: CheckedContinuation<Void, Never>) in
             node.onEachShard(
                 { shard, finish in
-                    for table in shard.store.allTables {
-                        let (id, memtableBytes) = (table.schema.storageID, shard.store.measures(table).memtableBytes)
+                    for table in only?.compactMap({ shard.store.table(storageID: $0.storageID) }) ?? shard.store.allTables {
+                        let (id, memtableBytes) = (table.schema.storageID, table.memtableBytes)
                         found.change { tables in
                             tables[id, default: Table()].memtableBytes += memtableBytes
                             for file in table.sstables { tables[id]?.readers[file.number] = file.reader }
@@ -46,12 +47,13 @@ struct DiskUsage: Sendable {
     /// The bytes of each index in a table's SSTables, by index id.
     func indexSizes(of table: TableSchema) async -> [UInt32: Int] {
         guard let readers = tables[table.storageID]?.readers.values.map(\.self), !readers.isEmpty else { return [:] }
-        return await withCheckedContinuation { done in
-            // It reads from the disk, for which a shard must not wait.
-            environment.reading.execute {
-                let sizes = readers.compactMap { try? $0.storedPostingCounts() }
-                done.resume(returning: sizes.reduce([:]) { $0.merging($1, uniquingKeysWith: +) })
+        var sizes: [[UInt32: Int]] = readers.compactMap(\.knownPostingCounts)
+        if sizes.count < readers.count {
+            sizes = await withCheckedContinuation { done in
+                // It reads from the disk, for which a shard must not wait.
+                environment.reading.execute { done.resume(returning: readers.compactMap { try? $0.storedPostingCounts() }) }
             }
         }
+        return sizes.reduce([:]) { $0.merging($1, uniquingKeysWith: +) }
     }
 }

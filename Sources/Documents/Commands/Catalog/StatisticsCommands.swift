@@ -5,10 +5,11 @@ internal import DocumentQuery
 internal import Environment
 internal import Model
 internal import Node
+internal import Storage
 
 /// Sizes of databases and collections.
 ///
-/// The engine keeps no exact counts, so documents are counted by a scan of the cluster. Sizes on disk are those of this node.
+/// Documents are counted in the whole cluster. Sizes on disk are those of this node.
 enum StatisticsCommands {
     static let all: [Command] = [
         Command("dbStats", "dbstats", needs: .inspectDatabase, fields: ["scale", "freeStorage"], run: dbStats),
@@ -43,11 +44,15 @@ enum StatisticsCommands {
         /// Adds a collection or a CQL table.
         mutating func add(_ namespace: Namespace, disk: DiskUsage, _ invocation: Invocation) async throws(DocumentError) {
             guard let source = try invocation.service.catalog.source(namespace) else { return }
-            try await scan(Query(filter: nil, context: invocation.operation.context), on: source, invocation)
+            let operation: Operation = invocation.operation
             switch source {
-            case .view: break
-            case .table(let table): storage += disk.size(of: table)
+            case .view(let view): throw Catalog.notCollection(view.namespace)
+            case .table(let table):
+                try await scan(Query(filter: nil, context: operation.context), on: source, invocation)
+                storage += disk.size(of: table)
             case .collection(let collection):
+                let tally: RowTally = try await collection.completing(collection.storedCount(.bytes, operation), operation)
+                (count, data) = (count + tally.rows, data + tally.bytes)
                 let postings = await disk.indexSizes(of: collection.table)
                 storage += disk.size(of: collection.table) - postings.values.reduce(0, +)
                 indexes += collection.indexes.map { index in
@@ -92,7 +97,13 @@ enum StatisticsCommands {
     private static func collStats(_ invocation: Invocation) async throws(DocumentError) -> Document {
         let (namespace, scale) = (try invocation.namespace(), try scale(invocation.arguments))
         var sizes = Sizes()
-        try await sizes.add(namespace, disk: await DiskUsage(of: invocation.service.node), invocation)
+        let tables: [TableSchema] =
+            switch try invocation.service.catalog.source(namespace) {
+            case .collection(let collection): [collection.table] + collection.indexes.compactMap(\.claims)
+            case .table(let table): [table]
+            case .view, nil: []
+            }
+        try await sizes.add(namespace, disk: await DiskUsage(of: invocation.service.node, only: tables), invocation)
         return [
             "ns": .string(namespace.description), "size": .integer(sizes.data / scale), "count": .integer(sizes.count),
             "avgObjSize": .integer(sizes.data / max(sizes.count, 1)), "storageSize": .integer(sizes.storage / scale),

@@ -48,6 +48,7 @@ struct Aggregate {
         query.hint = all.hint
         (query.sort, query.skip, query.limit) = (pipeline.leading.sort, pipeline.leading.skip, pipeline.leading.limit)
         query.needsOrder = pipeline.needsOrder
+        query.sampleSize = query.hint == nil ? pipeline.sampleSize : nil
         input = QueryStream(query, on: source, invocation.operation)
     }
 
@@ -91,7 +92,10 @@ struct Aggregate {
         let batchSize = try options.count("batchSize")
         // The writes are done before the reply, whatever the batch size.
         let (pipeline, writes) = (aggregate.pipeline, aggregate.pipeline.writes)
-        let results = pipeline.stream(over: aggregate.ownInput ?? aggregate.input, access: aggregate.access)
+        let count: Int? = pipeline.onlyCounts ? try await aggregate.input.countWithoutScan(isExact: true, invocation.operation) : nil
+        let results =
+            count.map { pipeline.stream(counted: $0, access: aggregate.access) }
+            ?? pipeline.stream(over: aggregate.ownInput ?? aggregate.input, access: aggregate.access)
         let output = writes ? ArrayStream(try await results.collect()) : results
         let cursor = Cursor(output, namespace: aggregate.namespace.description, invocation)
         return try await invocation.service.cursors.open(cursor, batchSize: writes ? nil : batchSize)

@@ -131,6 +131,7 @@ enum ReadCommands {
         let source = try invocation.service.catalog.source(try invocation.namespace())
         let query: Query = try await invocation.parse { () throws(DocumentError) in try countQuery(invocation) }
         let stream = QueryStream(query, on: source, invocation.operation)
+        if let count = try await stream.countWithoutScan(isExact: false, invocation.operation) { return ["n": .integer(count)] }
         return ["n": .integer(try await stream.count(context: stream.query.context))]
     }
 }
