@@ -53,7 +53,6 @@ final class QueueHead {
 
     private var reservations: Reservations { operation.service.reservations }
     private var queue: Queue { reservations.queues.withLock { $0[collection.table.id] } ?? Queue() }
-    private var isInCluster: Bool { operation.service.node.coordinator?.view.isAlone == false }
 
     /// Returns one match, or none if there is none. Call `release` after the write.
     func find() async throws(DocumentError) -> Matches {
@@ -97,7 +96,7 @@ final class QueueHead {
     }
 
     private func randomOffset(in queue: Queue) -> Int {
-        guard isInCluster else { return 0 }
+        guard !operation.service.node.proxy.isAlone else { return 0 }
         let shared: Int = min(queue.spread, 2 * Self.spreadStep * queue.reserved.count)
         let spread: Int = min(max(shared, Self.spreadStep * lostCount), Self.spreadMax)
         return Int(operation.service.random.next() % UInt64(spread + 1))
