@@ -80,18 +80,18 @@ bool touches(const S2Polygon &polygon, const S2Point &point) {
 }
 
 bool contains(const SphereShape &shape, const S2Point &point) {
-    return any(shape.caps, [&](auto &cap) { return cap.Contains(point); })
-        || any(shape.polygons, [&](auto &polygon) { return touches(*polygon, point); });
+    return any(shape.caps, [&](const auto &cap) { return cap.Contains(point); })
+        || any(shape.polygons, [&](const auto &polygon) { return touches(*polygon, point); });
 }
 
 bool intersects(const SphereShape &shape, const S2Point &point) {
-    return any(shape.points, [&](auto &own) { return S2CellId(own) == S2CellId(point); })
-        || any(shape.lines, [&](auto &line) { return line->MayIntersect(S2Cell(point)); })
-        || any(shape.polygons, [&](auto &polygon) { return touches(*polygon, point); });
+    return any(shape.points, [&](const auto &own) { return S2CellId(own) == S2CellId(point); })
+        || any(shape.lines, [&](const auto &line) { return line->MayIntersect(S2Cell(point)); })
+        || any(shape.polygons, [&](const auto &polygon) { return touches(*polygon, point); });
 }
 
 bool crosses(const SphereShape &shape, const S2Polyline &line) {
-    return any(shape.polygons, [&](auto &polygon) { return polygon->Intersects(line); });
+    return any(shape.polygons, [&](const auto &polygon) { return polygon->Intersects(line); });
 }
 
 // `S2Polyline::Intersects`, which compares all pairs of edges, in steps that the meter can end.
@@ -200,25 +200,25 @@ const char *sphere_add_polygon(
 }
 
 bool sphere_contains(const SphereShape *shape, const SphereShape *other) {
-    auto inCap = [&](const auto &part) { return any(shape->caps, [&](auto &cap) { return within(cap, part); }); };
-    auto holdsLine = [&](auto &line) { return inCap(*line) || any(shape->polygons, [&](auto &own) { return own->Contains(*line); }); };
-    auto holdsPolygon = [&](auto &polygon) {
-        return inCap(*polygon) || any(shape->polygons, [&](auto &own) { return own->Contains(*polygon); });
+    auto inCap = [&](const auto &part) { return any(shape->caps, [&](const auto &cap) { return within(cap, part); }); };
+    auto holdsLine = [&](const auto &line) { return inCap(*line) || any(shape->polygons, [&](const auto &own) { return own->Contains(*line); }); };
+    auto holdsPolygon = [&](const auto &polygon) {
+        return inCap(*polygon) || any(shape->polygons, [&](const auto &own) { return own->Contains(*polygon); });
     };
-    return all(other->points, [&](auto &point) { return contains(*shape, point); }) && all(other->lines, holdsLine)
+    return all(other->points, [&](const auto &point) { return contains(*shape, point); }) && all(other->lines, holdsLine)
         && all(other->polygons, holdsPolygon);
 }
 
 bool sphere_contains_point(const SphereShape *shape, SpherePoint point) { return contains(*shape, unit(point)); }
 
 bool sphere_intersects(const SphereShape *shape, const SphereShape *other) {
-    auto meetsLine = [&](auto &line) {
-        return crosses(*shape, *line) || any(shape->lines, [&](auto &own) { return crosses(*own, *line); });
+    auto meetsLine = [&](const auto &line) {
+        return crosses(*shape, *line) || any(shape->lines, [&](const auto &own) { return crosses(*own, *line); });
     };
-    auto meetsPolygon = [&](auto &polygon) { return any(shape->polygons, [&](auto &own) { return own->Intersects(*polygon); }); };
-    return any(other->points, [&](auto &point) { return intersects(*shape, point); })
-        || any(shape->points, [&](auto &point) { return intersects(*other, point); })
-        || any(shape->lines, [&](auto &line) { return crosses(*other, *line); }) || any(other->lines, meetsLine)
+    auto meetsPolygon = [&](const auto &polygon) { return any(shape->polygons, [&](const auto &own) { return own->Intersects(*polygon); }); };
+    return any(other->points, [&](const auto &point) { return intersects(*shape, point); })
+        || any(shape->points, [&](const auto &point) { return intersects(*other, point); })
+        || any(shape->lines, [&](const auto &line) { return crosses(*other, *line); }) || any(other->lines, meetsLine)
         || any(other->polygons, meetsPolygon);
 }
 
@@ -231,9 +231,9 @@ double sphere_distance(const SphereShape *shape, SpherePoint point) {
         least = std::min(least, found);
         return false;
     };
-    any(shape->points, [&](auto &own) { return lower(angle(from, own)); });
-    any(shape->lines, [&](auto &line) { return lower(distance(*line, from)); });
-    any(shape->polygons, [&](auto &polygon) { return lower(distance(*polygon, from)); });
+    any(shape->points, [&](const auto &own) { return lower(angle(from, own)); });
+    any(shape->lines, [&](const auto &line) { return lower(distance(*line, from)); });
+    any(shape->polygons, [&](const auto &polygon) { return lower(distance(*polygon, from)); });
     return least;
 }
 
@@ -243,14 +243,14 @@ uint64_t sphere_leaf_cell(SpherePoint point) { return S2CellId(unit(point)).id()
 
 bool sphere_may_intersect_cell(const SphereShape *shape, uint64_t id) {
     S2Cell cell{S2CellId(id)};
-    return any(shape->points, [&](auto &point) { return cell.Contains(point); })
-        || any(shape->caps, [&](auto &cap) { return cap.MayIntersect(cell); })
-        || any(shape->lines, [&](auto &line) { return line->MayIntersect(cell); })
-        || any(shape->polygons, [&](auto &polygon) { return polygon->MayIntersect(cell); });
+    return any(shape->points, [&](const auto &point) { return cell.Contains(point); })
+        || any(shape->caps, [&](const auto &cap) { return cap.MayIntersect(cell); })
+        || any(shape->lines, [&](const auto &line) { return line->MayIntersect(cell); })
+        || any(shape->polygons, [&](const auto &polygon) { return polygon->MayIntersect(cell); });
 }
 
 bool sphere_contains_cell(const SphereShape *shape, uint64_t id) {
     S2Cell cell{S2CellId(id)};
-    return any(shape->caps, [&](auto &cap) { return cap.Contains(cell); })
-        || any(shape->polygons, [&](auto &polygon) { return polygon->Contains(cell); });
+    return any(shape->caps, [&](const auto &cap) { return cap.Contains(cell); })
+        || any(shape->polygons, [&](const auto &polygon) { return polygon->Contains(cell); });
 }

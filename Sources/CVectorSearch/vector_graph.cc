@@ -95,6 +95,7 @@ struct VectorGraph {
 
     // HNSW's search, nearest first. It waits mostly for memory, so unlike hnswlib's it fetches all neighbors of a node at once.
     std::vector<VectorSet::Scored> search(const VectorSet::Query &query, size_t kept) const {
+        // cppcheck-suppress knownConditionTrueFalse ; the counter wraps around
         if (visits.empty() || ++visit == 0) visits.assign(set->count, 0), visit = 1;
         std::vector<VectorSet::Scored> best{{set->score(query, set->at(index.enterpoint_node_)), index.enterpoint_node_}}, open;
         std::vector<std::pair<uint32_t, const uint8_t *>> fresh;

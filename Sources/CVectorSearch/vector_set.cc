@@ -158,7 +158,8 @@ bool vector_set_observe(VectorSet *set, const void *vector) {
 
 ptrdiff_t vector_set_plan(VectorSet *set, bool may_quantize) {
     size_t dimension = set->dimension;
-    std::vector<float> gaps = std::move(set->gaps), high = std::move(set->high), previous = std::move(set->previous);
+    std::vector<float> gaps = std::move(set->gaps), high = std::move(set->high);
+    set->previous = std::vector<float>();
     if (may_quantize && !gaps.empty() && dimension >= quantized_dimension_min && dimension <= quantized_dimension_max) {
         float step = 0;
         for (size_t i = 0; i < dimension; i++) step = std::max(step, (high[i] - set->low[i]) / 255);

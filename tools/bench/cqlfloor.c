@@ -58,7 +58,7 @@ int main(int argc, char **argv) {
   int on = 1, listener = socket(AF_INET, SOCK_STREAM, 0), poller = epoll_create1(0);
   struct sockaddr_in address = {AF_INET, htons(atoi(argv[1])), {htonl(INADDR_LOOPBACK)}};
   setsockopt(listener, SOL_SOCKET, SO_REUSEADDR, &on, sizeof on);
-  if (bind(listener, (void *)&address, sizeof address) || listen(listener, 128)) return perror("cqlfloor"), 1;
+  if (bind(listener, (void *)&address, sizeof address) || listen(listener, 128)) perror("cqlfloor"), exit(1);
   epoll_ctl(poller, EPOLL_CTL_ADD, listener, &(struct epoll_event){EPOLLIN, {.ptr = NULL}});
   for (struct epoll_event events[64];;) {
     for (int count = epoll_wait(poller, events, 64, -1), i = 0; i < count; i++) {

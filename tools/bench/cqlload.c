@@ -64,7 +64,7 @@ static void flushsync(Conn *c) { size_t o = 0; while (o < c->outlen) { ssize_t n
 static uint8_t *reply(Conn *c, int *op, uint32_t *len) {
   static uint8_t *buf; static size_t cap; uint8_t h[9]; size_t o = 0;
   while (o < 9) { ssize_t n = read(c->fd, h + o, 9 - o); if (n <= 0) die("read"); o += n; }
-  memcpy(len, h + 5, 4); *len = ntohl(*len); *op = h[4]; if (*len > cap) buf = realloc(buf, cap = *len + 16);
+  memcpy(len, h + 5, 4); *len = ntohl(*len); *op = h[4]; if (*len > cap) { free(buf); buf = malloc(cap = *len + 16); if (!buf) die("malloc"); }
   o = 0; while (o < *len) { ssize_t n = read(c->fd, buf + o, *len - o); if (n <= 0) die("read"); o += n; } return buf; }
 static void query(Conn *c, const char *q, int fatal) {
   size_t at = head(c, 0, 7); p32(c, strlen(q)); pbytes(c, q, strlen(q)); p16(c, 1); p8(c, 0); fin(c, at); flushsync(c);
@@ -122,13 +122,13 @@ int main(int argc, char **argv) {
   while (done < sent) {
     struct epoll_event ev[256]; int n = epoll_wait(ep, ev, 256, 200); uint64_t tn = now_ns(); int stop = (tn - t0) * 1e-9 > maxsecs;
     if (stop && n == 0 && (tn - t0) * 1e-9 > maxsecs + 15) { fprintf(stderr, "gave up with %ld unanswered\n", sent - done); break; }
-    for (int k = 0; k < n; k++) { Conn *c = &cs[ev[k].data.u32]; ssize_t r = read(c->fd, c->in + c->inlen, c->incap - c->inlen); if (r == 0) { fprintf(stderr, "connection closed by server\n"); exit(1); } if (r < 0) { if (errno == EAGAIN) goto wr; die("read"); } c->inlen += r; size_t o = 0; tn = now_ns();
-      while (c->inlen - o >= 9) { uint32_t len; memcpy(&len, c->in + o + 5, 4); len = ntohl(len); if (c->inlen - o < 9 + len) { if (9 + len > c->incap) c->in = realloc(c->in, c->incap = 2 * (9 + len)); break; }
-        int s = c->in[o + 2] << 8 | c->in[o + 3]; int op = c->in[o + 4]; hadd(tn - c->start[s]); done++;
-        if (op == 0) { errs++; if (!firsterr[0]) { uint16_t l; memcpy(&l, c->in + o + 13, 2); l = ntohs(l); snprintf(firsterr, 256, "%.*s", l > 200 ? 200 : l, c->in + o + 15); } }
+    for (int k = 0; k < n; k++) { Conn *c = &cs[ev[k].data.u32]; ssize_t r = read(c->fd, c->in + c->inlen, c->incap - c->inlen); if (r == 0) { fprintf(stderr, "connection closed by server\n"); exit(1); } if (r < 0) { if (errno == EAGAIN) goto wr; die("read"); } c->inlen += r; size_t used = 0; tn = now_ns();
+      while (c->inlen - used >= 9) { uint32_t len; memcpy(&len, c->in + used + 5, 4); len = ntohl(len); if (c->inlen - used < 9 + len) { if (9 + len > c->incap) c->in = realloc(c->in, c->incap = 2 * (9 + len)); break; }
+        int s = c->in[used + 2] << 8 | c->in[used + 3]; int op = c->in[used + 4]; hadd(tn - c->start[s]); done++;
+        if (op == 0) { errs++; if (!firsterr[0]) { uint16_t l; memcpy(&l, c->in + used + 13, 2); l = ntohs(l); snprintf(firsterr, 256, "%.*s", l > 200 ? 200 : l, c->in + used + 15); } }
         else if ((c->kind[s] == 1 || c->kind[s] == 3) && len > 180) rows++;  // longer than an empty result with its metadata
-        o += 9 + len; if (sent < ops && !stop) { op1(c, s); sent++; } }
-      memmove(c->in, c->in + o, c->inlen - o); c->inlen -= o;
+        used += 9 + len; if (sent < ops && !stop) { op1(c, s); sent++; } }
+      memmove(c->in, c->in + used, c->inlen - used); c->inlen -= used;
     wr: if (c->outlen) { ssize_t w = write(c->fd, c->out, c->outlen); if (w > 0) { memmove(c->out, c->out + w, c->outlen - w); c->outlen -= w; } if (c->outlen) { struct epoll_event e = {.events = EPOLLIN | EPOLLOUT, .data.u32 = ev[k].data.u32}; epoll_ctl(ep, EPOLL_CTL_MOD, c->fd, &e); } else if (ev[k].events & EPOLLOUT) { struct epoll_event e = {.events = EPOLLIN, .data.u32 = ev[k].data.u32}; epoll_ctl(ep, EPOLL_CTL_MOD, c->fd, &e); } } } }
   double secs = (now_ns() - t0) * 1e-9, cs1 = cpu() - c0;
   printf("{\"work\":\"%s\",\"ops\":%ld,\"secs\":%.2f,\"ops_per_s\":%.0f,\"server_cpu_s\":%.2f,\"ops_per_cpu_s\":%.0f,\"p50_us\":%.0f,\"p99_us\":%.0f,\"p999_us\":%.0f,\"errors\":%lu,\"rows\":%lu%s%s%s}\n", work, done, secs, done / secs, cs1, cs1 > 0 ? done / cs1 : 0, hpct(.5) / 1e3, hpct(.99) / 1e3, hpct(.999) / 1e3, errs, rows, firsterr[0] ? ",\"first_error\":\"" : "", firsterr, firsterr[0] ? "\"" : "");

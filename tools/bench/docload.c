@@ -59,6 +59,7 @@ static _Noreturn void die(const char *format, ...) {
   va_start(arguments, format);
   fputs("docload: ", stderr);
   vfprintf(stderr, format, arguments);
+  va_end(arguments);
   fputc('\n', stderr);
   exit(1);
 }
@@ -88,7 +89,7 @@ static double server_cpu_seconds(void) {
 static void let_server_settle(void) {
   for (int tenths = 0; pid_count && tenths < settle_seconds * 10; tenths++) {
     double before = server_cpu_seconds();
-    usleep(100000);
+    nanosleep(&(struct timespec){.tv_nsec = 100000000}, NULL);
     if (server_cpu_seconds() - before < 0.005) return;
   }
 }
@@ -812,7 +813,7 @@ static _Noreturn void usage(const char *complaint) {
 }
 
 static void parse_pids(char *list) {
-  for (char *pid = strtok(list, ","); pid; pid = strtok(NULL, ",")) {
+  for (char *rest, *pid = strtok_r(list, ",", &rest); pid; pid = strtok_r(NULL, ",", &rest)) {
     if (pid_count == PIDS_MAX || atoi(pid) < 1) usage("-P takes up to 16 process ids");
     pids[pid_count++] = atoi(pid);
   }

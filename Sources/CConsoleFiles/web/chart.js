@@ -40,7 +40,7 @@ function difference(before, after) {
       for (const name of ["requests", "errors"]) {
         sample[name][operation.protocol] = (sample[name][operation.protocol] ?? 0) + sign * operation[name];
       }
-      operation.buckets.forEach((count, index) => (buckets[index] += sign * count));
+      for (const [index, count] of operation.buckets.entries()) buckets[index] += sign * count;
     }
   }
   for (const counts of [sample.requests, sample.errors]) for (const protocol in counts) counts[protocol] /= seconds;
@@ -99,8 +99,12 @@ function draw({ title, series, format, least }) {
 
 export function chartCards() {
   const cards = charts.map((chart) => card(chart.id, chart.title, note("this node")));
-  redraw = () => cards.forEach((each, index) => each.show(draw(charts[index])));
-  fail = (error) => cards.forEach((each) => each.fail(error));
+  redraw = () => {
+    for (const [index, each] of cards.entries()) each.show(draw(charts[index]));
+  };
+  fail = (error) => {
+    for (const each of cards) each.fail(error);
+  };
   redraw();
   return h("div.columns.three", cards.map((each) => each.element));
 }

@@ -29,15 +29,17 @@ export const replace = (parent, ...children) => parent.replaceChildren(...nodes(
 export function patch(parent, ...children) {
   const wanted = nodes(children);
   while (parent.childNodes.length > wanted.length) parent.lastChild.remove();
-  wanted.forEach((next, index) => {
+  for (const [index, next] of wanted.entries()) {
     const old = parent.childNodes[index];
-    if (!old) return parent.append(next);
-    if (old.isEqualNode(next)) return;
-    if (old.nodeName !== next.nodeName || !(old instanceof Element)) return old.replaceWith(next);
-    for (const name of old.getAttributeNames()) if (!next.hasAttribute(name)) old.removeAttribute(name);
-    for (const { name, value } of next.attributes) old.setAttribute(name, value);
-    patch(old, [...next.childNodes]);
-  });
+    if (old?.isEqualNode(next)) continue;
+    if (!old) parent.append(next);
+    else if (old.nodeName !== next.nodeName || !(old instanceof Element)) old.replaceWith(next);
+    else {
+      for (const name of old.getAttributeNames()) if (!next.hasAttribute(name)) old.removeAttribute(name);
+      for (const { name, value } of next.attributes) old.setAttribute(name, value);
+      patch(old, [...next.childNodes]);
+    }
+  }
 }
 
 export const note = (...text) => h("p.note", text);

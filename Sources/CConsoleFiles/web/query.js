@@ -103,7 +103,8 @@ function resultView(signal) {
 
   async function run(request) {
     current?.close();
-    const result = (current = new Result(request));
+    const result = new Result(request);
+    current = result;
     await load(result, 0);
     return result.first;
   }

@@ -131,7 +131,9 @@ function detailPage(signal, keyspace, name) {
     times.show(latencyTable((await command("tablehistograms", scope)).tables[0]));
     files.show(sstableMap(await command("sstables", { keyspace, table: name })));
   }
-  poll(signal, 3000, refresh, (error) => [size, times, files, definition].forEach((each) => each.fail(error)));
+  poll(signal, 3000, refresh, (error) => {
+    for (const each of [size, times, files, definition]) each.fail(error);
+  });
   return [
     h("div.title", h("a", { href: "#/tables" }, "← All"), h("h1.name", h("span.dim", keyspace, "."), name), badge),
     h("div.columns", size.element, times.element),

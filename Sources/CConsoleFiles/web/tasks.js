@@ -60,7 +60,9 @@ export function tasksPage(signal) {
     const { compactions } = await command("compactionhistory");
     history.show(compactions.length ? table(historyColumns, compactions.slice(0, 10)) : note("None since this node started."));
   }
-  poll(signal, 1500, refresh, (error) => cards.forEach((each) => each.fail(error)));
+  poll(signal, 1500, refresh, (error) => {
+    for (const each of cards) each.fail(error);
+  });
   poll(signal, 5000, refreshHistory, history.fail);
   return [h("div.columns", cards.map((each) => each.element)), history.element];
 }
