@@ -15,6 +15,8 @@ import sys
 import pytest
 
 ANSWERS = pathlib.Path(__file__).parent / "answers"
+# Both `$set` a field that exists and then `$project` it. MongoDB returns it last, and Tholos in its old place.
+DIFFERING = {"practice.jsonl.gz": ["summaries-003 step 34", "summaries-003 step 36"]}
 
 
 def categories(file):
@@ -22,11 +24,10 @@ def categories(file):
         return sorted({json.loads(line)["category"] for line in lines})
 
 
-@pytest.mark.parametrize(("file", "least"), [("practice.jsonl.gz", 0.98), ("reports.jsonl.gz", 1), ("rules.jsonl.gz", 1), ("indexes.jsonl.gz", 1)])
-def test_the_answers_agree_in_each_category(node, file, least):
-    command = [sys.executable, ANSWERS / "run.py", node.uri, ANSWERS / file, "--check"]
+@pytest.mark.parametrize("file", ["practice.jsonl.gz", "reports.jsonl.gz", "rules.jsonl.gz", "indexes.jsonl.gz"])
+def test_the_answers_agree(node, file):
+    command = [sys.executable, ANSWERS / "run.py", node.uri, ANSWERS / file, "--check", "--show", "1000"]
     done = subprocess.run(command, capture_output=True, text=True, check=False)
-    rows = re.findall(r"^(\S+) +(\d+) +(\d+) +[\d.]+$", done.stdout, re.MULTILINE)
-    shares = {name: int(agreeing) / int(steps) for name, steps, agreeing in rows}
-    assert sorted(shares) == categories(file), done.stdout + done.stderr
-    assert {name: share for name, share in shares.items() if share < least} == {}, done.stdout
+    checked = re.findall(r"^(\S+) +\d+ +\d+ +[\d.]+$", done.stdout, re.MULTILINE)
+    assert sorted(checked) == categories(file), done.stdout + done.stderr
+    assert re.findall(r"^(\S.*? step \d+): ", done.stdout, re.MULTILINE) == DIFFERING.get(file, []), done.stdout
