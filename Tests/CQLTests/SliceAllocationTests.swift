@@ -4,23 +4,19 @@ import CAllocationCount
 import CQLProtocol
 import Testing
 
-/// Counted in release builds alone (`tools/allocation-test`): a debug build allocates for loops.
-@Suite("Allocations of a slice")
+@Suite("Allocations of a slice", .enabled(if: allocation_counting()))
 struct SliceAllocationTests {
-    private static var isCounted: Bool {
+    /// A debug build allocates for each turn of a loop over a range, and `RowDecoder` has one such turn for each of these rows.
+    /// `tools/allocation-test` runs the test in a release build.
+    private static var allowedPerRow: Int {
         #if DEBUG
-            false
+            1
         #else
-            allocation_counting()
+            0
         #endif
     }
 
-    @Test(
-        "do not grow with its rows",
-        .enabled(if: isCounted, "counted by tools/allocation-test"),
-        arguments: ["ASC", "DESC"],
-        [false, true]
-    )
+    @Test("do not grow with its rows", arguments: ["ASC", "DESC"], [false, true])
     func rows(order: String, isFlushed: Bool) throws {
         let table = "CREATE TABLE t (p int, a int, b text, s int static, v text, tags set<int>, PRIMARY KEY (p, a, b))"
         let inserts = (0..<60).map { "INSERT INTO t (p, a, b, s, v, tags) VALUES (1, \($0), 'b', 1, 'v', {1, 2})" }
@@ -31,6 +27,6 @@ struct SliceAllocationTests {
                 Int(allocation_count().allocations)
             }
         }
-        #expect(counts[0] == counts[1])
+        #expect(counts[1] - counts[0] <= (50 - 3) * Self.allowedPerRow)
     }
 }
