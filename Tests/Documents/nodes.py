@@ -18,10 +18,12 @@ BINARY = os.environ.get("THOLOS_BINARY", str(ROOT / ".build/debug/tholos"))
 
 def wait_for(condition, what, seconds=60):
     """Returns the first true result of `condition`."""
-    deadline = time.monotonic() + seconds
+    start = time.monotonic()
     while not (result := condition()):
-        assert time.monotonic() < deadline, f"timed out after {seconds} s waiting for {what}"
-        time.sleep(0.02)
+        waited = time.monotonic() - start
+        assert waited < seconds, f"timed out after {seconds} s waiting for {what}"
+        # Many conditions start a process, so a long wait asks less often.
+        time.sleep(min(0.02 + waited / 10, 0.5))
     return result
 
 

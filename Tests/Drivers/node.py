@@ -21,6 +21,15 @@ def free_ports(count):
     return [free_port() for _ in range(count)]
 
 
+def wait_until(condition, seconds=60):
+    """Many conditions start a process, so a long wait asks less often."""
+    start = time.monotonic()
+    while not condition():
+        waited = time.monotonic() - start
+        assert waited < seconds, f"timed out after {seconds} s"
+        time.sleep(min(0.02 + waited / 10, 0.5))
+
+
 class Node:
     """One `tholos serve` with its data in a temporary folder."""
 

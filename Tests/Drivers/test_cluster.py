@@ -23,7 +23,7 @@ from cassandra.policies import (
 )
 from cassandra.query import SimpleStatement
 
-from node import BINARY, ROOT
+from node import BINARY, ROOT, wait_until
 
 NET = "127.0.77"
 
@@ -87,13 +87,6 @@ def each(nodes):
         "CREATE KEYSPACE k WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 3}"
     )
     return sessions
-
-
-def wait_until(condition, seconds=60):
-    end = time.monotonic() + seconds
-    while not condition():
-        assert time.monotonic() < end, "it doesn't happen"
-        time.sleep(0.1)
 
 
 def test_drivers_see_all_nodes_and_their_tokens(nodes):
@@ -316,15 +309,22 @@ def test_a_killed_node_costs_nothing_at_quorum_and_gets_its_hints(nodes, each):
             except Exception as error:
                 errors.append(error)
 
+    def wait_for_writes():
+        count = len(times) + 100
+        wait_until(lambda: errors or len(times) >= count)
+
     thread = threading.Thread(target=write)
     thread.start()
-    time.sleep(1)
-    nodes.run("kill", 2)
-    time.sleep(5)
-    nodes.run("start", 2)
-    time.sleep(1)
-    is_over.set()
-    thread.join()
+    try:
+        wait_for_writes()
+        nodes.run("kill", 2)
+        wait_until(lambda: all("\nDN " in admin(nodes, number, "status") for number in (1, 3)))
+        wait_for_writes()
+        nodes.run("start", 2)
+        wait_for_writes()
+    finally:
+        is_over.set()
+        thread.join()
     assert errors == []
     assert max(b - a for a, b in zip(times, times[1:])) < 2
     second = nodes.connect(2, level=ConsistencyLevel.ONE)

@@ -9,7 +9,7 @@ from decimal import Decimal
 import pytest
 from cassandra import InvalidRequest, ReadTimeout, WriteTimeout
 from cassandra.query import SimpleStatement
-from node import Node
+from node import Node, wait_until
 
 # Milliseconds in a release build, so that thousands of them take long in any build.
 SLOW = "CAST((decimal)1e30000 + p AS int)"
@@ -19,13 +19,6 @@ COUNT = 3000
 
 def numbers(values):
     return ", ".join(map(str, values))
-
-
-def wait_until(condition):
-    deadline = time.monotonic() + 60
-    while not condition():
-        assert time.monotonic() < deadline
-        time.sleep(0.05)
 
 
 def is_idle(node):

@@ -12,7 +12,7 @@ import subprocess
 import time
 
 import pytest
-from node import BINARY, Node, free_ports
+from node import BINARY, Node, free_ports, wait_until
 
 KEYSPACE = "CREATE KEYSPACE k WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1}"
 
@@ -43,13 +43,6 @@ class LimitedNode(Node):
     def cpu_seconds(self):
         fields = pathlib.Path(f"/proc/{self.process.pid}/stat").read_text().split()
         return (int(fields[13]) + int(fields[14])) / os.sysconf("SC_CLK_TCK")
-
-
-def wait_until(condition):
-    deadline = time.monotonic() + 60
-    while not condition():
-        assert time.monotonic() < deadline
-        time.sleep(0.02)
 
 
 def accepts_clients(node):

@@ -3,14 +3,13 @@
 
 import json
 import struct
-import time
 import urllib.request
 
 import pytest
 from cassandra import InvalidRequest
 from cassandra.concurrent import execute_concurrent_with_args
 from cassandra.query import SimpleStatement
-from node import Node
+from node import Node, wait_until
 
 MIB = 1 << 20
 VALUE = bytes(range(256)) * 4096
@@ -42,13 +41,6 @@ def used(node, kind):
     request = urllib.request.Request(f"http://127.0.0.1:{node.admin_port}/v1/info", b"{}", {"content-type": "application/json"})
     with urllib.request.urlopen(request) as response:
         return next(part["used"] for part in json.load(response)["request_memory"]["kinds"] if part["kind"] == kind)
-
-
-def wait_until(condition):
-    deadline = time.monotonic() + 60
-    while not condition():
-        assert time.monotonic() < deadline
-        time.sleep(0.02)
 
 
 def frame(stream, opcode, body):

@@ -10,7 +10,7 @@ import subprocess
 import time
 
 import pytest
-from node import BINARY, Node
+from node import BINARY, Node, wait_until
 
 FIXTURES = pathlib.Path(__file__).parent.parent / "StorageTests" / "fixtures"
 MANUAL = "compaction = {'class': 'UnifiedCompactionStrategy', 'enabled': 'false'}"
@@ -83,7 +83,7 @@ def db(tmp_path_factory):
             *(f"INSERT INTO t (p, c, v) VALUES ('LGA', {c}, {c})" for c in range(10, 20)),
             "ALTER TABLE t DROP gone",
         )
-        time.sleep(2)
+        wait_until(lambda: not database.rows("SELECT c FROM t WHERE p = 'SFO'"))
         yield database
 
 
@@ -155,11 +155,13 @@ def test_a_query_reads_copies_and_refuses_all_but_select(db, tmp_path):
 
 
 def test_files_that_the_manifest_does_not_name_are_not_merged(db):
-    db.write(f"CREATE TABLE purged (id int PRIMARY KEY) WITH gc_grace_seconds = 0 AND {MANUAL}", "INSERT INTO purged (id) VALUES (1)")
+    db.write(
+        f"CREATE TABLE purged (id int PRIMARY KEY) WITH gc_grace_seconds = 0 AND {MANUAL}", "INSERT INTO purged (id) VALUES (1)"
+    )
     (old,) = db.files("purged")
     content = old.read_bytes()
     db.write("DELETE FROM purged WHERE id = 1", "INSERT INTO purged (id) VALUES (2)")
-    time.sleep(1.1)
+    wait_until(lambda: "grace" not in reasons(db.folder("purged")))
     db.node.admin("cleanup", "k", "purged")
     db.node.admin("compact", "k", "purged")
     old.write_bytes(content)
@@ -195,7 +197,7 @@ def test_the_advice_of_why_kept_frees_tombstones(db):
     assert abs(found["grace"]["until"] - time.time() - 864000) < 600
     db.session.execute("ALTER TABLE kept WITH gc_grace_seconds = 0")
     db.session.execute("INSERT INTO kept (id) VALUES (3) USING TIMESTAMP 1")
-    time.sleep(1.1)
+    wait_until(lambda: "grace" not in reasons(newer))
     found = reasons(newer)
     assert set(found) == {"older_data", "commit_log"}
     for command in re.findall("tholos admin ([^&]*)", found["commit_log"]["remedy"]):
@@ -207,8 +209,8 @@ def test_why_kept_names_the_file_that_blocks_an_expired_one(db):
     rows = [f"INSERT INTO events (id) VALUES ({id})" for id in range(40)]
     db.write(f"CREATE TABLE events (id int PRIMARY KEY) WITH gc_grace_seconds = 0 AND {MANUAL}", *rows[:20])
     db.write(*(row + " USING TTL 1" for row in rows[20:]))
-    time.sleep(2.1)
     blocker, expired = db.files("events")
+    wait_until(lambda: len(db.rows("SELECT id FROM events")) == 20 and "grace" not in reasons(expired))
     (file,) = objects("why-kept", expired)
     assert file["fullyExpired"] and file["expired"] == 20
     assert reasons(expired)["overlap"]["files"] == [str(blocker)]
@@ -284,7 +286,10 @@ def test_a_sibling_also_supplies_the_dictionary(tmp_path):
 
 
 def test_control_characters_are_escaped(db, tmp_path):
-    db.write(f'CREATE TABLE odd (id text PRIMARY KEY, "v{NASTY}" text, w int)', f"INSERT INTO odd (id, \"v{NASTY}\", w) VALUES ('{NASTY}', '{NASTY}', null)")
+    db.write(
+        f'CREATE TABLE odd (id text PRIMARY KEY, "v{NASTY}" text, w int)',
+        f"INSERT INTO odd (id, \"v{NASTY}\", w) VALUES ('{NASTY}', '{NASTY}', null)",
+    )
     shutil.copy(db.files("odd")[0], tmp_path / f"{NASTY}.sst")
     commands = [["dump"], ["dump", "--merged"], ["info"], ["ls"], ["verify"], ["salvage"], ["top"], ["why-kept"], ["diagram"]]
     for command in commands + [["query", "SELECT * FROM odd"]]:
