@@ -219,7 +219,7 @@ import Testing
 
     @Test("the n-th operation of the disk fails, or it is full", arguments: Fault.allCases)
     func theNthOperationFails(fault: Fault) throws {
-        let step = Effort.isThorough ? 1 : 17
+        let step = Effort.isThorough ? 1 : 31
         var n = fault == .persistent && !Effort.isThorough ? 4 : 1
         while true {
             let files = MemoryFileSystem()

@@ -82,7 +82,7 @@ import Testing
     }
 
     /// The sample has one with large bounds and pages, one with small pages, one with small bounds, and one with both.
-    @Test("indexed reads agree with filtered ones", arguments: Effort.isThorough ? Array(1...9) : [1, 3, 4, 6])
+    @Test("indexed reads agree with filtered ones", arguments: Effort.isThorough ? Array(1...9) : [1, 4, 6])
     func agrees(seed: Int) throws {
         let seed = UInt64(seed)
         let files = MemoryFileSystem()

@@ -12,9 +12,13 @@ import Testing
 @Suite struct DocumentReaderTests {
     /// The documents as relaxed JSON with single quotes, and `!LINE` for each rejected record.
     private func read(_ bytes: [UInt8], as path: String, arguments: [String] = []) throws -> [String] {
+        try read(bytes, ImportArguments.parse(arguments + ["--documents", "d.c", path]).options())
+    }
+
+    private func read(_ bytes: [UInt8], _ options: ImportOptions) throws -> [String] {
         let fixture = Fixture()
-        try fixture.write(path, bytes)
-        let job = fixture.job(try ImportArguments.parse(arguments + ["--documents", "d.c", path]).options(), nil)
+        try fixture.write(options.files[0], bytes)
+        let job = fixture.job(options, nil)
         let file = try InputFinder(job, table: nil).files()[0]
         func records(from position: ImportPosition) throws -> [(text: String, end: ImportPosition)] {
             let reader = try DocumentImport.reader(of: file, job, at: position)
@@ -83,9 +87,10 @@ import Testing
 
     @Test func aCutLineCostsNoOtherRecord() throws {
         let line = Array(#"{"a":[{"b":"}\"{"},[1,{"c":null}]],"d":{"e":"\\"}}"#.utf8)
+        let options = try ImportArguments.parse(["--documents", "d.c", "a.json"]).options()
         for cut in 1..<line.count {
             let bytes = Array([line.prefix(cut), line[...], line[...], line.prefix(cut)].joined(separator: [0x0A]))
-            #expect(try read(bytes, as: "a.json").map { $0.hasPrefix("!") } == [true, false, false, true], "cut at \(cut)")
+            #expect(try read(bytes, options).map { $0.hasPrefix("!") } == [true, false, false, true], "cut at \(cut)")
         }
     }
 }

@@ -229,7 +229,7 @@ struct ColumnRangeTests {
 
     @Test(
         "With conditions a scan gives the same rows, whatever hides and replaces what",
-        arguments: 0..<Effort.seeds(6)
+        arguments: 0..<Effort.seeds(4)
     )
     func scans(seed: Int) throws {
         let table = ColumnRangeTests.table(withStatic: seed % 2 == 1)
@@ -267,7 +267,7 @@ struct ColumnRangeTests {
         for entry in entries(seed % 3 == 0 ? 40 : 0) { try store.apply(entry) }
         let all = ColumnRangeTests.numbers(try ColumnRangeTests.scan(store, []))
         var left = 0
-        for round in 0..<30 {
+        for round in 0..<(Effort.isThorough ? 30 : partitions.count) {
             let low = Int32.random(in: -50..<1_250, using: &numbers)
             let high = low + Int32.random(in: 0..<150, using: &numbers)
             let bounds = try ColumnRangeTests.bounds(

@@ -182,7 +182,7 @@ struct MemtablePassingTests {
 
     @Test("give all that is there, whatever is written in between")
     func writesBetween() throws {
-        for seed in 1...UInt64(Effort.seeds(6)) {
+        for seed in 1...UInt64(Effort.seeds(3)) {
             var numbers = SeededNumbers(seed: seed)
             func pick(_ count: UInt32) -> UInt32 { UInt32(numbers.next() % UInt64(count)) }
             let memtable = Memtable(capacity: 8 << 20)

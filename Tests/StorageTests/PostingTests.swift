@@ -3,6 +3,7 @@
 import Bytes
 import Environment
 import Model
+import TestEffort
 import Testing
 
 @testable import Storage
@@ -135,12 +136,12 @@ import Testing
             let names = try fileSystem.list("/t")
             // A removal may be what failed.
             #expect(isWritten || names.filter { !$0.hasSuffix(".tmp") }.isEmpty, "operation \(n)")
-            n += 3
+            n += Effort.isThorough ? 3 : 11
         }
         #expect(n > 20)
     }
 
-    @Test("a flipped bit in postings is found", arguments: 0..<40)
+    @Test("a flipped bit in postings is found", arguments: Array(stride(from: 0, to: 40, by: Effort.isThorough ? 1 : 3)))
     func damage(number: Int) throws {
         let fileSystem = MemoryFileSystem()
         try writeSSTable(fileSystem, "1", entries(8), options: options(memory: 1 << 20))

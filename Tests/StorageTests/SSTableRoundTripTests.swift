@@ -132,8 +132,12 @@ struct SSTableRoundTripTests {
         var numbers = SeededNumbers(seed: 5)
         let sizes = [0, 10_000_000, 1, 16_384, 16_383, 200_000, 3]
         let entries = sizes.enumerated().map { index, size in
-            let noise = (0..<size).map {
-                $0 % 3 == 0 ? UInt8.random(in: 0...255, using: &numbers) : 0
+            var noise = [UInt8](repeating: 0, count: size)
+            // A loop over a range would take ten times as long in a debug build.
+            var place = 0
+            while place < size {
+                noise[place] = UInt8(numbers.next() & 0xFF)
+                place += 3
             }
             return TestEntry(
                 key: TestEntries.row(partition, UInt32(index)),

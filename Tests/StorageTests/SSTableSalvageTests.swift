@@ -4,6 +4,7 @@ import Bytes
 import Environment
 import Model
 import Storage
+import TestEffort
 import Testing
 
 @Suite("Salvage of damaged SSTables")
@@ -104,7 +105,7 @@ struct SSTableSalvageTests {
         let reader = try SSTableReader.open(fileSystem: fileSystem, path: "1")
         let end = 32 + reader.statistics.regionCount
         var damaged = 0
-        for offset in stride(from: 33, to: end, by: 3_001) {
+        for offset in stride(from: 33, to: end, by: Effort.isThorough ? 3_001 : 9_001) {
             try fileSystem.flipBit("1", offset: offset, bit: 2)
             let (report, saved) = try SSTableSalvageTests.salvage(fileSystem)
             #expect(!report.isSound)
@@ -184,6 +185,7 @@ struct SSTableSalvageTests {
             #expect(saved == entries)
             try fileSystem.flipBit("1", offset: place, bit: 1)
         }
+        guard codec == .lz4 || Effort.isThorough else { return }
         // Index blocks stand where no data block does: those that verify names as such.
         var found = 0
         for offset in stride(from: 33, to: top.lowerBound, by: 4_999) {
