@@ -14,7 +14,8 @@ def nodes(tmp_path_factory):
     folder = tmp_path_factory.mktemp("guarded")
     (folder / "password").touch(0o600)
     (folder / "password").write_text(PASSWORD)
-    settings = f"authenticator: PasswordAuthenticator\nauthorizer: CassandraAuthorizer\ninitial_superuser_password_file: {folder}/password\n"
+    settings = "authenticator: PasswordAuthenticator\nauthorizer: CassandraAuthorizer\n"
+    settings += f"initial_superuser_password_file: {folder}/password\n"
     with Nodes(folder, "127.0.86", [settings]) as running:
         running.root = running.log_in("cassandra", PASSWORD)[1]["token"]
         for statement in [

@@ -58,7 +58,9 @@ def cql(node, text):
 
 
 def refusal(node, *arguments, code=1):
-    done = subprocess.run([BINARY, "admin", "--port", str(node.admin_port), *arguments], capture_output=True, text=True, check=False)
+    done = subprocess.run(
+        [BINARY, "admin", "--port", str(node.admin_port), *arguments], capture_output=True, text=True, check=False
+    )
     assert done.returncode == code, done.stdout + done.stderr
     return done.stderr
 
@@ -90,7 +92,9 @@ def describe(node):
 
 
 def keyspaces(node):
-    return {json.loads(line)["keyspace_name"] for line in cql(node, "SELECT keyspace_name FROM system_schema.keyspaces").splitlines()}
+    return {
+        json.loads(line)["keyspace_name"] for line in cql(node, "SELECT keyspace_name FROM system_schema.keyspaces").splitlines()
+    }
 
 
 def check_shop(node, expected):

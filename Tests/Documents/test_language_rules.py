@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Rules of the query language that the recorded answers cannot show: costs, precision, and where Tholos is stricter than MongoDB."""
+"""Rules of the query language that recorded answers cannot show: costs, precision, and where Tholos is stricter than MongoDB."""
 
 import random
 import statistics

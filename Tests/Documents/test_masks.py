@@ -39,7 +39,10 @@ def node(tmp_path_factory):
     (folder / "password").touch(mode=0o600)
     (folder / "password").write_text(PASSWORD)
     secure = Node(
-        folder, authenticator="PasswordAuthenticator", authorizer="CassandraAuthorizer", initial_superuser_password_file=folder / "password"
+        folder,
+        authenticator="PasswordAuthenticator",
+        authorizer="CassandraAuthorizer",
+        initial_superuser_password_file=folder / "password",
     )
     try:
         yield secure.start()
@@ -93,7 +96,10 @@ def test_selectors_get_masked_values(root, clerk):
             assert clerk.execute(query).one() == expected, query
             assert root.execute(query).one() != expected, query
     assert clerk.execute("SELECT phone FROM m.by_name WHERE name = 'Ann'").one() == (MASKED,)
-    assert clerk.execute("SELECT DISTINCT mail FROM m.logins").all() in ([("######@a",), ("######@b",)], [("######@b",), ("######@a",)])
+    assert clerk.execute("SELECT DISTINCT mail FROM m.logins").all() in (
+        [("######@a",), ("######@b",)],
+        [("######@b",), ("######@a",)],
+    )
     assert clerk.execute("SELECT place, count(*) FROM m.logins GROUP BY mail").all() == [(None, 1)] * 2
     tokens = "SELECT token(mail) FROM m.logins"
     assert not set(clerk.execute(tokens)) & set(root.execute(tokens))
@@ -186,7 +192,11 @@ def test_masks_are_altered_described_and_follow_into_views(root, clerk):
     root.execute("INSERT INTO m.notes (k, v) VALUES (1, 'clear')")
     wait_for(lambda: root.execute("SELECT * FROM m.copies").one(), "the view has the row")
     reads = [clerk.prepare(f"SELECT v FROM m.{table} WHERE k = ?") for table in ["notes", "copies"]]
-    for change, shown in {"MASKED WITH DEFAULT": "****", "DROP MASKED": "clear", "MASKED WITH mask_inner(1, null, '''')": "c''''"}.items():
+    for change, shown in {
+        "MASKED WITH DEFAULT": "****",
+        "DROP MASKED": "clear",
+        "MASKED WITH mask_inner(1, null, '''')": "c''''",
+    }.items():
         root.execute(f"ALTER TABLE m.notes ALTER v {change}")
         assert [clerk.execute(read, [1]).one() for read in reads * 2] == [(shown,)] * 4
     root.execute("ALTER TABLE m.notes ADD day date MASKED WITH mask_replace('2000-01-02')")

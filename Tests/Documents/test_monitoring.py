@@ -44,7 +44,9 @@ def command(node, name, user="cassandra", **arguments):
 def scrape(node):
     """The value of each series."""
     lines = call(node, "/metrics")[1].split("\n")
-    return collections.Counter({line.rpartition(" ")[0]: float(line.rpartition(" ")[2]) for line in lines if line and line[0] != "#"})
+    return collections.Counter(
+        {line.rpartition(" ")[0]: float(line.rpartition(" ")[2]) for line in lines if line and line[0] != "#"}
+    )
 
 
 def requests(counts, protocol):
@@ -164,7 +166,14 @@ def test_document_counters_equal_the_requests_sent(watched, documents):
     assert len(list(documents.c.find(batch_size=3))) == 5
     documents.c.update_one({"_id": 1}, {"$set": {"a": 1}})
     counts = scrape(watched) - before
-    assert requests(counts, "mongodb") == {"insert": 2, "insert invalid": 1, "find": 2, "find invalid": 1, "getMore": 1, "update": 1}
+    assert requests(counts, "mongodb") == {
+        "insert": 2,
+        "insert invalid": 1,
+        "find": 2,
+        "find invalid": 1,
+        "getMore": 1,
+        "update": 1,
+    }
     assert counts['tholos_table_reads_total{keyspace="shop",table="c"}'] > 0
 
 

@@ -223,7 +223,9 @@ def test_a_breaker_refuses_one_shape_of_one_role(server):
         with pytest.raises(ExecutionTimeout):
             server.app_client.d.c.find_one(SLOW_FILTER | {"n": {"$ne": literal}}, max_time_ms=5)
     assert "circuit breaker" in refusals(1, lambda: server.app_cql.execute(slow.format(-2).lower()))[0]
-    assert "circuit breaker" in refusals(1, lambda: server.app_client.d.c.find_one(SLOW_FILTER | {"n": {"$ne": 7}}, max_time_ms=5))[0]
+    assert (
+        "circuit breaker" in refusals(1, lambda: server.app_client.d.c.find_one(SLOW_FILTER | {"n": {"$ne": 7}}, max_time_ms=5))[0]
+    )
     assert server.app_cql.execute(count.format(0)).one()[0] == 20000
     assert server.app_client.d.c.find_one() == {"_id": 1}
     with pytest.raises(ReadTimeout):

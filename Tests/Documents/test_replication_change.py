@@ -18,7 +18,9 @@ def test_replication_changes_under_load(cluster, tmp_path):
     tools = Tools(tmp_path, "replicas", cluster[0])
 
     def replicate(verb, factor):
-        tools.shell("-e", f"{verb} KEYSPACE replicas WITH replication = {{'class': 'SimpleStrategy', 'replication_factor': {factor}}}")
+        tools.shell(
+            "-e", f"{verb} KEYSPACE replicas WITH replication = {{'class': 'SimpleStrategy', 'replication_factor': {factor}}}"
+        )
 
     replicate("CREATE", 1)
     with connect(cluster) as client, ThreadPoolExecutor(1) as pool:

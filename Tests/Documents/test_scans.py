@@ -36,7 +36,9 @@ def encoded(cursor):
 
 
 def assert_same_as_one_by_one(collection, pipeline, **options):
-    assert encoded(collection.aggregate(pipeline, **options)) == encoded(collection.aggregate(BARRIER + pipeline, **options)), pipeline
+    assert encoded(collection.aggregate(pipeline, **options)) == encoded(collection.aggregate(BARRIER + pipeline, **options)), (
+        pipeline
+    )
 
 
 def test_groups_of_the_shards_merge_as_if_the_documents_came_in_order(db):
@@ -81,7 +83,9 @@ def test_scans_that_keep_all_shards_busy_let_other_requests_in(db):
     slow = {"text": {"$regex": "^(a+)+[bc]"}}
     with ThreadPoolExecutor(4) as pool:
         scans = [pool.submit(db.c.count_documents, slow, maxTimeMS=30_000) for _ in range(4)]
-        running = wait_for(lambda: len(found := db.client.admin.command("currentOp", ns=f"{db.name}.c")["inprog"]) == 4 and found, "4 scans")
+        running = wait_for(
+            lambda: len(found := db.client.admin.command("currentOp", ns=f"{db.name}.c")["inprog"]) == 4 and found, "4 scans"
+        )
         assert [db.c.find_one({"_id": number})["_id"] for number in range(5)] == list(range(5))
         assert not any(scan.done() for scan in scans)
         for operation in running:

@@ -37,7 +37,9 @@ def test_collections_are_merged_queried_and_ranked_beside_a_running_node(new_nod
     assert [row["cells"][0]["value"] for row in objects("dump", "--merged", folder)] == [{"_id": "big", "text": "y"}]
     deleted = [row["_id"] for row in objects("dump", "--merged", "--tombstones", "--keys-only", folder)]
     assert len(deleted) == len(IDS) and all(id in deleted for id in IDS)
-    assert [json.loads(row["doc"]) for row in objects("query", f'SELECT doc FROM "{NAME}"', folder)] == [{"_id": "big", "text": "y"}]
+    assert [json.loads(row["doc"]) for row in objects("query", f'SELECT doc FROM "{NAME}"', folder)] == [
+        {"_id": "big", "text": "y"}
+    ]
     assert objects("top", folder)[0]["_id"] == "big"
     assert sum(file["tombstones"] for file in objects("why-kept", folder)) >= len(IDS)
     for command in [("sstable", "diagram", folder), (*admin, "tablestats", "db"), (*admin, "tablehistograms", "db")]:

@@ -31,7 +31,9 @@ SETUP = f"""
 @contextlib.contextmanager
 def cql(node, role):
     login = PlainTextAuthProvider(role, PASSWORD)
-    with Cluster(["127.0.0.1"], port=node.cql_port, auth_provider=login, protocol_version=4, schema_metadata_enabled=False) as driver:
+    with Cluster(
+        ["127.0.0.1"], port=node.cql_port, auth_provider=login, protocol_version=4, schema_metadata_enabled=False
+    ) as driver:
         yield driver.connect()
 
 

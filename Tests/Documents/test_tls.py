@@ -119,10 +119,16 @@ def test_optional_tls_client_certificates_and_reloading(new_node, tmp_path):
 
     for identity, reason in [
         (None, "it presented no certificate"),
-        (other.issue("stranger"), "(CN=stranger) isn't signed by this node's client_authority, but by an unknown authority (CN=other)"),
+        (
+            other.issue("stranger"),
+            "(CN=stranger) isn't signed by this node's client_authority, but by an unknown authority (CN=other)",
+        ),
         (own.issue("old", dates=EXPIRED), "(CN=old) has expired: it was valid until 2020-01-02 00:00:00 UTC"),
         (own.issue("early", dates=FUTURE), "(CN=early) is not yet valid"),
-        (own.issue("server", usage="serverAuth"), "(CN=server) cannot be used by a TLS client: its extended key usage is serverAuth only"),
+        (
+            own.issue("server", usage="serverAuth"),
+            "(CN=server) cannot be used by a TLS client: its extended key usage is serverAuth only",
+        ),
     ]:
         with pytest.raises(ssl.SSLError, match="alert"), connect(node.cql_port, own.context(identity)) as refused:
             refused.recv(1)
@@ -136,7 +142,10 @@ def test_optional_tls_client_certificates_and_reloading(new_node, tmp_path):
     with connect(node.cql_port, own.context(own.issue("large", key=P521))) as established:
         second = other.issue("second")
         files["client_certificate"].write_bytes(second[0].read_bytes() + other.file.read_bytes()[:200])
-        logged(f"Keeping the previous TLS certificates for clients: client_certificate: {files['client_certificate']} has an incomplete")
+        logged(
+            "Keeping the previous TLS certificates for clients: "
+            f"client_certificate: {files['client_certificate']} has an incomplete"
+        )
         with connect(node.cql_port, own.context(client)) as connection:
             assert answers_options(connection)
         install(*second, other.file)

@@ -32,4 +32,6 @@ def test_conditions_on_elements_find_their_own(session):
 
     assert holds(" AND ".join(f"m[{key}] = {'null' if key % 2 else -key}" for key in range(-2_001, 2_000)))
     assert holds("m CONTAINS KEY 4 AND m[4] IN (0, -4) AND m[4] < 0 AND m[5] != -6 AND s CONTAINS 1.5 AND s CONTAINS 3.0")
-    assert not any(map(holds, ["m CONTAINS KEY 3", "m CONTAINS KEY 2000", "m[3] = -4", "m[3] IN (-4)", "s CONTAINS 2", "s CONTAINS 4"]))
+    assert not any(
+        map(holds, ["m CONTAINS KEY 3", "m CONTAINS KEY 2000", "m[3] = -4", "m[3] IN (-4)", "s CONTAINS 2", "s CONTAINS 4"])
+    )

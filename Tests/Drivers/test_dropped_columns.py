@@ -38,7 +38,14 @@ def test_younger_values_come_back_and_older_writes_stay_hidden(node, session):
 
 
 def test_a_plain_drop_uses_the_present_and_another_type_starts_empty(session):
-    run(session, TABLE, write(1, 100), write(2, 2**62), "ALTER TABLE t DROP (v, m, s)", "ALTER TABLE t ADD (v text, m map<int, int>)")
+    run(
+        session,
+        TABLE,
+        write(1, 100),
+        write(2, 2**62),
+        "ALTER TABLE t DROP (v, m, s)",
+        "ALTER TABLE t ADD (v text, m map<int, int>)",
+    )
     session.execute("UPDATE t USING TIMESTAMP 200 SET v = 'old' WHERE k = 0 AND c = 3")
     assert texts(session, "SELECT JSON c, v, m FROM t") == ['{"c": 2, "v": null, "m": {"2": 1}}']
 

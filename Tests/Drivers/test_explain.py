@@ -108,7 +108,10 @@ def test_analyze_and_the_slow_queries_count_what_was_read(root, statement, expec
 
 
 def test_tombstones_and_sstables_add_up(server, root):
-    root.execute("CREATE TABLE d (p int, c int, PRIMARY KEY (p, c)) WITH compaction = {'class': 'SizeTieredCompactionStrategy', 'enabled': false}")
+    root.execute(
+        "CREATE TABLE d (p int, c int, PRIMARY KEY (p, c))"
+        " WITH compaction = {'class': 'SizeTieredCompactionStrategy', 'enabled': false}"
+    )
     root.execute("BEGIN BATCH " + "".join(f"INSERT INTO d (p, c) VALUES (0, {c});" for c in range(20)) + "APPLY BATCH")
     assert analyze(root, "SELECT * FROM d WHERE p = 0").blocks == 0
     flush(server)
@@ -170,7 +173,11 @@ def test_explain_refuses_what_would_not_run(root, statement, words):
 
 def test_the_suggested_indexes_serve_the_query(root):
     root.execute('CREATE TABLE s (p int, c int, "V" int, m map<int, int>, x text, PRIMARY KEY (p, c))')
-    for condition, count in [('p = 1 AND c > 0 AND "V" > 1', 1), ("m CONTAINS KEY 1 AND m[1] = 2 AND c = 1", 3), ("x LIKE '%a%'", 1)]:
+    for condition, count in [
+        ('p = 1 AND c > 0 AND "V" > 1', 1),
+        ("m CONTAINS KEY 1 AND m[1] = 2 AND c = 1", 3),
+        ("x LIKE '%a%'", 1),
+    ]:
         query = f"SELECT * FROM s WHERE {condition}"
         with pytest.raises(InvalidRequest, match="ALLOW FILTERING") as refusal:
             root.execute(query)

@@ -66,7 +66,9 @@ def create_every_type(session, *names):
         session.execute(f'CREATE TABLE {name} (p int, "Row, Größe" text, s int STATIC, {columns} PRIMARY KEY (p, "Row, Größe"))')
     for row, text in enumerate(TEXTS):
         cells = {f"c{index}": values[row] for index, values in enumerate(VALUES.values()) if row < len(values)}
-        session.execute(f'INSERT INTO {names[0]} (p, "Row, Größe", {", ".join(cells)}) VALUES ({row}, {text}, {", ".join(cells.values())})')
+        session.execute(
+            f'INSERT INTO {names[0]} (p, "Row, Größe", {", ".join(cells)}) VALUES ({row}, {text}, {", ".join(cells.values())})'
+        )
     session.execute(f"INSERT INTO {names[0]} (p, \"Row, Größe\", s) VALUES (100, 'only a key', 1)")
 
 

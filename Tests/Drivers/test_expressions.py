@@ -83,7 +83,9 @@ def test_functions_in_the_condition_of_a_view(session):
 def test_exp_and_log_of_decimals_agree_with_python(session):
     assert str(select(session, "exp((decimal) 40)")) == "235385266837019985.40789991074903"
     generator = random.Random(1)
-    numbers = [Decimal(generator.randrange(1, 10 ** generator.randrange(1, 45))).scaleb(-generator.randrange(38, 46)) for _ in range(8)]
+    numbers = [
+        Decimal(generator.randrange(1, 10 ** generator.randrange(1, 45))).scaleb(-generator.randrange(38, 46)) for _ in range(8)
+    ]
     numbers += map(Decimal, ["1", "1000", "0.001", "2.999", "3", "1." + "0" * 60 + "7", "0." + "9" * 50, "12345678.9"])
     for number in numbers:
         context = decimal.Context(prec=max(32, len(number.as_tuple().digits)), Emax=decimal.MAX_EMAX, Emin=decimal.MIN_EMIN)
@@ -91,7 +93,12 @@ def test_exp_and_log_of_decimals_agree_with_python(session):
         query = f"SELECT exp((decimal) {number}), exp((decimal) {negative}), log((decimal) {number}), log10((decimal) {number})"
         expected = (context.exp(number), context.exp(negative), context.ln(number), context.log10(number))
         assert tuple(session.execute(query + " FROM system.local").one()) == expected, number
-    assert [select(session, f"{name}((varint) {n})") for name, n in (("exp", 5), ("exp", -5), ("log", 100), ("log10", 1000))] == [148, 0, 4, 3]
+    assert [select(session, f"{name}((varint) {n})") for name, n in (("exp", 5), ("exp", -5), ("log", 100), ("log10", 1000))] == [
+        148,
+        0,
+        4,
+        3,
+    ]
     for call in ("log((decimal) 0)", "log10((varint) -1)", "exp((decimal) 1e11)", "exp((decimal) 9e9)", "exp((varint) 1000000)"):
         with pytest.raises(FunctionFailure):
             select(session, call)

@@ -30,7 +30,8 @@ MISSING = {
     "ALTER KEYSPACE other WITH replication = {'class': 'EverywhereStrategy'}": "EverywhereStrategy",
     "CREATE CUSTOM INDEX ON t (v) USING 'com.stratio.cassandra.lucene.Index'": "lucene",
     "CREATE CUSTOM INDEX ON t (v) USING 'sai' WITH OPTIONS = {'index_analyzer': 'standard'}": "index_analyzer",
-    "CREATE CUSTOM INDEX ON t (v) USING 'SASIIndex' WITH OPTIONS = {'analyzer_class': 'StandardAnalyzer', 'tokenization_locale': 'en'}": "StandardAnalyzer",
+    "CREATE CUSTOM INDEX ON t (v) USING 'SASIIndex'"
+    " WITH OPTIONS = {'analyzer_class': 'StandardAnalyzer', 'tokenization_locale': 'en'}": "StandardAnalyzer",
     "CREATE INDEX ON t ((k), v)": "local index",
     "CREATE SERVICE LEVEL gold WITH shares = 100": "service level",
     "ALTER SERVICE_LEVEL gold WITH timeout = 5s": "service level",

@@ -21,7 +21,9 @@ def load(node, session, tmp_path):
     def run(content, is_piped=False):
         (tmp_path / "rows").write_bytes(content)
         command = [BINARY, "import", "--host", "127.0.0.1", "--port", str(node.port), "--fresh", f"{session.keyspace}.t"]
-        return subprocess.run([*command, "-" if is_piped else "rows"], cwd=tmp_path, input=content, capture_output=True, check=False)
+        return subprocess.run(
+            [*command, "-" if is_piped else "rows"], cwd=tmp_path, input=content, capture_output=True, check=False
+        )
 
     return run
 

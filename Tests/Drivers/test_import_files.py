@@ -34,7 +34,9 @@ class Importer:
         session.execute("CREATE TABLE texts (id int PRIMARY KEY, v text)")
 
     def run(self, *arguments, code=0, **options):
-        done = subprocess.run([*self.command, *arguments], cwd=self.folder, capture_output=True, timeout=120, check=False, **options)
+        done = subprocess.run(
+            [*self.command, *arguments], cwd=self.folder, capture_output=True, timeout=120, check=False, **options
+        )
         output = (done.stdout + done.stderr).decode()
         assert done.returncode == code, output
         return output
@@ -135,7 +137,12 @@ def test_a_named_pipe_is_read(importer):
 
 def test_damaged_and_foreign_files_are_named(importer):
     many = ("id,v\n" + "".join(f"{n},{n * n}\n" for n in range(300))).encode()
-    for name, packed in {"xz": lzma.compress(many), "bzip2": bz2.compress(many), "zstd": zstd(many), "zip": zipped({"a": many})}.items():
+    for name, packed in {
+        "xz": lzma.compress(many),
+        "bzip2": bz2.compress(many),
+        "zstd": zstd(many),
+        "zip": zipped({"a": many}),
+    }.items():
         assert f"the {name} data is damaged" in importer.load("cut", packed[: len(packed) // 2], "--fresh", code=3)
     assert "save it as CSV" in importer.load("a.xlsx", zipped({"[Content_Types].xml": "<a/>"}), code=2)
 
@@ -188,7 +195,9 @@ def test_a_reject_file_is_imported_with_the_option_that_was_missing(importer):
 def test_a_line_of_delimiters_takes_little_memory(importer):
     def peak(line):
         (importer.folder / "a.csv").write_text(f"id,v\n{line}\n1,a\n")
-        process = subprocess.Popen([*importer.command, "--rejects", "/dev/null", "a.csv"], cwd=importer.folder, stdout=subprocess.DEVNULL)
+        process = subprocess.Popen(
+            [*importer.command, "--rejects", "/dev/null", "a.csv"], cwd=importer.folder, stdout=subprocess.DEVNULL
+        )
         _, status, usage = os.wait4(process.pid, 0)
         assert os.waitstatus_to_exitcode(status) == 1
         return usage.ru_maxrss << 10

@@ -14,7 +14,9 @@ CQLSH = pathlib.Path(sys.executable).parent / "cqlsh"
 
 
 def run(folder, *arguments):
-    done = subprocess.run([BINARY, "import", *map(str, arguments)], capture_output=True, text=True, cwd=folder, timeout=120, check=False)
+    done = subprocess.run(
+        [BINARY, "import", *map(str, arguments)], capture_output=True, text=True, cwd=folder, timeout=120, check=False
+    )
     return done.returncode, done.stdout + done.stderr
 
 
@@ -96,7 +98,11 @@ def test_create_follows_type_map_and_decimal(session, load):
             "id,version,part\n1,1.10,12E3\n2,1.1,4E2\n",
             ['"1.10" in line 2 becomes 1.1; --type version=text', '"12E3" in line 2 becomes 12000.0'],
         ),
-        ("in.tsv", "id\tn\tprice\n1\t1.200\t19,99\n2\t15\t0,75\n", ["thousands, pass --decimal ,", '"19,99" in line 2 has a comma']),
+        (
+            "in.tsv",
+            "id\tn\tprice\n1\t1.200\t19,99\n2\t15\t0,75\n",
+            ["thousands, pass --decimal ,", '"19,99" in line 2 has a comma'],
+        ),
         ("in.csv", "id, v, n\n1, a, 5\n", ["n int,", "--key id"]),
         (
             "in.csv",
@@ -232,7 +238,10 @@ def copies(fresh_node):
     def load(imports):
         """Each import is a table's stem, a file and options."""
         clusters[0].shutdown()
-        for way, target in [("node", ["--host", "127.0.0.1", "--port", fresh_node.port]), ("folder", ["--embedded", fresh_node.data])]:
+        for way, target in [
+            ("node", ["--host", "127.0.0.1", "--port", fresh_node.port]),
+            ("folder", ["--embedded", fresh_node.data]),
+        ]:
             for stem, *rest in imports:
                 code, said = run(fresh_node.folder, *target, f"k.{stem}_{way}", *rest)
                 assert code == 0 and "warning" not in said, said

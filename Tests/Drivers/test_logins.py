@@ -199,7 +199,16 @@ def test_every_admin_route_checks_the_login_and_the_permission(guarded):
 
 def test_admin_routes_that_show_or_write_rows_need_permissions_on_them(guarded):
     operator = ("operator", "pw")
-    for route in ["backupschema", "backuprows", "getsstables", "scrub", "restoreschema", "restorerows", "restorefinish", "restoreroles"]:
+    for route in [
+        "backupschema",
+        "backuprows",
+        "getsstables",
+        "scrub",
+        "restoreschema",
+        "restorerows",
+        "restorefinish",
+        "restoreroles",
+    ]:
         assert admin(guarded, route, operator)[0] == 403, route
     assert admin(guarded, "restoresnapshot", operator, {"keyspaces": ["a"]})[0] == 403
     assert admin(guarded, "backupschema", operator, {"keyspaces": ["a", "b"]})[0] == 403

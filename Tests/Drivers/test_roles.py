@@ -379,6 +379,9 @@ def test_a_cluster_agrees_on_roles_at_once(tmp_path):
 
             assert together("GRANT ALTER ON k.t TO a", "GRANT DROP ON k.t TO a") == [None, None]
             assert [row.permission for row in roots[1].execute("LIST ALL OF a")] == ["ALTER", "DROP"]
-            assert sorted(type(error).__name__ for error in together("GRANT a TO b", "GRANT b TO a")) == ["InvalidRequest", "NoneType"]
+            assert sorted(type(error).__name__ for error in together("GRANT a TO b", "GRANT b TO a")) == [
+                "InvalidRequest",
+                "NoneType",
+            ]
     finally:
         nodes.close()

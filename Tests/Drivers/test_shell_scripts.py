@@ -75,7 +75,8 @@ def test_copy_from_takes_the_options_of_cqlsh(session, shell, tmp_path):
     (tmp_path / "a1.csv").write_text("h;e;a;d;e;r\nskipped\n1;x;ja;1.200,5;05.03.2024;'a;b'\n")
     (tmp_path / "a2.csv").write_text("h;e;a;d;e;r\nskipped\n2;x;nein;-;-;NA\n3;x;ja;-;-;-\n")
     shell("""COPY t (id, extra, b, d, at, v) FROM 'a*.csv' WITH HEADER = true AND DELIMITER = ';' AND QUOTE = '''' AND NULL = '-'
-        AND SKIPROWS = 1 AND SKIPCOLS = 'extra' AND MAXROWS = 2 AND BOOLSTYLE = 'ja,nein' AND DECIMALSEP = ',' AND THOUSANDSSEP = '.'
+        AND SKIPROWS = 1 AND SKIPCOLS = 'extra' AND MAXROWS = 2 AND BOOLSTYLE = 'ja,nein'
+        AND DECIMALSEP = ',' AND THOUSANDSSEP = '.'
         AND DATETIMEFORMAT = '%d.%m.%Y' AND TTL = 5000 AND CHUNKSIZE = 10 AND REPORTFREQUENCY = 0.25;""")
     rows = sorted(session.execute("SELECT id, b, d, toUnixTimestamp(at), v, ttl(v) FROM t"))
     assert [row[:5] for row in rows] == [(1, True, 1200.5, 1709596800000, "a;b"), (2, False, None, None, "NA")]
@@ -109,7 +110,8 @@ def test_embedded_says_when_it_creates_a_database_and_copies(tmp_path):
         command = [BINARY, "shell", "--embedded", "db", "-e", statements]
         return subprocess.run(command, input=rows, capture_output=True, text=True, cwd=tmp_path, check=True)
 
-    schema = "CREATE KEYSPACE k WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1}; CREATE TABLE k.t (id int PRIMARY KEY)"
+    schema = "CREATE KEYSPACE k WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1};"
+    schema += " CREATE TABLE k.t (id int PRIMARY KEY)"
     assert run(schema).stderr == "Created a new database in db\n"
     done = run("COPY k.t FROM STDIN; COPY k.t TO STDOUT", "7\n")
     assert (done.stdout.splitlines()[-1], done.stderr) == ("7", "")
@@ -146,7 +148,9 @@ def test_control_characters_are_escaped_on_a_terminal_and_exact_in_a_pipe(comman
     session.execute(f"CREATE TABLE t (\"{text}\" text PRIMARY KEY) WITH comment = '{text}'")
     session.execute(f"INSERT INTO t (\"{text}\") VALUES ('{text}')")
     select = "SELECT * FROM t;"
-    shown = on_terminal(command, f'DESCRIBE t; {select} COPY t TO STDOUT; FORMAT CSV; {select} FORMAT JSON; {select} SELECT "x{text}" FROM t')
+    shown = on_terminal(
+        command, f'DESCRIBE t; {select} COPY t TO STDOUT; FORMAT CSV; {select} FORMAT JSON; {select} SELECT "x{text}" FROM t'
+    )
     assert not set(shown) & set("\x1b\x9b\u202e")
     assert shown.count("\\x1b[31m\\x9b\\u202e") >= 8
     assert json.loads(next(line for line in shown.splitlines() if line.startswith("{"))) == {text: text}

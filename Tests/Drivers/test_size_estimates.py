@@ -13,12 +13,15 @@ def test_estimates_cover_the_ring_and_add_up_to_the_table(session, node):
     where = f"WHERE keyspace_name = '{session.keyspace}' AND table_name = 't'"
     estimates = session.prepare(f"SELECT * FROM system.size_estimates {where}")
     assert {row.partitions_count for row in session.execute(estimates)} == {0}
-    execute_concurrent_with_args(session, session.prepare("INSERT INTO t (k, v) VALUES (?, ?)"), [(k, "x" * 200) for k in range(500)])
+    execute_concurrent_with_args(
+        session, session.prepare("INSERT INTO t (k, v) VALUES (?, ?)"), [(k, "x" * 200) for k in range(500)]
+    )
     node.admin("flush", session.keyspace)
     assert f"{session.keyspace}.t: partitions 500," in node.admin("refreshsizeestimates")
     estimates.fetch_size = 5
     by_type = [
-        session.execute(f"SELECT * FROM system.table_estimates {where} AND range_type = '{kind}'") for kind in ["primary", "local_primary"]
+        session.execute(f"SELECT * FROM system.table_estimates {where} AND range_type = '{kind}'")
+        for kind in ["primary", "local_primary"]
     ]
     for rows in map(list, [session.execute(estimates), *by_type]):
         assert ring_fraction(rows) == 1

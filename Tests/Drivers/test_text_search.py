@@ -111,7 +111,8 @@ def test_zipkins_indexes_and_queries(session):
     session.execute(f"CREATE CUSTOM INDEX IF NOT EXISTS ON span (l_service) {SASI} {{'mode': 'PREFIX'}}")
     for _ in range(2):
         session.execute(
-            f"CREATE CUSTOM INDEX IF NOT EXISTS ON span (annotation_query) {SASI} {{'mode': 'PREFIX', {DELIMITER}, 'delimiter': '░'}}"
+            f"CREATE CUSTOM INDEX IF NOT EXISTS ON span (annotation_query) {SASI}"
+            f" {{'mode': 'PREFIX', {DELIMITER}, 'delimiter': '░'}}"
         )
     insert = session.prepare("INSERT INTO span (trace_id, ts_uuid, id, l_service, annotation_query) VALUES (?, ?, 'x', ?, ?)")
     first = uuid.uuid1()
