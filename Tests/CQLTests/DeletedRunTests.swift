@@ -31,13 +31,21 @@ struct DeletedRunTests {
         }
     }
 
-    /// The same with rows between the two that are in an SSTable too, and their deletions in the memtable: so reads have to look at
+    /// Deletes the rows between the two. `IN` spares the parser thousands of statements.
+    private static func deleteRows(_ processor: TestProcessor) {
+        for start in stride(from: 0, to: runCount, by: 500) {
+            let keys = (start..<start + 500).map(String.init).joined(separator: ", ")
+            #expect(processor.execute("DELETE FROM k.t WHERE p = 1 AND c IN (\(keys))") == "")
+        }
+    }
+
+    /// `twoRows` with rows between the two that are in an SSTable too, and their deletions in the memtable: so reads have to look at
     /// each.
     private static func deletedInMemory(_ limits: QueryLimits) throws -> TestProcessor {
         let processor = try twoRows(limits)
         forEachRow(processor) { "INSERT INTO k.t (p, c, v) VALUES (1, \($0), 0)" }
         processor.flush()
-        forEachRow(processor) { "DELETE FROM k.t WHERE p = 1 AND c = \($0)" }
+        deleteRows(processor)
         return processor
     }
 
@@ -52,7 +60,7 @@ struct DeletedRunTests {
     @Test("of rows, merged into one SSTable: most blocks are passed over")
     func deletedRows() throws {
         let processor = try DeletedRunTests.twoRows()
-        DeletedRunTests.forEachRow(processor) { "DELETE FROM k.t WHERE p = 1 AND c = \($0)" }
+        DeletedRunTests.deleteRows(processor)
         processor.flush()
         processor.compact()
         for (query, answer) in DeletedRunTests.queries {
