@@ -115,7 +115,9 @@ def test_a_build_shows_in_admin_and_goes_on_after_a_crash(new_node):
         assert ids(client.d.c.find({"a": {"$gt": -3}}).sort("a")) == [2, 1, 0]
         node.kill()
         assert isinstance(build.exception(), PyMongoError)
-    with node.start().connect() as client:
+        # Before the client closes, or it would wait 30 s for a server to end its sessions.
+        node.start()
+    with node.connect() as client:
         client.d.c.create_index("a")
         statistics = client.d.c.find({"a": -7}).explain()["executionStats"]
         assert (statistics["nReturned"], statistics["totalDocsExamined"]) == (1, 1)
