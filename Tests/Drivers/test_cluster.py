@@ -24,6 +24,7 @@ from cassandra.policies import (
 from cassandra.query import SimpleStatement
 
 from node import BINARY, ROOT, wait_until
+from test_index_choice import analyze, fill
 
 NET = "127.0.77"
 
@@ -224,6 +225,18 @@ def test_indexes_and_filters_answer_on_every_node(each):
                 assert sorted(row.id for row in session.execute(statement)) == wanted, where
     assert len(list(each[0].execute("SELECT id FROM k.people WHERE age < 50 LIMIT 11"))) == 11
     assert each[1].execute("SELECT count(*) FROM k.people WHERE age < 50").one()[0] == 560
+
+
+def test_replicas_at_quorum_are_sent_the_most_selective_restriction(each):
+    fill(each[0], "k.skewed", count=600)
+    for where, rejected in [
+        ("deleted = false AND name = 'n2'", ["by_deleted"]),
+        ("name = 'common' AND late = 3", ["by_name"]),
+        ("plain = 0 AND name = 'n2' ALLOW FILTERING", []),
+    ]:
+        read, returned, details = analyze(each[1], "k.skewed", where)
+        assert (read, returned, [detail.split()[0] for detail in details]) == (1, 1, rejected), where
+    each[0].execute("DROP TABLE k.skewed")
 
 
 def test_conditional_writes_have_one_winner(each):
