@@ -156,8 +156,10 @@ def test_a_batch_that_a_kill_interrupts_is_applied_once(new_node):
         first.send(command)
         wait_for(client.killed.c.find_one, "the first upsert")
         node.kill()
+        # Before the client closes, or it would wait 30 s for a server to end its sessions.
+        node.start()
     first.socket.close()
-    second = Connection(node.start())
+    second = Connection(node)
     reply = second.run(command)
     second.socket.close()
     assert (reply["n"], len(reply["upserted"]), error_codes(reply)) == (count, count // 2, [])
