@@ -63,14 +63,16 @@ private struct RandomQueries {
 
     mutating func collation() -> Document { below(4) == 0 ? ["locale": "en", "strength": 2] : ["locale": "simple"] }
 
-    mutating func index() -> IndexDefinition? {
+    mutating func index(name: String) -> IndexDefinition? {
         let paths = several(1...3) { $0.pick(Self.paths) }
         let hashed = Document(paths.map { ($0, below(2) == 0 ? "hashed" : 1) })
         let key = below(3) > 0 ? pattern(paths) : below(2) == 0 ? hashed : pattern([pick(["$**", "a.$**", "a.x.$**"])])
         let partial = filter(paths)
         let options: [(String, Value)] = pick([[], [], [("sparse", true)], [("partialFilterExpression", .document(partial))]])
         return try? IndexDefinition(
-            specification: Document([("key", .document(key)), ("name", "i"), ("collation", .document(collation()))] + options)
+            specification: Document(
+                [("key", .document(key)), ("name", .string(name)), ("collation", .document(collation()))] + options
+            )
         )
     }
 }
@@ -92,68 +94,118 @@ private struct ModelIndex {
         postings.sort { $0.term.lexicographicallyPrecedes($1.term) }
     }
 
+    /// It jumps wherever the key filter allows that.
     func scan(_ scan: IndexScan) -> [Int] {
         let found = scan.ranges.flatMap { range in
             postings.filter { !$0.term.lexicographicallyPrecedes(range.lower) && $0.term.lexicographicallyPrecedes(range.upper) }
         }
-        var seen: Set<Int> = []
-        return (scan.isReversed ? found.reversed() : found).map(\.number).filter { seen.insert($0).inserted }
+        var (seen, bound): (Set<Int>, [UInt8]?) = ([], nil)
+        return (scan.isReversed ? found.reversed() : found).filter { term, number in
+            if let bound, term.lexicographicallyPrecedes(bound) != scan.isReversed { return false }
+            guard let keys = scan.keyFilter, !term.withView(keys.admits) else { return seen.insert(number).inserted }
+            bound = term.withView { keys.nextBound(after: $0, isReversed: scan.isReversed) }
+            return false
+        }.map(\.number)
+    }
+}
+
+/// Some documents and their indexes.
+private struct ModelCollection {
+    let documents: [Document]
+    let indexes: [ModelIndex]
+
+    init(_ definitions: [IndexDefinition], _ queries: inout RandomQueries) {
+        var documents: [Document] = []
+        for _ in 0..<30 {
+            let document = Document([("_id", .integer(documents.count))] + queries.fields(["a", "b"], depth: 3))
+            if definitions.allSatisfy({ (try? $0.terms(of: document)) != nil }) { documents.append(document) }
+        }
+        (self.documents, indexes) = (documents, ([.id] + definitions).map { ModelIndex($0, documents) })
+    }
+
+    func index(of scan: IndexScan) -> ModelIndex { indexes.first { $0.definition.name == scan.index.name }! }
+
+    /// The plans that are made before and after the multikey fields are known, without those that a scan would refuse.
+    func plans(_ filter: Filter, _ sort: SortOrder) throws -> [QueryPlan] {
+        try [false, true].flatMap { knowsArrays in
+            let known = indexes.dropFirst().map {
+                PlannerIndex(definition: $0.definition, multikeyFields: knowsArrays ? $0.multikeyFields : 0)
+            }
+            return try QueryPlanner(filter: filter, sort: sort, indexes: known).plans().flatMap(Self.variants).filter { plan in
+                let isServed = plan.scans.compactMap(\.indexScan).allSatisfy {
+                    $0.singleValuedFields & index(of: $0).multikeyFields == 0
+                }
+                try #require(isServed || !knowsArrays, "a plan relies on a field that is known to be multikey")
+                return isServed
+            }
+        }
+    }
+
+    /// A union with the first way of each branch, and with the last.
+    private static func variants(_ plan: QueryPlan) -> [QueryPlan] {
+        guard case .union(let branches) = plan.access else { return [plan] }
+        var other = plan
+        other.access = .union(branches.map { $0.reversed() })
+        return [plan, other]
+    }
+
+    /// The numbers of the documents that a plan without branches reads; nil for a collection scan.
+    func read(_ plan: QueryPlan) -> [Int]? {
+        if case .ids(let keys) = plan.access {
+            return keys.compactMap { key in indexes[0].postings.first { $0.term == key + key }?.number }
+        }
+        return plan.indexScan.map { index(of: $0).scan($0) }
     }
 }
 
 @Suite struct QueryPlannerTests {
-    /// The numbers of the documents that the plan reads, and whether they come sorted; nil for a collection scan.
-    private func read(_ filter: Filter, _ sort: SortOrder, _ index: ModelIndex, _ ids: ModelIndex) throws -> ([Int], Bool)? {
-        var known = PlannerIndex(definition: index.definition)
-        while true {
-            let plan = try QueryPlanner(filter: filter, sort: sort, indexes: [known]).plan()
-            switch plan.access {
-            case .collection: return nil
-            case .ids(let keys):
-                return (keys.compactMap { key in ids.postings.first { $0.term == key + key }?.number }, plan.isSorted)
-            case .index(let scan) where scan.index.isID: return (ids.scan(scan), plan.isSorted)
-            case .index(let scan) where scan.singleValuedFields & index.multikeyFields == 0:
-                return (index.scan(scan), plan.isSorted)
-            case .index:
-                try #require(known.multikeyFields == 0, "the second plan relies on a field that is known to be multikey")
-                known.multikeyFields = index.multikeyFields
-            }
-        }
-    }
-
-    @Test func indexesDoNotChangeResults() throws {
-        var indexedMatches = 0
+    @Test func noPlanChangesResults() throws {
+        var counts = (matches: 0, unions: 0, merges: 0, keyFilters: 0, proofs: 0)
         for seed in 0..<Effort.seeds(120) {
             var queries = RandomQueries(random: SplitMix64(seed: UInt64(seed)), hasArrays: seed % 3 > 0)
-            guard let definition = queries.index() else { continue }
-            var documents: [Document] = []
+            let definitions = ["i", "j"].compactMap { queries.index(name: $0) }
+            guard let definition = definitions.first else { continue }
+            let model = ModelCollection(definitions, &queries)
+            let documents = model.documents
+            let paths = definitions.flatMap(\.keyPattern).flatMap { $0.name.hasSuffix("$**") ? ["a", "a.x", "a.x.y"] : [$0.name] }
             for _ in 0..<30 {
-                let document = Document([("_id", .integer(documents.count))] + queries.fields(["a", "b"], depth: 3))
-                if (try? definition.terms(of: document)) != nil { documents.append(document) }
-            }
-            let (index, ids) = (ModelIndex(definition, documents), ModelIndex(.id, documents))
-            let paths = definition.keyPattern.flatMap { $0.name.hasSuffix("$**") ? ["a", "a.x", "a.x.y"] : [$0.name] }
-            for _ in 0..<40 {
-                let source = queries.filter(paths + paths + ["a"])
-                let sortPaths = (paths + ["_id"]).dropFirst(queries.below(2)).prefix(queries.below(3))
+                let source = queries.filter(paths + paths + ["a", "_id"])
+                let sortPaths = (paths + ["_id"]).dropFirst(queries.below(3)).prefix(queries.below(3))
                 var context = QueryContext()
                 context.collator = queries.below(4) > 0 ? definition.collation : try Collation.parse(queries.collation())
                 let sort = try SortOrder(queries.pattern(Array(sortPaths)), context: context)
-                guard let filter = try? Filter(source, context: context), let (read, isSorted) = try read(filter, sort, index, ids)
-                else { continue }
-                let found = try read.filter { try filter.matches(documents[$0]) }
+                guard let filter = try? Filter(source, context: context) else { continue }
                 let expected = try documents.indices.filter { try filter.matches(documents[$0]) }
-                let keys = isSorted ? found.compactMap { try? sort.key(of: documents[$0]) } : []
-                let isInOrder = zip(keys, keys.dropFirst()).allSatisfy { !$1.lexicographicallyPrecedes($0) }
-                let differing = Set(expected).subtracting(found).sorted().map { Value.document(documents[$0]) }
-                let story: Value = [
-                    .document(definition.specification), .document(source), .document(sort.source), .array(differing),
-                ]
-                try #require(found.sorted() == expected && isInOrder, "seed \(seed): \(ExtendedJSON.text(story))")
-                indexedMatches += found.count
+                for plan in try model.plans(filter, sort) {
+                    let reads = plan.scans.compactMap(model.read)
+                    guard !reads.isEmpty else { continue }
+                    let found = reads.map { $0.filter(expected.contains) }
+                    let isInOrder = found.allSatisfy { numbers in
+                        let keys = plan.isSorted ? numbers.compactMap { try? sort.key(of: documents[$0]) } : []
+                        return zip(keys, keys.dropFirst()).allSatisfy { !$1.lexicographicallyPrecedes($0) }
+                    }
+                    let isProved =
+                        plan.indexScan.map {
+                            ($0.provingFields ?? 0) & model.index(of: $0).multikeyFields == 0 && $0.provingFields != nil
+                        } ?? false
+                    let differing = Set(expected).symmetricDifference((isProved ? reads : found).joined())
+                    let story: Value = [
+                        .array(definitions.map { .document($0.specification) }), .document(source), .document(sort.source),
+                        .document(plan.winningPlan), .array(differing.sorted().map { .document(documents[$0]) }),
+                    ]
+                    try #require(differing.isEmpty && isInOrder, "seed \(seed): \(ExtendedJSON.text(story))")
+                    counts.matches += expected.count
+                    if reads.count > 1, plan.isSorted, !sort.isEmpty {
+                        counts.merges += 1
+                    } else if reads.count > 1 {
+                        counts.unions += 1
+                    }
+                    if plan.indexScan?.keyFilter != nil { counts.keyFilters += 1 }
+                    if isProved { counts.proofs += 1 }
+                }
             }
         }
-        #expect(indexedMatches > 2000)
+        #expect(counts.matches > 2000 && min(counts.unions, counts.merges, counts.keyFilters, counts.proofs) > 10, "\(counts)")
     }
 
     /// A hint takes the same query through the general planner.
@@ -170,9 +222,9 @@ private struct ModelIndex {
                 let conditions = queries.several(1...2) { ($0.pick(["$eq", "$gt", "$gte", "$lt", "$lte"]), $0.operand()) }
                 guard let filter = try? Filter(["a": .document(Document(conditions))], context: .init()) else { continue }
                 let sort = try SortOrder(queries.pattern(queries.pick([[], ["a"]])), context: .init())
-                let plan = try QueryPlanner(filter: filter, sort: sort, indexes: known).plan()
+                let plan = try QueryPlanner(filter: filter, sort: sort, indexes: known).plans()[0]
                 guard case .index(let scan) = plan.access, scan.provesFilter else { continue }
-                let general = try QueryPlanner(filter: filter, sort: sort, hint: "i", indexes: known).plan()
+                let general = try QueryPlanner(filter: filter, sort: sort, hint: "i", indexes: known).plans()[0]
                 let story: Comment = "seed \(seed): \(ExtendedJSON.text(.document(filter.source)))"
                 guard case .index(let expected) = general.access else { return #expect(Bool(false), story) }
                 #expect(plan.winningPlan == general.winningPlan && scan.ranges == expected.ranges, story)
@@ -201,6 +253,8 @@ private struct ModelIndex {
         ("{'p': {'$gt': 20}}", "{}", "'indexName':'partial'"),
         ("{'p': {'$gt': 5}}", "{}", "COLLSCAN"),
         ("{'b': 1}", "{'b': 1}", "{'stage':'SORT'"),
+        ("{'$or': [{'a': 1}, {'s': 2}]}", "{}", "{'stage':'OR','inputStages':[{'stage':'IXSCAN'"),
+        ("{'a': {'$gt': 1}, 'b': 2}", "{}", "'filtersKeys':true"),
     ]
 
     @Test(arguments: choices) func choosesPlan(filter: String, sort: String, expected: String) throws {
@@ -211,7 +265,7 @@ private struct ModelIndex {
             "{'key': {'b': 1}, 'name': 'hidden', 'hidden': true}",
         ].map { PlannerIndex(definition: try IndexDefinition(specification: queryDocument($0))) }
         let (filter, sort) = try (Filter(queryDocument(filter), context: .init()), SortOrder(queryDocument(sort), context: .init()))
-        let plan = try QueryPlanner(filter: filter, sort: sort, indexes: indexes).plan()
+        let plan = try QueryPlanner(filter: filter, sort: sort, indexes: indexes).plans()[0]
         let text = String(ExtendedJSON.text(.document(plan.winningPlan)).map { $0 == "\"" ? "'" : $0 })
         #expect(
             text.filter { $0 != " " }.contains(expected.filter { $0 != " " }) && plan.isSorted != expected.contains("SORT"),

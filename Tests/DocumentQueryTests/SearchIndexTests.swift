@@ -60,7 +60,7 @@ private struct RandomShapes {
             }
             for _ in 0..<30 {
                 guard let filter = try? Filter(["g": shapes.condition()], context: QueryContext()),
-                    case .index(let scan) = try QueryPlanner(filter: filter, indexes: [PlannerIndex(definition: index)]).plan()
+                    case .index(let scan) = try QueryPlanner(filter: filter, indexes: [PlannerIndex(definition: index)]).plans()[0]
                         .access
                 else { continue }
                 for (document, terms) in stored where try filter.matches(document) {

@@ -132,7 +132,7 @@ extension PipelineTrial: CollectionAccess {
         var context: QueryContext = QueryContext()
         context.request = self
         return try await context.compute {
-            _ = try QueryPlanner(filter: filter, sort: nil, indexes: Self.indexes).plan()
+            _ = try QueryPlanner(filter: filter, sort: nil, indexes: Self.indexes).plans()
             return ArrayStream(try documents.filter(filter.matches))
         }
     }

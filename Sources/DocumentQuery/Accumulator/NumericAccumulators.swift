@@ -4,7 +4,7 @@ internal import BSON
 
 /// `$sum` and `$avg`.
 final class SumAccumulator: Accumulator {
-    private let isAverage: Bool
+    let isAverage: Bool
     var summation = Summation()
     var size: Int { 0 }
 

@@ -4,7 +4,7 @@ internal import BSON
 
 /// Plans the most common query without weighing candidates: comparisons of one field with scalars, perhaps sorted by that field.
 ///
-/// Its plan is the one that `AnalyzedFilter.best` would give, at a fraction of the cost.
+/// Its plan is the one that `AnalyzedFilter.candidates` would give, at a fraction of the cost.
 struct ComparisonPlanner {
     private let filter: Filter
     private let sort: SortOrder?
@@ -63,7 +63,7 @@ struct ComparisonPlanner {
             ranges: [range],
             isReversed: isReversed,
             singleValuedFields: isIntersection || sort != nil ? 1 : 0,
-            provesFilter: path.components.count == 1
+            provingFields: 0
         )
         var plan: QueryPlan = QueryPlan(access: .index(scan), isSorted: true, filter: filter, sort: sort)
         plan.origin = (index, [IndexBounds(firstField: ValueBounds([interval]))], isReversed)

@@ -89,6 +89,13 @@ struct IndexBounds {
         }
     }
 
+    /// The same bounds with one value of a field.
+    func fixing(_ field: Int, to point: ValueInterval) -> IndexBounds {
+        var bounds: IndexBounds = self
+        bounds.fields[field] = ValueBounds([point])
+        return bounds
+    }
+
     /// A wildcard index has no terms for documents, except empty ones.
     private mutating func noteWildcard(_ bounds: ValueBounds, isFirst: Bool) {
         let documents = bounds.intersection(ValueBounds([ValueInterval(bracket: .document)]))

@@ -3,59 +3,10 @@
 internal import BSON
 internal import Bytes
 
-/// The constraints of a filter, worked out once for all indexes.
-struct AnalyzedFilter {
-    let filter: Filter
-    var constraints: [FieldConstraint]
-    /// For each `$or` that must match, the further constraints of each of its branches.
-    let choices: [[[FieldConstraint]]]
-
-    /// The ways to use an index: itself, and the parts of a wildcard index for the first paths of the filter.
-    func parts(of index: PlannerIndex) -> [PlannerIndex] {
-        guard let wildcard = index.definition.wildcard else { return [index] }
-        let paths = (constraints + choices.flatMap { $0.first ?? [] }).map(\.path).filter(wildcard.covers)
-        return [index]
-            + paths.prefix(IndexBounds.intersectionsMax).map {
-                PlannerIndex(definition: index.definition.restricted(to: $0), multikeyFields: index.multikeyFields)
-            }
-    }
-
-    /// A quick test that spares the planning of indexes whose first field the query does not name.
-    private func mayUse(_ pattern: KeyPattern, sort: SortOrder?) -> Bool {
-        guard choices.isEmpty, !pattern.hasDerivedParts, let first = pattern.parts.first else { return true }
-        if let sort, sort.pattern.parts.first.map({ $0.path == first.path }) ?? true { return true }
-        return constraints.contains { $0.path == first.path }
-    }
-
-    /// Nil if no index is better than a collection scan.
-    func best(of indexes: [PlannerIndex], sort: SortOrder?, hasLimit: Bool) -> IndexCandidate? {
-        var best: (candidate: IndexCandidate, score: Int)?
-        for index in indexes.filter({ mayUse($0.definition.pattern, sort: sort) }).flatMap(parts) {
-            let candidate = IndexCandidate(index, filter: self, sort: sort)
-            let score = candidate.isComplete ? candidate.score(hasLimit: hasLimit) : 0
-            if score > best?.score ?? 0 { best = (candidate, score) }
-        }
-        return best?.candidate
-    }
-
-    init(_ filter: Filter) {
-        func branches(_ node: FilterNode) -> [FilterNode] {
-            if case .or(let children) = node { children.flatMap(branches) } else { [node] }
-        }
-        let conjuncts = filter.root.conjuncts
-        self.filter = filter
-        constraints = FieldConstraint.constraints(of: conjuncts, collator: filter.collator)
-        choices = conjuncts.compactMap { conjunct in
-            guard case .or = conjunct else { return nil }
-            return branches(conjunct).map { FieldConstraint.constraints(of: [$0], collator: filter.collator) }
-        }
-    }
-}
-
 /// One way to run a query: on one index, with the best bounds that the filter gives it.
 struct IndexCandidate {
     /// The most ranges, summed over the branches of an `$or`, and the most branches times shared constraints.
-    private static let choiceSizeMax = 100_000
+    static let choiceSizeMax = 100_000
 
     let index: PlannerIndex
     /// The scan covers their union.
@@ -83,7 +34,7 @@ struct IndexCandidate {
             let floor: Int = selectivity
             var size = 0
             for branch in branches {
-                let next = IndexBounds(index, constraints: branch + shared, hasSameCollation: hasSameCollation)
+                let next = IndexBounds(index, constraints: branch.constraints + shared, hasSameCollation: hasSameCollation)
                 size += next.fields.reduce(1) { $0 * $1.count }
                 guard next.selectivity > floor, size <= Self.choiceSizeMax else { continue choices }
                 bounds.append(next)
@@ -91,8 +42,8 @@ struct IndexCandidate {
             alternatives = bounds
         }
         if index.definition.isSparse { isComplete = alternatives.allSatisfy(\.suitsSparseIndex) }
-        if let required = index.definition.partialFilter, let query = analyzed?.filter {
-            isComplete = FilterImplication(hasSameCollation: hasSameCollation).holds(from: query.root, to: required.root)
+        if let required = index.definition.partialFilter, let query = analyzed?.conjuncts {
+            isComplete = FilterImplication(hasSameCollation: hasSameCollation).holds(from: .all(query), to: required.root)
         }
         if pattern.parts.contains(where: \.isWildcardPath) {
             isComplete = isComplete && alternatives.allSatisfy(\.suitsWildcard)
@@ -119,7 +70,69 @@ struct IndexCandidate {
             && alternatives.allSatisfy { $0.fields.count == pattern.parts.count && $0.fields.allSatisfy(\.hasOnlyPoints) }
     }
 
-    /// Higher is better; 0 is no better than a collection scan.
+    /// Whether it finds a few documents at most.
+    var isUniqueLookup: Bool {
+        (index.definition.isID || index.definition.isUnique) && isLookup && alternatives.count == 1
+            && alternatives[0].fields.reduce(1) { $0 * $1.count } <= 16
+    }
+
+    /// Whether it scans at least the keys that another one does, and has nothing else to offer.
+    func isCovered(by other: IndexCandidate) -> Bool {
+        guard alternatives.count == 1, other.alternatives.count == 1, order == nil || other.order != nil,
+            !index.definition.isSparse,
+            index.definition.partialFilter == nil, !pattern.hasDerivedParts, other.index.multikeyFields == 0,
+            alternatives[0].fields.count == pattern.parts.count
+        else { return false }
+        return pattern.parts.allSatisfy { other.isBounded(byOneOf: [$0.path]) }
+    }
+
+    /// Whether one of some paths narrows the scan.
+    func isBounded(byOneOf paths: [QueryPath]) -> Bool {
+        alternatives.allSatisfy { pattern.parts.prefix($0.fields.count).contains { paths.contains($0.path) } }
+    }
+
+    /// The same scan, forward, for a plan that does not rely on its order.
+    var unordered: IndexCandidate {
+        var copy: IndexCandidate = self
+        copy.order = nil
+        return copy
+    }
+
+    /// The parts of a wildcard index count as different ones.
+    func hasSameIndex(as other: IndexCandidate) -> Bool {
+        index.definition.name == other.index.definition.name && pattern.parts.map(\.path) == other.pattern.parts.map(\.path)
+    }
+
+    /// Also scans the keys of another candidate on the same index.
+    mutating func add(_ other: IndexCandidate) { alternatives += other.alternatives }
+
+    /// Splits the scan by the values of its leading fields, until each part gives the sort order; nil if that is not possible.
+    func sortedParts(for sort: SortOrder, countMax: Int) -> [IndexCandidate]? {
+        guard !pattern.hasDerivedParts, keyRange == nil, !alternatives.contains(where: \.needsSubpaths) else { return nil }
+        func part(_ bounds: IndexBounds) -> IndexCandidate {
+            var part: IndexCandidate = self
+            part.alternatives = [bounds]
+            part.order = part.order(for: sort)
+            return part
+        }
+        var parts: [IndexCandidate] = []
+        for bounds in alternatives {
+            var (split, field): ([IndexBounds], Int) = ([bounds], 0)
+            while let first = split.first, part(first).order == nil {
+                guard field < bounds.fields.count, case let points = bounds.fields[field].intervals,
+                    split.count * points.count <= countMax, points.allSatisfy(\.isPoint)
+                else { return nil }
+                split = split.flatMap { wider in points.map { wider.fixing(field, to: $0) } }
+                field += 1
+            }
+            parts += split.map(part)
+            // Without values there is no scan that could find the arrays which the bounds rule out.
+            guard !split.isEmpty, parts.count <= countMax, spend(256 * split.count) else { return nil }
+        }
+        return parts
+    }
+
+    /// Ranks the candidates before anything is known of the data. Higher is better; 0 is no better than a collection scan.
     func score(hasLimit: Bool) -> Int {
         let definition = index.definition
         let unique = !isLookup ? 0 : definition.isID ? 600 : definition.isUnique ? 300 : 0

@@ -12,8 +12,7 @@ extension QueryPlan {
         var stage: Document
         if case .ids(let ids) = access, ids.isEmpty {
             stage = ["stage": "EOF"]
-        } else if let origin {
-            let scan = Self.indexStage(origin.index, origin.bounds, isReversed: origin.isReversed)
+        } else if let scan = scanStage {
             stage = Document([("stage", "FETCH")] + filterField + [("inputStage", .document(scan))])
         } else if case .ids = access {
             stage = ["stage": "EXPRESS_IXSCAN", "keyPattern": "{ _id: 1 }", "indexName": "_id_"]
@@ -25,6 +24,20 @@ extension QueryPlan {
         if let searchStage { stage = searchStage.settingField("inputStage", to: .document(stage)) }
         guard let sort, !isSorted else { return stage }
         return ["stage": "SORT", "sortPattern": .document(sort.source), "type": "simple", "inputStage": .document(stage)]
+    }
+
+    /// The stage that reads keys; nil if the plan reads none.
+    private var scanStage: Document? {
+        if case .union = access {
+            let inputs: Value = .array(scans.compactMap { $0.scanStage.map(Value.document) })
+            guard let sort, isSorted else { return ["stage": "OR", "inputStages": inputs] }
+            return ["stage": "SORT_MERGE", "sortPattern": .document(sort.source), "inputStages": inputs]
+        }
+        guard let origin else { return nil }
+        let stage: Document = Self.indexStage(origin.index, origin.bounds, isReversed: origin.isReversed)
+        guard case .index(let scan) = access else { return stage }
+        if scan.groups != nil { return stage.settingField("stage", to: "DISTINCT_SCAN") }
+        return scan.keyFilter == nil ? stage : stage.settingField("filtersKeys", to: true)
     }
 
     private static func indexStage(_ index: PlannerIndex, _ alternatives: [IndexBounds], isReversed: Bool) -> Document {

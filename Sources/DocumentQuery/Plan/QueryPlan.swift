@@ -37,9 +37,15 @@ package struct IndexScan: Sendable {
     /// A bit for each field that the plan assumes to hold no arrays.
     ///
     /// If one turns out to be multikey, plan again.
-    package let singleValuedFields: UInt32
-    /// Whether every document with a term in the ranges matches the filter.
-    package var provesFilter: Bool = false
+    package var singleValuedFields: UInt32
+    /// Set if every document with an admitted term in the ranges matches the filter, as long as these fields hold no arrays.
+    package var provingFields: UInt32?
+    package var keyFilter: KeyFilter?
+    /// Set if the scan jumps from value to value.
+    package var groups: KeyGroups?
+
+    /// Whether every document with an admitted term in the ranges matches the filter.
+    package var provesFilter: Bool { provingFields == 0 }
 }
 
 /// How to find the documents of a query.
@@ -52,13 +58,19 @@ package struct QueryPlan: Sendable {
         case index(IndexScan)
         /// Reads every document, in any order.
         case collection
+        /// Reads several branches, each in one of its ways, and gives each document once.
+        ///
+        /// If the plan is sorted, each way gives the order. Only then may a way be a union itself.
+        case union([[QueryPlan]])
     }
 
-    package let access: Access
+    package var access: Access
     /// Whether no sort is left to do: none was asked for, or `access` gives the order.
     package let isSorted: Bool
     let filter: Filter
     let sort: SortOrder?
+    /// Whether the query prescribes it, so that no collection scan may take its place.
+    var isForced: Bool = false
     /// The index and the alternatives of bounds behind `access`, for `explain`.
     var origin: (index: PlannerIndex, bounds: [IndexBounds], isReversed: Bool)?
     /// Set if the documents must come by distance.
@@ -68,8 +80,34 @@ package struct QueryPlan: Sendable {
     /// What `explain` shows of a text or near search.
     var searchStage: Document?
 
+    /// What the documents must still be sorted by.
+    package var remainingSort: SortOrder? { isSorted ? nil : sort }
+
+    package var indexScan: IndexScan? { if case .index(let scan) = access { scan } else { nil } }
+
+    /// The scans of a union, by the first way of each branch; else the plan itself.
+    package var scans: [QueryPlan] { if case .union(let branches) = access { branches.flatMap { $0[0].scans } } else { [self] } }
+
+    /// Whether it reads nothing but matches, in their order, so that no other index can do better.
+    var isExact: Bool { isSorted && indexScan.map { $0.provingFields != nil && $0.keyFilter == nil } == true }
+
+    /// A scan of the collection that could take the place of this scan of an index; nil if none may.
+    ///
+    /// - Parameter keepsOrder: whether documents must come in the order of the index if the query has no sort.
+    package func collectionScan(keepsOrder: Bool) -> QueryPlan? {
+        guard !isForced, let index = origin?.index.definition, !index.pattern.hasDerivedParts else { return nil }
+        let order: SortOrder? = sort ?? (keepsOrder ? SortOrder(by: index) : nil)
+        return QueryPlan(access: .collection, isSorted: order == nil, filter: filter, sort: order)
+    }
+
     /// The fields of the index key by which the plan finds a document, for `returnKey`; none in a collection scan.
     package func indexKey(of document: Document) throws(DocumentError) -> Document {
+        if case .union = access {
+            for scan in scans {
+                if case .ids(let ids) = scan.access, !ids.contains(OrderedKey.encode(document["_id"] ?? .null)) { continue }
+                if case let key = try scan.indexKey(of: document), !key.isEmpty { return key }
+            }
+        }
         if case .ids = access { return Document(document["_id"].map { [("_id", $0)] } ?? []) }
         guard case .index(let scan) = access, origin != nil else { return Document() }
         let terms = try scan.index.terms(of: document).map(\.bytes).filter { term in
@@ -81,8 +119,23 @@ package struct QueryPlan: Sendable {
 }
 
 extension QueryPlan {
-    init(_ candidate: IndexCandidate, filter: Filter, sort: SortOrder?) {
+    /// - Parameter keys: what the keys of the candidate say about the filter.
+    init(_ candidate: IndexCandidate, filter: Filter, sort: SortOrder?, keys: @autoclosure () -> KeyAnalysis? = nil) {
         self.init(access: candidate.access, isSorted: sort == nil || candidate.order != nil, filter: filter, sort: sort)
         origin = (candidate.index, candidate.alternatives, candidate.order?.isReversed ?? false)
+        guard case .index(var scan) = access, let keys = keys() else { return }
+        (scan.keyFilter, scan.provingFields) = (keys.keyFilter, keys.provingFields)
+        if keys.keyFilter != nil { scan.singleValuedFields |= keys.testedFields }
+        access = .index(scan)
+    }
+
+    init(_ candidate: IndexCandidate, _ analyzed: AnalyzedFilter, sort: SortOrder?) {
+        let filter: Filter = analyzed.filter
+        self.init(
+            candidate,
+            filter: filter,
+            sort: sort,
+            keys: KeyAnalysis(candidate, conjuncts: analyzed.conjuncts, collator: filter.collator)
+        )
     }
 }

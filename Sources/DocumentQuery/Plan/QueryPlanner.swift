@@ -19,17 +19,21 @@ package struct PlannerIndex: Sendable {
     func isMultikey(_ field: Int) -> Bool { multikeyFields >> field & 1 == 1 }
 }
 
-/// Chooses how to run a query, by rules and without statistics.
+/// Lists the ways to run a query, for the caller to choose from by what they cost.
 ///
-/// Lookups by `_id` or by a unique key come first. Then the index with the most equalities wins, then one with a range. An index
-/// that gives the sort order breaks ties, and under a limit it beats a range.
+/// It gives one plan if that is obvious: a lookup by `_id` or by a unique key, or a scan that reads nothing but the matches in
+/// their order. Otherwise rules rank the plans, which decides only between those of about the same cost.
 package struct QueryPlanner {
+    /// The most indexes that compete.
+    private static let candidatesMax: Int = 16
+
     private let filter: Filter
     private let sort: SortOrder?
     private let hint: Value?
     private let min: Document?
     private let max: Document?
     private let hasLimit: Bool
+    private let grouped: GroupedPath?
     private let indexes: [PlannerIndex]
 
     /// `indexes` need not list `_id_`; hidden ones are ignored.
@@ -42,6 +46,7 @@ package struct QueryPlanner {
         min: Document? = nil,
         max: Document? = nil,
         hasLimit: Bool = false,
+        grouped: GroupedPath? = nil,
         indexes: [PlannerIndex]
     ) {
         self.filter = filter
@@ -50,45 +55,83 @@ package struct QueryPlanner {
         self.min = min?.isEmpty == true ? nil : min
         self.max = max?.isEmpty == true ? nil : max
         self.hasLimit = hasLimit
+        self.grouped = grouped
         self.indexes = indexes
     }
 
-    package func plan() throws(DocumentError) -> QueryPlan {
-        let hasKeyLimits = min != nil || max != nil
-        if hint == nil, !hasKeyLimits, let key = filter.idKey {
-            return QueryPlan(access: .ids([key]), isSorted: true, filter: filter, sort: sort)
+    /// At least one plan, the best by the rules first.
+    package func plans() throws(DocumentError) -> [QueryPlan] {
+        guard hint == nil, min == nil, max == nil else { return try prescribedPlans() }
+        if let key = filter.idKey { return [QueryPlan(access: .ids([key]), isSorted: true, filter: filter, sort: sort)] }
+        if grouped == nil, let plan = ComparisonPlanner(filter: filter, sort: sort)?.plan(with: indexes) { return [plan] }
+        guard sort?.natural == nil, filter.search == nil else { return try prescribedPlans() }
+        let (analyzed, usable): (AnalyzedFilter, [PlannerIndex]) = (AnalyzedFilter(filter), usable)
+        if let plan = groupedPlan(on: usable, analyzed) { return [plan] }
+        let candidates: [IndexCandidate] = analyzed.candidates(of: usable, sort: sort, hasLimit: hasLimit)
+        let unions: UnionPlanner = UnionPlanner(analyzed: analyzed, indexes: usable, sort: sort)
+        var plans: [QueryPlan] = []
+        for (rank, candidate) in candidates.prefix(Self.candidatesMax).enumerated()
+        where !candidates[..<rank].contains(where: candidate.isCovered) {
+            let plan: QueryPlan = QueryPlan(candidate, analyzed, sort: sort)
+            if plan.isExact || candidate.isUniqueLookup { return [plan] }
+            plans.append(plan)
+            if let merge = unions.merge(of: candidate, analyzed) { plans.append(merge) }
         }
-        if hint == nil, !hasKeyLimits, let plan = ComparisonPlanner(filter: filter, sort: sort)?.plan(with: indexes) { return plan }
+        plans += unions.unions
+        return candidates.isEmpty ? plans + [naturalPlan(isReversed: false)] : plans
+    }
+
+    private var usable: [PlannerIndex] { [PlannerIndex(definition: .id)] + indexes.filter { $0.isUsable } }
+
+    private func groupedPlan(on usable: [PlannerIndex], _ analyzed: AnalyzedFilter) -> QueryPlan? {
+        guard let grouped else { return nil }
+        for index in usable { if let plan = KeyGroups.plan(grouped, on: index, analyzed, sort: sort) { return plan } }
+        return nil
+    }
+
+    /// The plans of a query that names its index or its order, or has a search.
+    private func prescribedPlans() throws(DocumentError) -> [QueryPlan] {
+        let hasKeyLimits = min != nil || max != nil
         let natural = try naturalDirection()
         if hasKeyLimits, hint == nil || natural != nil {
             throw DocumentError(.noQueryExecutionPlans, "min and max need a hint that names an index")
         }
         if let natural {
             if let search = filter.search { throw DocumentError(.badValue, "\(search.name) allows no $natural sort or hint") }
-            return naturalPlan(isReversed: natural < 0)
+            return [naturalPlan(isReversed: natural < 0)]
         }
-        var usable = [PlannerIndex(definition: .id)] + indexes.filter { $0.isUsable }
-        if let hint { usable = [try Self.index(for: hint, among: usable)] }
+        let usable: [PlannerIndex] = if let hint { [try Self.index(for: hint, among: usable)] } else { usable }
+        var plans: [QueryPlan]
         if let search = filter.search {
             guard !hasKeyLimits else { throw DocumentError(.badValue, "\(search.name) allows no min or max") }
             let planner = SearchPlanner(filter: filter, sort: sort, indexes: indexes, usable: usable)
-            return switch search {
-            case .text(let text): try planner.plan(text, hasHint: hint != nil)
-            case .near(let near): try planner.plan(near)
+            switch search {
+            case .text(let text): plans = [try planner.plan(text, hasHint: hint != nil)]
+            case .near(let near): plans = [try planner.plan(near)]
             }
+        } else if hasKeyLimits {
+            var candidate = IndexCandidate(usable[0], filter: nil, sort: sort)
+            try candidate.limit(min: min, max: max)
+            plans = [QueryPlan(candidate, filter: filter, sort: sort)]
+        } else {
+            plans = try hintedPlans(on: usable[0])
         }
-        if hint != nil, hasKeyLimits || usable[0].definition.wildcard == nil {
-            var candidate = IndexCandidate(usable[0], filter: hasKeyLimits ? nil : AnalyzedFilter(filter), sort: sort)
-            if hasKeyLimits { try candidate.limit(min: min, max: max) }
-            return QueryPlan(candidate, filter: filter, sort: sort)
-        }
-        if let best = AnalyzedFilter(filter).best(of: usable, sort: sort, hasLimit: hasLimit) {
-            return QueryPlan(best, filter: filter, sort: sort)
-        }
-        guard hint == nil else {
+        for number in plans.indices { plans[number].isForced = true }
+        return plans
+    }
+
+    private func hintedPlans(on index: PlannerIndex) throws(DocumentError) -> [QueryPlan] {
+        let analyzed: AnalyzedFilter = AnalyzedFilter(filter)
+        if let plan = groupedPlan(on: [index], analyzed) { return [plan] }
+        let candidate: IndexCandidate? =
+            index.definition.wildcard == nil
+            ? IndexCandidate(index, filter: analyzed, sort: sort)
+            : analyzed.candidates(of: [index], sort: sort, hasLimit: hasLimit).first
+        guard let candidate else {
             throw DocumentError(.noQueryExecutionPlans, "the hinted wildcard index cannot serve this query; remove the hint")
         }
-        return QueryPlan(access: .collection, isSorted: sort == nil, filter: filter, sort: sort)
+        let merge: QueryPlan? = UnionPlanner(analyzed: analyzed, indexes: [index], sort: sort).merge(of: candidate, analyzed)
+        return [QueryPlan(candidate, analyzed, sort: sort)] + (merge.map { [$0] } ?? [])
     }
 
     /// The natural order is that of `_id`.

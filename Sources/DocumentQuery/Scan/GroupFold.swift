@@ -38,6 +38,29 @@ package struct GroupFold: Sendable {
         return nodes.count <= 16
             && nodes.allSatisfy { $0.plainPath != nil || $0.isConstant && ValueLimits.shallowSize(of: $0.constant) < 256 }
     }
+
+    /// Whether its result depends on nothing but the number of documents.
+    package var onlyCounts: Bool {
+        stage.key.isConstant
+            && stage.fields.definitions.allSatisfy {
+                $0.argument.constant?.type == .int32 && (try? $0.make(.null) as? SumAccumulator)?.isAverage == false
+            }
+    }
+
+    /// If `onlyCounts`, the partial group of so many documents.
+    package func partial(counting count: Int) -> Document {
+        var builder: DocumentBuilder = DocumentBuilder()
+        builder.append("", stage.key.constant ?? .null)
+        builder.append("", .binary(subtype: 0, []))
+        for definition in stage.fields.definitions {
+            var summation: Summation = Summation()
+            let step: Int = Int(definition.argument.constant?.asExactInt64 ?? 0)
+            let (total, overflows): (Int, Bool) = step.multipliedReportingOverflow(by: count)
+            summation.add(overflows ? .double(Double(step) * Double(count)) : .integer(total))
+            builder.append("", .array(summation.state))
+        }
+        return builder.finish()
+    }
 }
 
 /// The groups of some of a collection's documents.

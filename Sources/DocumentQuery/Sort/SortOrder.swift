@@ -50,6 +50,12 @@ package struct SortOrder: Sendable {
         pattern = KeyPattern(parts: [Self.part(computedBy: value, isDescending: false)], collator: nil)
     }
 
+    /// The order of an index, or that of `_id` if it is hashed.
+    init(by index: IndexDefinition) {
+        let ordered: IndexDefinition = index.pattern.parts.contains { $0.isHashed || $0.isWildcardPath } ? .id : index
+        (source, natural, random, pattern) = (ordered.keyPattern, nil, nil, ordered.pattern)
+    }
+
     private static func part(computedBy source: @escaping Metadata.Source, isDescending: Bool) -> KeyPattern.Part {
         KeyPattern.Part(path: QueryPath(components: [[]]), isDescending: isDescending, derivation: .computed(source))
     }

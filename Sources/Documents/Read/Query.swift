@@ -17,6 +17,8 @@ struct Query: Sendable {
     var limit: Int?
     /// False if order cannot show in the result, so that an unsorted read may take the cheapest.
     var needsOrder = true
+    /// Set if only the first document for each value of a path matters.
+    var grouped: GroupedPath?
     /// If set, the query may yield a random subset of at least this many documents.
     var sampleSize: Int?
 
@@ -48,11 +50,21 @@ struct Query: Sendable {
         )
     }
 
-    func plan(with indexes: [Collection.Index]) throws(DocumentError) -> QueryPlan {
-        let usable = indexes.map {
-            PlannerIndex(definition: $0.definition, multikeyFields: $0.multikeyFields.load(ordering: .relaxed))
-        }
-        return try QueryPlanner(filter: filter, sort: sort, hint: hint, min: min, max: max, hasLimit: limit != nil, indexes: usable)
-            .plan()
+    func plans(with indexes: [Collection.Index]) throws(DocumentError) -> [QueryPlan] {
+        let usable: [PlannerIndex] = indexes.map(\.forPlanner)
+        return try QueryPlanner(
+            filter: filter,
+            sort: sort,
+            hint: hint,
+            min: min,
+            max: max,
+            hasLimit: limit != nil,
+            grouped: grouped,
+            indexes: usable
+        ).plans()
     }
+}
+
+extension Collection.Index {
+    var forPlanner: PlannerIndex { PlannerIndex(definition: definition, multikeyFields: multikeyFields.load(ordering: .relaxed)) }
 }

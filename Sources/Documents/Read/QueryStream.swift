@@ -27,6 +27,7 @@ final class QueryStream: FoldableStream {
     /// Set by the first read of a collection.
     private(set) var plan: QueryPlan?
     private(set) var scan: ScanContext?
+    private(set) var rejected: [RejectedPlan] = []
     /// Whether a CQL table is read by its primary key.
     private(set) var isTableLookup = false
 
@@ -56,6 +57,9 @@ final class QueryStream: FoldableStream {
 
     /// The stages that read and sort, as `explain` shows them.
     var scanPlan: Document {
+        if input is IndexCount, let keys = plan?.winningPlan["inputStage"]?.asDocument {
+            return Document(keys.map { ($0.name, $0.name == "stage" ? "COUNT_SCAN" : $0.value) })
+        }
         if input is SampleScan { return ["stage": "MULTI_ITERATOR"] }
         if let plan, !isFallback { return plan.winningPlan }
         let name: Value = scan == nil ? "EOF" : isTableLookup ? "CLUSTERED_IXSCAN" : "COLLSCAN"
@@ -67,7 +71,7 @@ final class QueryStream: FoldableStream {
         guard input == nil else { return isFolded }
         if query.sort == nil, query.skip == 0, query.limit == nil { self.fold = fold }
         try await open(wanted: query.end ?? .max)
-        if !(input is TokenScan) { self.fold = nil }
+        if !(input is TokenScan || input is IndexCount) { self.fold = nil }
         return isFolded
     }
 
@@ -81,7 +85,7 @@ final class QueryStream: FoldableStream {
     }
 
     /// Whether a document that is updated meanwhile can come again.
-    var mayRevisit: Bool { if case .index(let scan) = plan?.access { !scan.index.isID } else { false } }
+    var mayRevisit: Bool { plan?.scans.contains { $0.indexScan?.index.isID == false } ?? false }
 
     func next(wanted: Int) async throws(DocumentError) -> [Document]? {
         let left = (query.end ?? .max) - position
@@ -124,6 +128,7 @@ final class QueryStream: FoldableStream {
             let expanded = try await operation.run { () throws(DocumentError) in try ViewQuery(query, on: view, operation) }
             try await expanded.input.open(wanted: min(wanted, expanded.input.query.end ?? .max))
             (input, plan, scan) = (expanded.output, expanded.input.plan, expanded.input.scan)
+            rejected = expanded.input.rejected
         case nil:
             try query.filter.checkMissingCollection()
             input = ArrayStream([])
@@ -139,45 +144,80 @@ final class QueryStream: FoldableStream {
 
     /// Plans again when an index turns out to be multikey, or not built.
     private func open(_ collection: Collection, wanted: Int) async throws(DocumentError) -> any DocumentStream {
-        let scan = ScanContext(collection.table, filter: query.filter, context: query.context, operation)
-        self.scan = scan
-        if let size = query.sampleSize, let sample = try await SampleScan(size: size, of: collection, scan) { return sample }
+        let opener: PlanOpener = PlanOpener(query: query, collection: collection, operation: operation, fold: fold)
+        if let size = query.sampleSize, case let scan = opener.newScan() {
+            self.scan = scan
+            if let sample = try await SampleScan(size: size, of: collection, scan) { return sample }
+        }
         // A lookup by `_id` needs no index, and offering them to the planner costs more than the lookup.
         var indexes = query.hint == nil && query.filter.idKey != nil ? [] : collection.indexes
         while true {
-            let plan = try await operation.run { () throws(DocumentError) in
+            var plans = try await operation.run { () throws(DocumentError) in
                 try charge(query.filter.source.size / 8 * (indexes.count + 1))
-                return try query.plan(with: indexes)
+                return try query.plans(with: indexes)
             }
-            self.plan = plan
-            let order = plan.isSorted ? nil : query.sort
-            switch plan.access {
-            case .ids(let ids):
-                collection.indexes[0].uses.wrappingAdd(1, ordering: .relaxed)
-                return sorted(IDLookup(ids, scan), by: order)
-            case .collection:
-                if let fold { return TokenScan(scan, fold: fold) }
-                guard order == nil, query.needsOrder else { return sorted(TokenScan(scan), by: order) }
-                let shardCount = operation.service.node.shards.count
-                let stream = IndexStream(IDOrderScan.request(for: query, on: collection, shardCount: shardCount), scan)
-                guard try await stream.start(wanted: wanted) == nil else { return try sortedByID(scan) }
-                return IDOrderScan(stream, scan, query.context)
-            case .index(let access):
-                guard let index = collection.index(named: access.index.name) else { return try sortedByID(scan) }
-                let make = { [query] in index.request(for: access.ranges, isReversed: access.isReversed, of: query) }
-                var request = access.ranges.count <= OrderedScan.windowSize ? make() : try await query.context.computeOffShard(make)
-                request.singleKeyFields = access.singleValuedFields
-                let stream = IndexStream(request, scan, appliesFilter: !access.provesFilter)
-                switch try await stream.start(wanted: order == nil ? wanted : .max) {
-                case .multikey(let fields): index.multikeyFields.bitwiseOr(fields, ordering: .relaxed)
-                case .notBuilt where access.index.isID: return try sortedByID(scan)
-                case .notBuilt: indexes.removeAll { $0 === index }
-                case nil:
-                    index.uses.wrappingAdd(1, ordering: .relaxed)
-                    return plan.nearest?.stream(first: stream, of: index, query, scan) ?? sorted(stream, by: order)
+            if let rival = opener.collectionScan(insteadOf: plans[0]) { plans.append(rival) }
+            var (winner, refusal): (PlanTrial?, IndexRefusal?)
+            if plans.count > 1 {
+                var race: PlanRace = PlanRace(plans, opener)
+                switch try await race.run(wanted: wanted) {
+                case .won(let trial, let others): (winner, rejected) = (trial, others)
+                case .refused(let found): refusal = found
                 }
             }
+            let (plan, scan): (QueryPlan, ScanContext) = (winner?.plan ?? plans[0], winner?.scan ?? opener.newScan())
+            (self.plan, self.scan) = (plan, scan)
+            if let winner, winner.stream != nil { return use(winner, of: plan, in: collection, scan) }
+            if refusal == nil {
+                if case .collection = plan.access { return try await scanAll(collection, by: plan, scan, wanted: wanted) }
+                let stream: any PlanStream = try await opener.stream(for: plan, scan)
+                refusal = try await stream.start(wanted: plan.isSorted ? wanted : .max)
+                if refusal == nil { return use(stream, of: plan, in: collection, scan) }
+            }
+            rejected = []
+            let index: Collection.Index? = collection.indexes.first { $0.schema.id == refusal?.index }
+            guard let index, !index.definition.isID else { return try sortedByID(scan) }
+            guard let fields = refusal?.multikeyFields else {
+                indexes.removeAll { $0 === index }
+                continue
+            }
+            index.multikeyFields.bitwiseOr(fields, ordering: .relaxed)
         }
+    }
+
+    /// Counts the use of a plan's indexes, and adds what is left to do to its stream.
+    private func use(
+        _ stream: any DocumentStream,
+        of plan: QueryPlan,
+        in collection: Collection,
+        _ scan: ScanContext
+    ) -> any DocumentStream {
+        guard case .union = plan.access else {
+            let index: Collection.Index = plan.indexScan.flatMap { collection.index(named: $0.index.name) } ?? collection.indexes[0]
+            index.uses.wrappingAdd(1, ordering: .relaxed)
+            return plan.nearest?.stream(first: stream, of: index, query, scan) ?? sorted(stream, by: plan.remainingSort)
+        }
+        let names: Set<String> = Set(plan.scans.map { $0.indexScan?.index.name ?? IndexDefinition.id.name })
+        for index in collection.indexes where names.contains(index.definition.name) {
+            index.uses.wrappingAdd(1, ordering: .relaxed)
+        }
+        return sorted(stream, by: plan.remainingSort)
+    }
+
+    private func scanAll(
+        _ collection: Collection,
+        by plan: QueryPlan,
+        _ scan: ScanContext,
+        wanted: Int
+    ) async throws(DocumentError) -> any DocumentStream {
+        if let fold { return TokenScan(scan, fold: fold) }
+        guard plan.isSorted, query.needsOrder else { return sorted(TokenScan(scan), by: plan.remainingSort) }
+        let shardCount = operation.service.node.shards.count
+        let stream = IndexStream(IDOrderScan.request(for: query, on: collection, shardCount: shardCount), scan)
+        // Without a filter, every term stands for a match.
+        if query.filter.isEmpty, query.skip >= PlanOpener.unreadSkipMin { stream.skipCount = query.skip }
+        guard try await stream.start(wanted: wanted) == nil else { return try sortedByID(scan) }
+        return query.filter.isEmpty ? stream : IDOrderScan(stream, scan, query.context)
     }
 
     /// Stands in for the index `_id_` while it is being rebuilt.

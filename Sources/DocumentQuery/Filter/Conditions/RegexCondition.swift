@@ -4,7 +4,7 @@ internal import BSON
 
 /// `$regex`: matches strings, and a stored regular expression that is the same.
 final class RegexCondition: FieldCondition {
-    private let expression: RegularExpression
+    let expression: RegularExpression
     private let literal: Value
 
     init(pattern: String, options: String) throws(DocumentError) {

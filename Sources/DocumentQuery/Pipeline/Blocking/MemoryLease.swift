@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import BSON
+package import BSON
 internal import Environment
 
 /// The memory that a stage draws from the node's budget.
@@ -63,7 +63,7 @@ package final class MemoryLease {
     }
 
     /// Takes `size` bytes, even beyond the stage's limit, and waits a while if other requests hold them.
-    func wait(for size: Int) async throws(DocumentError) {
+    package func wait(for size: Int) async throws(DocumentError) {
         guard !takes(size), let request, let reservation else { return }
         let shortage: MemoryShortage = reservation.budget.shortage(of: size, for: .stages)
         guard shortage.isTemporary else { throw DocumentError(.exceededMemoryLimit, "\(name): \(shortage)") }

@@ -2,7 +2,6 @@
 
 internal import BSON
 internal import DocumentQuery
-internal import Synchronization
 
 /// Runs a pipeline.
 ///
@@ -38,16 +37,13 @@ struct Aggregate {
         let all = try Query(filter: nil, hint: arguments.value("hint"), context: context)
         let source: Catalog.Source? = ownInput == nil ? try invocation.service.catalog.source(namespace) : nil
         if all.hint == nil, case .collection(let collection)? = source {
-            try pipeline.sortForFirstOfEach(
-                by: collection.indexes.map {
-                    PlannerIndex(definition: $0.definition, multikeyFields: $0.multikeyFields.load(ordering: .relaxed))
-                }
-            )
+            try pipeline.sortForFirstOfEach(by: collection.indexes.map(\.forPlanner))
         }
         var query = Query(pipeline.leading.filter ?? all.filter, context: context)
         query.hint = all.hint
         (query.sort, query.skip, query.limit) = (pipeline.leading.sort, pipeline.leading.skip, pipeline.leading.limit)
         query.needsOrder = pipeline.needsOrder
+        query.grouped = pipeline.leading.firstOfEach.map(GroupedPath.init(firstOfEach:))
         query.sampleSize = query.hint == nil ? pipeline.sampleSize : nil
         input = QueryStream(query, on: source, invocation.operation)
     }

@@ -7,15 +7,18 @@ internal import DocumentQuery
 enum Distinct {
     static func query(_ invocation: Invocation) throws(DocumentError) -> Query {
         let arguments = invocation.arguments
-        return try Query(filter: arguments.document("query"), hint: arguments.body["hint"], context: try invocation.context())
+        var query = try Query(filter: arguments.document("query"), hint: arguments.body["hint"], context: try invocation.context())
+        query.needsOrder = false
+        // No index has so long a path.
+        if let key = try arguments.string("key"), key.utf8.count < 16 << 10 { query.grouped = GroupedPath(distinct: key) }
+        return query
     }
 
     static func run(_ invocation: Invocation) async throws(DocumentError) -> Document {
         let source = try invocation.service.catalog.source(try invocation.namespace())
         let key = try invocation.arguments.require("key", invocation.arguments.string("key"))
         guard !key.utf8.contains(0) else { throw DocumentError(31032, "distinct.key cannot contain NUL") }
-        var query = try await invocation.parse { () throws(DocumentError) in try Self.query(invocation) }
-        query.needsOrder = false
+        let query: Query = try await invocation.parse { () throws(DocumentError) in try Self.query(invocation) }
         return try await QueryStream(query, on: source, invocation.operation).distinctValues(at: key, context: query.context)
     }
 }

@@ -60,7 +60,8 @@ enum Explain {
         let planner: Document = [
             "namespace": .string(namespace.description),
             "parsedQuery": .document(stream.plan?.parsedQuery ?? stream.query.filter.source),
-            "indexFilterSet": false, "winningPlan": plan(hasCounts: false), "rejectedPlans": [],
+            "indexFilterSet": false, "winningPlan": plan(hasCounts: false),
+            "rejectedPlans": .array(stream.rejected.map { .document($0.explanation) }),
         ]
         var cursor: Document = ["queryPlanner": .document(planner)]
         if executes {

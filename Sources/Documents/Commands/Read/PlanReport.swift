@@ -40,7 +40,8 @@ struct PlanReport {
         let documents: Value = .integer(scan.documentsExamined.load(ordering: .relaxed))
         let keys: Value = .integer(scan.keysExamined.load(ordering: .relaxed))
         switch name {
-        case "IXSCAN": return ["nReturned": documents, "keysExamined": keys]
+        case "COUNT_SCAN": return ["nReturned": matches, "keysExamined": keys, "docsExamined": documents]
+        case "IXSCAN", "DISTINCT_SCAN", "OR", "SORT_MERGE": return ["nReturned": documents, "keysExamined": keys]
         case "EXPRESS_IXSCAN": return ["nReturned": matches, "keysExamined": keys, "docsExamined": documents]
         case "COLLSCAN":
             return [
@@ -74,7 +75,9 @@ final class StageQueries: Sendable {
         let (keys, documents): (Int, Int) = (stream.keysExamined, stream.scan?.documentsExamined.load(ordering: .relaxed) ?? 0)
         totals.withLock { totals in
             (totals.count, totals.keys, totals.documents) = (totals.count + 1, totals.keys + keys, totals.documents + documents)
-            if let name = leaf["indexName"]?.asString { totals.indexes.insert(name) }
+            for scan in leaf["inputStages"]?.asArray ?? [.document(leaf)] {
+                if let name = scan.asDocument?["indexName"]?.asString { totals.indexes.insert(name) }
+            }
             if leaf["stage"] == "COLLSCAN" { totals.scans += 1 }
         }
     }

@@ -27,6 +27,8 @@ extension StorageProxy {
                 return local.start(on: node, completion: completion)
             }
             if let refusal = refusal(ofScanning: table, on: shard) { return completion(.failure(refusal)) }
+            // A count that began on a lone node has no position from which replicas could go on.
+            guard scan.afterInShards.isEmpty else { return completion(.success(.notBuilt)) }
             // Replicas are compared by their rows.
             var scan: OrderedScan = scan
             scan.output = .rows

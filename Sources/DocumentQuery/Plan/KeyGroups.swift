@@ -1,0 +1,65 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import BSON
+package import Bytes
+
+/// A path for each of whose values a command needs only the first document.
+package struct GroupedPath: Sendable {
+    let path: QueryPath
+    /// For `distinct`, each element of an array is a value, and a missing field has none.
+    let isDistinct: Bool
+
+    package init(firstOfEach path: QueryPath) { (self.path, isDistinct) = (path, false) }
+
+    package init(distinct key: String) { (path, isDistinct) = (Array(key.utf8).withView(QueryPath.init), true) }
+}
+
+/// Divides the terms of an index into runs with one value of a `GroupedPath`, so that a scan jumps from run to run.
+package struct KeyGroups: Sendable {
+    private let layout: KeyLayout
+    private let field: Int
+    /// Set if the keys of missing fields and empty arrays stand for no value.
+    private let distinctPath: FieldPath?
+
+    /// The length of the prefix that a document's run shares; nil if the document lacks the run's value.
+    package func prefixLength(of term: ByteView, document: ByteView) -> Int? {
+        guard let start = layout.offset(of: field, in: term), let end = layout.offset(of: field + 1, in: term) else { return nil }
+        guard let distinctPath else { return end }
+        switch layout.isDescending[field] ? ~term[start] : term[start] {
+        case BSONType.undefined.rank: return nil
+        case BSONType.null.rank:
+            guard case .null = distinctPath.value(in: document) else { return nil }
+            return end
+        default: return end
+        }
+    }
+
+    /// A plan that jumps; nil unless the bounds of an index decide the filter, and fix the fields before the path.
+    static func plan(_ grouped: GroupedPath, on index: PlannerIndex, _ analyzed: AnalyzedFilter, sort: SortOrder?) -> QueryPlan? {
+        let (definition, parts): (IndexDefinition, [KeyPattern.Part]) = (index.definition, index.definition.pattern.parts)
+        guard let field = parts.firstIndex(where: { $0.path == grouped.path && !$0.isHashed }), !grouped.path.hasPosition,
+            Collation.areSame(analyzed.filter.collator, definition.collation)
+        else { return nil }
+        let isLast: Bool = field == parts.count - 1
+        // Of strings that collate alike, `distinct` gives that of the lowest `_id`. Unique values leave nothing to jump over.
+        guard isLast ? !definition.isUnique && !definition.isID : !grouped.isDistinct || definition.collation == nil else {
+            return nil
+        }
+        let candidate: IndexCandidate = IndexCandidate(index, filter: analyzed, sort: sort)
+        var plan: QueryPlan = QueryPlan(candidate, analyzed, sort: sort)
+        guard candidate.isComplete || (grouped.isDistinct && definition.partialFilter == nil), plan.isSorted,
+            candidate.alternatives.allSatisfy({ $0.fields.count >= field && $0.fields.prefix(field).allSatisfy(\.hasOnlyPoints) }),
+            case .index(var scan) = plan.access, let proving = scan.provingFields, scan.keyFilter == nil, scan.ranges.count <= 1024
+        else { return nil }
+        // Bounds on an array would hide its other elements.
+        let allowsArrays: Bool =
+            grouped.isDistinct && candidate.alternatives.allSatisfy { $0.fields.count == field }
+            && !parts[..<field].contains { $0.path.components[0] == grouped.path.components[0] }
+        guard allowsArrays || !index.isMultikey(field) else { return nil }
+        scan.singleValuedFields |= proving | (allowsArrays ? 0 : 1 << field)
+        let distinctPath: FieldPath? = grouped.isDistinct ? FieldPath(grouped.path.components) : nil
+        scan.groups = KeyGroups(layout: KeyLayout(definition.pattern), field: field, distinctPath: distinctPath)
+        plan.access = .index(scan)
+        return plan
+    }
+}

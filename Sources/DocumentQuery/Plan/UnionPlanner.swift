@@ -1,0 +1,76 @@
+// SPDX-License-Identifier: Apache-2.0
+
+/// Makes the plans that read several index scans: a union for an `$or`, and a sorted merge for an `$or` or an `$in`.
+struct UnionPlanner {
+    /// The most scans of a merge.
+    private static let scanCountMax: Int = 200
+    /// The branches of a longer `$or` are not estimated, and share one scan for each index.
+    private static let estimatedBranchesMax: Int = 32
+    /// The most `$or` conditions that get plans.
+    private static let choicesMax: Int = 4
+
+    let analyzed: AnalyzedFilter
+    let indexes: [PlannerIndex]
+    let sort: SortOrder?
+
+    /// The candidate as a merge of scans that each give the sort order; nil if there are none, or too many.
+    func merge(of candidate: IndexCandidate, _ filter: AnalyzedFilter, countMax: Int = scanCountMax) -> QueryPlan? {
+        guard let sort, candidate.order == nil, let parts = candidate.sortedParts(for: sort, countMax: countMax) else { return nil }
+        let keys: KeyAnalysis? = KeyAnalysis(candidate, conjuncts: filter.conjuncts, collator: analyzed.filter.collator)
+        return union(of: parts.map { [QueryPlan($0, filter: analyzed.filter, sort: sort, keys: keys)] }, isSorted: true)
+    }
+
+    /// For each `$or` whose branches all have an index: a merge in the sort order if there is one, and a plain union.
+    var unions: [QueryPlan] {
+        analyzed.choices.indices.prefix(Self.choicesMax).flatMap { choice -> [QueryPlan] in
+            guard let branches = branches(of: choice), branches.count > 1 else { return [] }
+            guard branches.count <= Self.estimatedBranchesMax else { return shared(branches.map { $0.candidates[0] }) }
+            let plain: [[QueryPlan]] = branches.map { branch in
+                branch.candidates.map { QueryPlan($0.unordered, branch.filter, sort: nil) }
+            }
+            let sorted: [[QueryPlan]] = branches.prefix(sort == nil ? 0 : .max).map { branch in
+                branch.candidates.compactMap {
+                    $0.order == nil
+                        ? merge(of: $0, branch.filter, countMax: Self.scanCountMax / branches.count)
+                        : QueryPlan($0, branch.filter, sort: sort)
+                }
+            }
+            let hasMerge: Bool = sort != nil && !sorted.contains(where: \.isEmpty)
+            return (hasMerge ? [union(of: sorted, isSorted: true)] : []) + [union(of: plain, isSorted: sort == nil)]
+        }
+    }
+
+    /// The indexes that each branch narrows, the best by the rules first; nil if one has none.
+    private func branches(of choice: Int) -> [(filter: AnalyzedFilter, candidates: [IndexCandidate])]? {
+        let count: Int = analyzed.choices[choice].count
+        guard count * (analyzed.conjuncts.count + analyzed.choices.count) <= IndexCandidate.choiceSizeMax else { return nil }
+        var branches: [(filter: AnalyzedFilter, candidates: [IndexCandidate])] = []
+        for number in 0..<count {
+            let (filter, paths): (AnalyzedFilter, [QueryPath]) = analyzed.branch(number, of: choice)
+            let candidates: [IndexCandidate] = filter.candidates(of: indexes, sort: sort, hasLimit: false)
+                .filter { $0.isBounded(byOneOf: paths) }
+            guard !candidates.isEmpty, spend(256, bytes: 2048) else { return nil }
+            branches.append((filter, Array(candidates.prefix(4))))
+        }
+        return branches
+    }
+
+    /// A union with one scan for each index; none if all branches have the same, whose own plan does that.
+    private func shared(_ branches: [IndexCandidate]) -> [QueryPlan] {
+        var scans: [IndexCandidate] = []
+        for branch in branches {
+            if let place = scans.firstIndex(where: branch.hasSameIndex) {
+                scans[place].add(branch)
+            } else {
+                scans.append(branch.unordered)
+            }
+            guard scans.count <= Self.estimatedBranchesMax else { return [] }
+        }
+        guard scans.count > 1 else { return [] }
+        return [union(of: scans.map { [QueryPlan($0, filter: analyzed.filter, sort: nil)] }, isSorted: sort == nil)]
+    }
+
+    private func union(of branches: [[QueryPlan]], isSorted: Bool) -> QueryPlan {
+        QueryPlan(access: .union(branches), isSorted: isSorted, filter: analyzed.filter, sort: sort)
+    }
+}

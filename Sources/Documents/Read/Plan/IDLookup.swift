@@ -1,0 +1,40 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import BSON
+internal import Bytes
+internal import DocumentQuery
+internal import Model
+internal import Node
+
+/// Reads documents by `_id`.
+final class IDLookup: PlanStream {
+    private var ids: ArraySlice<[UInt8]>
+    private let scan: ScanContext
+    /// Starts small and follows the size of the documents, since rows beyond a page's bytes are read in vain.
+    private var pageSize = 16
+
+    init(_ ids: [[UInt8]], _ scan: ScanContext) {
+        self.ids = ids[...]
+        self.scan = scan
+    }
+
+    var isAtEnd: Bool { ids.isEmpty }
+
+    func start(wanted: Int) -> IndexRefusal? { nil }
+
+    func next(wanted: Int) async throws(DocumentError) -> [Document]? {
+        guard !ids.isEmpty else { return nil }
+        ids = ids.drop { $0.count > DocumentRow.idSizeMax }
+        let keys = ids.prefix(pageSize).prefix { $0.count <= DocumentRow.idSizeMax }.map { DocumentRow.key($0) }
+        let (operation, table) = (scan.operation, scan.table)
+        let fragments = try await operation.read(leading: keys, of: table, at: operation.readLevel, durable: operation.isDurable)
+        ids = ids.dropFirst(fragments.count)
+        let documents = fragments.compactMap { $0?.withView(ScanContext.document) }
+        let size: Int = documents.reduce(0) { $0 + $1.size }
+        operation.notePage(size: size)
+        pageSize = max(min(pageSize * 4, 256, fragments.count * operation.pageSize / max(size, 1)), 1)
+        let matches: [Document] = try await scan.matches(among: documents)
+        try scan.note(keys: documents.count, documents: documents.count, matches: matches.count)
+        return matches
+    }
+}

@@ -1,0 +1,102 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import BSON
+internal import DocumentQuery
+internal import Node
+internal import Storage
+
+/// Why an index cannot serve a plan, which must be made again.
+struct IndexRefusal {
+    /// The id of the index.
+    let index: UInt32
+    /// Nil if the index is not built.
+    let multikeyFields: UInt32?
+
+    /// Nil for a page.
+    init?(_ result: OrderedScanResult, of request: OrderedScan) {
+        switch result {
+        case .page: return nil
+        case .multikey(let fields): (index, multikeyFields) = (request.index, fields)
+        case .notBuilt: (index, multikeyFields) = (request.index, nil)
+        }
+    }
+
+    /// For a refusal after the first page.
+    static var error: DocumentError {
+        DocumentError(.queryPlanKilled, "the index was dropped, or is being rebuilt; run the query again")
+    }
+}
+
+/// The documents of a plan, before any sort.
+protocol PlanStream: DocumentStream {
+    /// Whether `next` has given everything.
+    var isAtEnd: Bool { get }
+    /// Reads the first page, which shows whether the indexes can serve the plan. Call it before `next`.
+    func start(wanted: Int) async throws(DocumentError) -> IndexRefusal?
+}
+
+/// Reads documents in the order of an index.
+final class IndexStream: PlanStream {
+    private var request: OrderedScan?
+    private let scan: ScanContext
+    private var page: [Document]?
+    /// How many more documents the caller drops, so that empty ones may stand for them. The terms must prove the filter.
+    var skipCount: Int = 0
+    /// Between how many streams the bytes of a page are divided.
+    var share: Int = 1
+
+    init(_ request: OrderedScan, _ scan: ScanContext, appliesFilter: Bool = true) {
+        self.request = request
+        if appliesFilter { self.request?.predicate = scan.predicate }
+        self.scan = scan
+    }
+
+    var isAtEnd: Bool { request == nil && page == nil }
+
+    /// Limits the first page to about so many keys on each shard.
+    func limitFirstPage(to keyCount: Int) { request?.keysMax = keyCount }
+
+    /// What to read next, for `take`; nil at the end.
+    func nextRequest(wanted: Int) -> OrderedScan? {
+        guard var request else { return nil }
+        request.rowsMax = skipCount > 0 ? min(skipCount, 4096) : min(max(wanted, 1), 1024)
+        request.bytesMax = scan.operation.pageSize / share
+        if skipCount > 0 { (request.output, request.predicate) = (.positions, nil) }
+        return request
+    }
+
+    @inline(__always)
+    func take(_ result: OrderedScanResult, of asked: OrderedScan) async throws(DocumentError) -> IndexRefusal? {
+        guard case .page(let page) = result else { return IndexRefusal(result, of: asked) }
+        var documents: [Document]
+        if skipCount > 0 {
+            documents = Array(repeating: Document(), count: page.rows.count)
+            skipCount -= documents.count
+        } else {
+            let untested: Set<UnsafeRawPointer>
+            (documents, untested) = scan.documents(in: page)
+            if !untested.isEmpty { documents = try await scan.matches(among: documents, untested: untested) }
+        }
+        try scan.note(page, matches: documents.count)
+        self.page = documents
+        guard let next = page.next else {
+            request = nil
+            return nil
+        }
+        scan.operation.notePage(size: documents.reduce(0) { $0 + $1.size })
+        request?.after = next
+        request?.singleKeyFields = 0
+        request?.keysMax = max(asked.keysMax, min(asked.keysMax * 4, 2048))
+        return nil
+    }
+
+    func start(wanted: Int) async throws(DocumentError) -> IndexRefusal? {
+        guard let request = nextRequest(wanted: wanted) else { return nil }
+        return try await take(scan.read(request), of: request)
+    }
+
+    func next(wanted: Int) async throws(DocumentError) -> [Document]? {
+        guard page == nil, request != nil, try await start(wanted: wanted) != nil else { return page.take() }
+        throw IndexRefusal.error
+    }
+}

@@ -1,0 +1,82 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import BSON
+internal import DocumentQuery
+internal import Model
+internal import Node
+internal import Storage
+
+/// Makes the streams of a query's plans.
+struct PlanOpener {
+    /// A shorter skip is not worth a page of its own.
+    static let unreadSkipMin: Int = 32
+
+    let query: Query
+    let collection: Collection
+    let operation: Operation
+    /// What the shards could make of the documents.
+    let fold: GroupFold?
+
+    func newScan() -> ScanContext { ScanContext(collection.table, filter: query.filter, context: query.context, operation) }
+
+    /// Whether the plan only counts terms. In a cluster the replicas must compare their documents.
+    func counts(_ plan: QueryPlan) -> Bool {
+        guard let fold, case .index(let scan) = plan.access, scan.provingFields != nil, scan.groups == nil else { return false }
+        return fold.onlyCounts && operation.proxy.isAlone
+    }
+
+    /// The scan of the collection that competes with a plan; nil if none could win, or if its sort might not fit in memory.
+    func collectionScan(insteadOf plan: QueryPlan) -> QueryPlan? {
+        guard case .index(let scan) = plan.access, scan.groups == nil, plan.nearest == nil else { return nil }
+        let isOrdered: Bool = plan.isSorted && (query.needsOrder || query.sort != nil)
+        guard !isOrdered || (scan.provingFields == nil && (query.limit != nil || query.context.allowsDiskUse)), !counts(plan) else {
+            return nil
+        }
+        return plan.collectionScan(keepsOrder: query.needsOrder)
+    }
+
+    /// For any plan but a scan of the collection. It has read nothing yet.
+    @inline(__always)
+    func stream(for plan: QueryPlan, _ scan: ScanContext) async throws(DocumentError) -> any PlanStream {
+        guard case .index(let access) = plan.access else { return try await lookupOrUnion(plan, scan) }
+        var request: OrderedScan = try await request(for: access)
+        if let groups = access.groups {
+            var whole: Query = query
+            whole.grouped = nil
+            return GroupScan(request, groups, scan, whole: QueryStream(whole, on: .collection(collection), operation))
+        }
+        let (isCount, skips): (Bool, Bool) = (counts(plan), query.skip >= Self.unreadSkipMin && plan.isSorted)
+        if isCount || skips { request.singleKeyFields |= access.provingFields ?? 0 }
+        if isCount, let fold { return IndexCount(request, scan, fold: fold) }
+        let stream: IndexStream = IndexStream(request, scan, appliesFilter: !access.provesFilter)
+        if skips, access.provingFields != nil { stream.skipCount = query.skip }
+        return stream
+    }
+
+    private func lookupOrUnion(_ plan: QueryPlan, _ scan: ScanContext) async throws(DocumentError) -> any PlanStream {
+        var (streams, isReversed): ([any PlanStream], Bool) = ([], false)
+        for branch in plan.scans {
+            if case .ids(let ids) = branch.access { streams.append(IDLookup(ids, scan)) }
+            guard case .index(let access) = branch.access else { continue }
+            streams.append(IndexStream(try await request(for: access), scan, appliesFilter: false))
+            isReversed = access.isReversed
+        }
+        guard case .union = plan.access else { return streams[0] }
+        return UnionStream(streams, order: plan.isSorted ? query.sort : nil, isReversed: isReversed, scan, query.context)
+    }
+
+    @inline(__always)
+    private func request(for access: DocumentQuery.IndexScan) async throws(DocumentError) -> OrderedScan {
+        guard let index = collection.index(named: access.index.name) else { throw IndexRefusal.error }
+        let make = { [query] in index.request(for: access.ranges, isReversed: access.isReversed, of: query) }
+        var request: OrderedScan =
+            access.ranges.count <= OrderedScan.windowSize ? make() : try await query.context.computeOffShard(make)
+        request.singleKeyFields = access.singleValuedFields
+        if let keys = access.keyFilter {
+            request.termTest = TermTest(isCostly: keys.isCostly, admits: { keys.admits($0) }) { [isReversed = access.isReversed] in
+                keys.nextBound(after: $0, isReversed: isReversed)
+            }
+        }
+        return request
+    }
+}

@@ -1,0 +1,131 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import BSON
+internal import DocumentQuery
+internal import Model
+internal import Node
+internal import Storage
+
+/// Chooses among the plans of a query by what they cost for its values.
+///
+/// It estimates the keys of each from the index blocks, and always reads a page of the one that seems to have the least left to
+/// do. Each page corrects that plan's estimate, so one that turns out dear is abandoned. Nothing is cached between queries.
+struct PlanRace {
+    enum Outcome {
+        case won(PlanTrial, rejected: [RejectedPlan])
+        case refused(IndexRefusal)
+    }
+
+    /// Of more ranges, so many stand for all.
+    private static let sampledRangesMax: Int = 6
+    /// A plan that has found so many documents is good enough.
+    private static let foundMax: Int = 1024
+
+    private let opener: PlanOpener
+    private var trials: [PlanTrial]
+    private var evidence: PlanTrial.Evidence = PlanTrial.Evidence()
+    /// By trial; empty before the estimates.
+    private var costs: [Double] = []
+    private var leader: Int = 0
+
+    private var query: Query { opener.query }
+
+    /// - Parameter plans: the best by the rules first.
+    init(_ plans: [QueryPlan], _ opener: PlanOpener) {
+        self.opener = opener
+        trials = plans.map { PlanTrial($0, opener.newScan(), isCount: opener.counts($0)) }
+    }
+
+    /// A winner that counts terms or scans the collection has not been started.
+    mutating func run(wanted: Int) async throws(DocumentError) -> Outcome {
+        // Beside the collection scan alone, a query that ends with its first page needs no estimate.
+        let isOpen: Bool = trials.count { !$0.isCollectionScan } > 1 || trials[0].plan.scans.count > 1
+        let enough: Int = isOpen ? max(wanted, min(query.end ?? .max, 32)) : wanted
+        if isOpen { await estimate() }
+        var size: Int = 0
+        while true {
+            let trial: PlanTrial = trials[leader]
+            let isFull: Bool = trial.found.count >= min(trial.plan.isSorted ? enough : .max, Self.foundMax)
+            if trial.isCollectionScan || trial.isCount || isFull || size >= opener.operation.pageSize { break }
+            let wanted: Int = trial.plan.isSorted ? enough - trial.found.count : .max
+            if trial.stream == nil, let refusal = try await start(trial, wanted: wanted) { return .refused(refusal) }
+            guard let documents = try await trial.stream?.next(wanted: wanted) else { break }
+            trial.found += documents
+            size += documents.reduce(0) { $0 + $1.size }
+            if trial.stream?.isAtEnd == true || (trial.plan.isSorted && trial.found.count >= query.end ?? .max) { break }
+            if costs.isEmpty { await estimate() } else { chooseLeader() }
+        }
+        return .won(trials[leader], rejected: trials.indices.filter { $0 != leader }.map(reject))
+    }
+
+    private func reject(_ number: Int) -> RejectedPlan {
+        trials[number].found = []
+        return RejectedPlan(trial: trials[number], costs: costs.isEmpty ? nil : (costs[number], costs[leader]))
+    }
+
+    private func start(_ trial: PlanTrial, wanted: Int) async throws(DocumentError) -> IndexRefusal? {
+        let stream: any PlanStream = try await opener.stream(for: trial.plan, trial.scan)
+        trial.stream = stream
+        if let index = stream as? IndexStream, !costs.isEmpty {
+            // The first page should do if the estimate is right, and cost little more if it is wrong.
+            let keyCount: Double = 2 * costs[leader] / Double(opener.operation.service.node.shards.count)
+            index.limitFirstPage(to: Int(min(max(keyCount, 32), 2048)))
+        }
+        return try await stream.start(wanted: wanted)
+    }
+
+    private mutating func chooseLeader() {
+        evidence.matches = max(trials.filter { !$0.isCollectionScan }.map(\.projectedMatches).min() ?? 1, 1)
+        costs = trials.map { $0.remainingCost(of: query, evidence) }
+        // Without documents of its own, this node cannot tell what a scan of the collection costs.
+        let rivals: [Int] = trials.indices.filter { !trials[$0].isCollectionScan || evidence.rowCount > 0 }
+        // The margin keeps plans of about the same cost from taking turns.
+        if let best = rivals.min(by: { costs[$0] < costs[$1] }), 1.25 * costs[best] + 16 < costs[leader] { leader = best }
+    }
+
+    private mutating func estimate() async {
+        for trial in trials where !trial.isCollectionScan { (trial.plan, trial.keyCount) = await estimated(trial.plan) }
+        evidence.matchesMax = max(trials.filter { !$0.isCollectionScan }.map(\.keyCount).min() ?? 1, 1)
+        chooseLeader()
+    }
+
+    /// The keys of a plan, and for a union the plan with the narrowest way to read each branch.
+    private mutating func estimated(_ plan: QueryPlan) async -> (QueryPlan, Double) {
+        switch plan.access {
+        case .collection: return (plan, evidence.rowCount)
+        case .ids(let ids): return (plan, Double(ids.count))
+        case .index(let scan): return (plan, await keyCount(in: scan.ranges, of: scan.index))
+        case .union(let branches):
+            var (plan, total): (QueryPlan, Double) = (plan, 0)
+            // The parts of a merge share their index, so a few stand for all.
+            if case let scans = plan.scans.compactMap(\.indexScan), branches.allSatisfy({ $0.count == 1 }),
+                scans.count == branches.count, scans.allSatisfy({ $0.index.name == scans[0].index.name })
+            {
+                return (plan, await keyCount(in: scans.flatMap(\.ranges), of: scans[0].index))
+            }
+            var chosen: [[QueryPlan]] = []
+            for ways in branches {
+                var best: (plan: QueryPlan, keyCount: Double) = await estimated(ways[0])
+                for way in ways.dropFirst() where best.keyCount > 16 {
+                    if case let other = await estimated(way), other.1 < best.keyCount { best = other }
+                }
+                chosen.append([best.plan])
+                total += best.keyCount
+            }
+            plan.access = .union(chosen)
+            return (plan, total)
+        }
+    }
+
+    private mutating func keyCount(in ranges: [TermRange], of index: IndexDefinition) async -> Double {
+        let count: Int = min(ranges.count, Self.sampledRangesMax)
+        let sample: [KeyBounds] = (0..<count).map { ranges[(2 * $0 + 1) * ranges.count / (2 * count)] }.map {
+            KeyBounds(lower: $0.lower, upper: $0.upper)
+        }
+        guard let id = opener.collection.index(named: index.name)?.schema.id,
+            let estimate = await opener.operation.proxy.estimate(sample, of: id, in: opener.collection.table)
+        else { return 0 }
+        evidence.rowCount = estimate.rowCount
+        return estimate.postingCount * Double(ranges.count) / Double(count)
+    }
+}

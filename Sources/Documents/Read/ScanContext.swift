@@ -1,0 +1,120 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import BSON
+internal import Bytes
+internal import DocumentQuery
+internal import Environment
+internal import Model
+internal import Node
+internal import Storage
+internal import Synchronization
+
+/// What the scans of one query share: the collection, the filter, and counts for `explain`.
+final class ScanContext: Sendable {
+    let table: TableSchema
+    let filter: Filter
+    let operation: Operation
+    /// What the filter was parsed in; nil for a scan of everything.
+    let context: QueryContext?
+    let keysExamined = Atomic(0)
+    /// Those of them that were passed without reading their documents.
+    let keysUnread: Atomic<Int> = Atomic(0)
+    let documentsExamined = Atomic(0)
+    let matchCount = Atomic(0)
+    /// The pages that replicas have filtered or grouped themselves.
+    let replicaPages = Atomic(0)
+    /// The first error of the filter on a shard, where it cannot be thrown.
+    private let failure = Mutex<DocumentError?>(nil)
+    /// The keys of the page's rows that took too long to test on a shard.
+    private let untested: Mutex<Set<[UInt8]>> = Mutex([])
+    /// When shards stop testing the rows of the page; 0 before its first row.
+    private let pageEnd: Atomic<UInt64> = Atomic(0)
+
+    init(_ table: TableSchema, filter: Filter, context: QueryContext? = nil, _ operation: Operation) {
+        self.context = context
+        self.table = table
+        self.filter = filter
+        self.operation = operation
+    }
+
+    /// Only reads by key can be serial.
+    var level: Consistency { operation.readLevel.isSerial ? .quorum : operation.readLevel }
+
+    /// Tests rows on their shard, before they are copied.
+    ///
+    /// It lets those pass that take too long, and `matches(among:untested:)` tests them later.
+    var predicate: (@Sendable (ByteView, ByteView) -> Bool)? {
+        guard !filter.isEmpty else { return nil }
+        let stored = StoredFilter(filter)
+        return { [self] key, fragment in
+            guard let bytes = DocumentRow.bytes(in: fragment) else { return false }
+            do throws(DocumentError) {
+                if stored.isSimple, bytes.count <= DocumentSink.smallSize { return try stored.matches(bytes) }
+                if hasTime(), let isMatch = try operation.attempt({ () throws(DocumentError) in try stored.matches(bytes) }) {
+                    return isMatch
+                }
+                pageEnd.store(1, ordering: .relaxed)
+                untested.withLock { _ = $0.insert(key.array) }
+                return true
+            } catch {
+                failure.withLock { $0 = $0 ?? DocumentError(error.code, error.message) }
+                return false
+            }
+        }
+    }
+
+    private func hasTime() -> Bool {
+        let now: UInt64 = operation.service.clock.monotonicNanoseconds()
+        if case let end = pageEnd.load(ordering: .relaxed), end != 0 { return now < end }
+        pageEnd.store(now + 2 * Work.slice, ordering: .relaxed)
+        return true
+    }
+
+    /// The documents of a page, and the addresses of those that `predicate` has not tested.
+    func documents(in page: IndexPage) -> (documents: [Document], untested: Set<UnsafeRawPointer>) {
+        var documents: [Document] = []
+        documents.reserveCapacity(page.rows.count)
+        let keys: Set<[UInt8]> = pageEnd.exchange(0, ordering: .relaxed) == 0 ? [] : untested.withLock { exchange(&$0, with: []) }
+        var open: Set<UnsafeRawPointer> = []
+        for row in page.rows {
+            guard let document = withExtendedLifetime(row, { Self.document(in: row.fragment) }) else { continue }
+            if !keys.isEmpty, keys.contains(row.key.array) { open.insert(document.bytes.base) }
+            documents.append(document)
+        }
+        return (documents, open)
+    }
+
+    func matches(among documents: [Document], untested open: Set<UnsafeRawPointer>) async throws(DocumentError) -> [Document] {
+        try await operation.context.compactMap(documents) {
+            try !open.contains($0.bytes.base) || filter.matches($0) ? $0 : nil
+        }
+    }
+
+    func matches(among documents: [Document]) async throws(DocumentError) -> [Document] {
+        try await (context ?? operation.context).matches(of: filter, among: documents)
+    }
+
+    /// Reads a page of an index.
+    @inline(__always)
+    func read(_ request: OrderedScan) async throws(DocumentError) -> OrderedScanResult {
+        try await operation.reading { (proxy) throws(ProxyError) in
+            try await proxy.scanIndex(request, of: table, at: level, durable: operation.isDurable)
+        }
+    }
+
+    func note(_ page: IndexPage, matches: Int) throws(DocumentError) {
+        if page.keysUnread > 0 { keysUnread.add(page.keysUnread, ordering: .relaxed) }
+        try note(keys: page.keysExamined, documents: page.rowsExamined, matches: matches)
+    }
+
+    /// Call it after each page.
+    func note(keys: Int = 0, documents: Int, matches: Int) throws(DocumentError) {
+        matchCount.add(matches, ordering: .relaxed)
+        keysExamined.add(keys, ordering: .relaxed)
+        documentsExamined.add(documents, ordering: .relaxed)
+        if let error = failure.withLock({ $0 }) { throw error }
+        try operation.checkDeadline()
+    }
+
+    static func document(in fragment: ByteView) -> Document? { DocumentRow.bytes(in: fragment).map(Document.init(trusted:)) }
+}
