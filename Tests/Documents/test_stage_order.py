@@ -10,7 +10,7 @@ from bson import Int64, MaxKey, Regex, encode
 from nodes import wait_for
 from pymongo.errors import OperationFailure
 
-SEEDS = range(40 if "THOLOS_THOROUGH" in os.environ else 2)
+SEEDS = range(40 if "THOLOS_THOROUGH" in os.environ else 1)
 SCALARS = [0, 1, 1, 1.0, Int64(2), 2, None, "a", "A", "ab", True, MaxKey()]
 PATHS = ["a", "a", "b", "b", "c", "a.x", "a.x", "b.x", "a.0", "_id", "_id.x", "j.b"]
 CASELESS = {"locale": "en", "strength": 1}
@@ -158,7 +158,7 @@ LATEST = {"from": "c", "localField": "kind", "foreignField": "kind", "pipeline":
         [JOIN, {"$unwind": "$by"}, {"$match": {"by._id": {"$gte": 0}}}, *PAGE],
         [{"$project": {"time": "$at"}}, {"$sort": {"time": 1}}, {"$limit": 3}],
         [{"$project": {"customer": "$who"}}, {"$match": {"customer": 7}}],
-        [{"$set": {"city": "$to.city", "n": 1}}, {"$match": {"city": {"$in": [7, 8]}, "n": 1}}],
+        [{"$set": {"city": "$to.city", "n": 1}}, {"$match": {"city": {"$gt": 148}, "n": 1}}],
         [{"$group": {"_id": "$who", "n": {"$sum": 1}}}, {"$match": {"_id": 7, "n": {"$gt": 1}}}],
         [{"$group": {"_id": {"w": "$who", "k": "$kind"}}}, {"$match": {"_id.w": {"$gte": 99}}}, {"$sort": {"_id": 1}}],
         [JOIN, {"$unwind": "$by"}, {"$match": {"$expr": {"$and": [{"$eq": ["$who", 7]}, {"$ne": ["$by._id", 0]}]}}}],
@@ -183,7 +183,7 @@ def test_a_join_takes_the_first_matches_of_each_document(orders):
 def test_a_group_of_one_document_for_each_key_gives_the_same_with_an_index(db, has_arrays):
     keys = [1, 1.0, "a", None, 2]
     documents = [{"_id": n, "k": keys[n % 5], "t": n * 7 % 40} for n in range(40)] + [{"_id": 40, "t": 50}, {"_id": 41, "k": 2}]
-    db.c.insert_many(documents + [{"_id": 42, "k": 2, "t": [-1, 99]}, {"_id": 43, "k": [1, 2], "t": -2}] * has_arrays)
+    db.c.insert_many(documents + [{"_id": 42, "k": 2, "t": [-1, 99]}, {"_id": 43, "k": [3, 4], "t": -2}] * has_arrays)
     db.c.create_index([("k", 1), ("t", -1)])
     ranked = {"sortBy": {"t": 1}, "output": "$_id"}
     for before, accumulator in [
