@@ -18,7 +18,7 @@ package struct Pipeline: Sendable {
         /// If set, only the first document for each value of this path affects the result, or any one if there is no sort.
         ///
         /// The query may yield others too. Values are those of `$group`: an array is one value, a missing field is null, and
-        /// strings compare by the collation. There is no skip or limit then.
+        /// strings compare by the collation. There is no skip or limit then. It holds only if no field of the sort has an array.
         package var firstOfEach: QueryPath?
     }
 
@@ -182,10 +182,7 @@ package struct Pipeline: Sendable {
             guard let group = try leadingGroup() else { return }
             for index in indexes() {
                 guard let order = try group.order(in: index, filter: leading.filter, sort: leading.sort) else { continue }
-                if case .last = group.choice {
-                    stages[leadingCount - 1] = try SortStage(.document(order.source), context)
-                    stages[leadingCount] = try group.reversedStage()
-                }
+                if let sort = leading.sort { stages[leadingCount] = try group.unorderedStage(after: sort) }
                 (leading.sort, leading.firstOfEach) = (order, group.path)
                 return
             }

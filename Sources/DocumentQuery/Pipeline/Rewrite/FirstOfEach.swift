@@ -38,17 +38,20 @@ struct FirstOfEach {
         }
     }
 
-    /// The stage with `$first` in place of `$last`.
-    func reversedStage() throws -> GroupStage {
+    /// The stage with `$bottom` in place of `$last`, so that it is right for input in any order.
+    ///
+    /// `$first` after the reversed sort would not be: arrays sort by their least element one way and their greatest the other.
+    func unorderedStage(after sort: SortOrder) throws -> GroupStage {
         let fields: [(String, Value)] = (stage.source?.asDocument ?? Document()).map { field in
-            (field.name, field.name == "_id" ? field.value : ["$first": field.subdocument?["$last"] ?? .null])
+            guard field.name != "_id" else { return (field.name, field.value) }
+            return (field.name, ["$bottom": ["sortBy": .document(sort.source), "output": field.subdocument?["$last"] ?? .null]])
         }
         return try GroupStage(.document(Document(fields)), stage.context)
     }
 
     /// The sort that puts the chosen document of each group first, if the index gives that order.
     ///
-    /// Arrays sort by their least or their greatest element, so only an index without them can be read in reverse.
+    /// That holds only without arrays in the sort's fields, which the scan must verify before it leaves documents out.
     func order(in index: PlannerIndex, filter: Filter?, sort: SortOrder?) throws -> SortOrder? {
         let definition: IndexDefinition = index.definition
         guard index.isUsable, index.multikeyFields == 0, !definition.isSparse, definition.partialFilter == nil,
