@@ -1,100 +1,95 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Indexes change how a query runs, never what it returns."""
+"""Indexes change how a query runs, never what it returns.
+
+THOLOS_THOROUGH=1 runs more seeds on more documents. THOLOS_SEEDS=100-199 chooses the seeds.
+"""
 
 import os
-import random
 from datetime import datetime
 
 import pytest
-from bson import Decimal128, Int64, MaxKey, MinKey, ObjectId, Regex, encode
+from bson import Decimal128, Int64, ObjectId, encode
+from nodes import wait_for
+from random_queries import NATURAL, Checker, Generator, Query
 
-SEEDS = range(30 if "THOLOS_THOROUGH" in os.environ else 3)
-SCALARS = [0, 1, 1, 2, 2.5, Int64(3), Decimal128("2.0"), float("nan"), None, "", "a", "ab", "B", True, MinKey(), MaxKey()]
-# Only `a` and `a.x` hold arrays, so that no document has parallel ones.
-INDEXES = [
-    ([("a", 1)], {}),
-    ([("b", -1), ("a", 1)], {}),
-    ([("a.x", 1), ("a.y", -1)], {}),
-    ([("c", 1)], {"sparse": True}),
-    ([("c", -1), ("b", 1)], {"partialFilterExpression": {"c": {"$gte": 1}}}),
-    ([("b", 1)], {"collation": {"locale": "en", "strength": 1}}),
-]
-
-
-class Generator:
-    def __init__(self, seed):
-        self.random = random.Random(seed)
-        self.has_arrays = False
-
-    def value(self, depth):
-        kind = self.random.randrange(3) if depth else 2
-        if kind == 0 and self.has_arrays:
-            return [self.value(depth - 1) for _ in range(self.random.randrange(4))]
-        if kind == 1:
-            return {name: self.value(depth - 1 if name == "x" else 0) for name in "xy" if self.random.random() < 0.8}
-        return self.random.choice(SCALARS)
-
-    def document(self):
-        return {name: self.value(3 if name == "a" else 0) for name in "abc" if self.random.random() < 0.85}
-
-    def condition(self):
-        compared = {self.random.choice(["$eq", "$ne", "$gt", "$gte", "$lt", "$lte"]): self.value(0) for _ in range(2)}
-        listed = [self.value(1), self.value(0), Regex("^a")]
-        others = [{"$in": listed}, {"$nin": listed[:2]}, {"$exists": self.random.random() < 0.7}, {"$type": "number"}]
-        elements = [{"$elemMatch": compared}, {"$elemMatch": {"x": self.value(0), "y": compared}}]
-        return self.random.choice([self.value(1), self.value(0), compared, compared, *others, *elements])
-
-    def filter(self):
-        paths = self.random.sample(["a", "a.x", "a.y", "b", "c", "_id"], self.random.randint(1, 2))
-        if self.random.random() < 0.15:
-            return {"$or": [{paths[0]: self.condition()} for _ in range(2)]}
-        return {path: self.condition() for path in paths}
-
-    def sort(self):
-        """Ends with `_id`, so that there is one right order."""
-        keys, _ = self.random.choice(INDEXES)
-        sign = self.random.choice([1, -1])
-        return [(path, sign * direction) for path, direction in keys[: self.random.randrange(3)]] + [("_id", sign)]
+IS_THOROUGH = "THOLOS_THOROUGH" in os.environ
+BOUNDS = os.environ.get("THOLOS_SEEDS", "0-29" if IS_THOROUGH else "0-1").split("-")
+SEEDS = range(int(BOUNDS[0]), int(BOUNDS[-1]) + 1)
 
 
 def stages(plan):
-    return [plan["stage"], *(stages(plan["inputStage"]) if "inputStage" in plan else [])]
+    inputs = [plan["inputStage"]] if "inputStage" in plan else plan.get("inputStages", [])
+    return [plan["stage"], *(name for each in inputs for name in stages(each))]
 
 
 def ids(cursor):
     return [document["_id"] for document in cursor]
 
 
+def write(collections, writes):
+    results = [collection.bulk_write(writes) for collection in collections]
+    assert len({(each.matched_count, each.modified_count, each.deleted_count) for each in results}) == 1
+
+
 @pytest.mark.parametrize("seed", SEEDS)
 def test_queries_return_the_same_with_and_without_indexes(db, node, seed):
     make = Generator(seed)
-    for keys, options in INDEXES:
-        db.indexed.create_index(keys, **options)
-    db.indexed.create_index([("c", "hashed")])
-    db.indexed.create_index([("a.$**", 1)])
-    index_scans = 0
-    for turn in range(4):
+    models = make.index_models()
+    db.indexed.create_indexes(models[2:])
+    plans = []
+    for turn in range(5):
         # The first arrays arrive after plans have relied on their absence.
-        make.has_arrays = turn >= 2
-        documents = [{"_id": 40 * turn + number, **make.document()} for number in range(40)]
-        changes = [(make.filter(), {"$set": make.document() or {"b": 0}}) for _ in range(3)]
-        doomed = {**make.filter(), "_id": {"$mod": [3, 0]}}
-        for collection in (db.plain, db.indexed):
-            collection.insert_many(documents)
-            for selected, update in changes:
-                collection.update_many(selected, update)
-            collection.delete_many(doomed)
-        if turn % 2 == 0:
+        make.has_arrays = turn >= 3
+        write([db.plain, db.indexed], make.writes(400 if IS_THOROUGH and seed % 3 == 2 else 32))
+        if turn == 1:
+            db.indexed.create_indexes(models[:2])
+        if make.chance(0.6):
             node.admin("flush")
-        for _ in range(30):
-            selected, order, limit = make.filter(), make.sort(), make.random.choice([0, 5])
-            options = {"collation": INDEXES[-1][1]["collation"]} if make.random.random() < 0.15 else {}
-            expected = ids(db.plain.find(selected, sort=order, hint={"$natural": 1}, **options))
-            assert sorted(ids(db.indexed.find(selected, batch_size=20, **options))) == sorted(expected), selected
-            cursor = db.indexed.find(selected, sort=order, limit=limit, batch_size=20, **options)
-            index_scans += "IXSCAN" in stages(cursor.explain()["queryPlanner"]["winningPlan"])
-            assert ids(cursor) == expected[: limit or None], (selected, order)
-    assert index_scans > 60
+        if turn >= 2 and make.chance(0.25):
+            node.admin("compact", db.name)
+        checker = Checker(db.plain, db.indexed)
+        assert {document["_id"]: encode(document) for document in db.indexed.find(hint=NATURAL)} == checker.stored
+        queries = [make.query() for _ in range(60 if IS_THOROUGH else 24)]
+        for query in queries:
+            checker.check(query)
+        plans += [stages(checker.plan(query)) for query in queries[:8]]
+    assert sum("COLLSCAN" not in plan for plan in plans) > len(plans) // 5
+
+
+@pytest.mark.parametrize("seed", SEEDS[:: 5 if IS_THOROUGH else len(SEEDS)])
+def test_queries_return_the_same_when_replicas_differ(db, cluster, seed):
+    make = Generator(seed)
+    stale, *others = make.random.sample(cluster, 3)
+
+    def check(collection, count):
+        checker = Checker(db.plain, collection)
+        for query in [make.query() for _ in range(count)] + [Query("count", {}), Query("countDocuments", {})]:
+            checker.check(query)
+
+    with others[0].connect() as client:
+        collection = client[db.name].indexed
+        collection.create_indexes(make.index_models())
+        write([db.plain, collection], make.writes(64))
+        stale.admin("flush")
+        check(collection, 0)
+        try:
+            for each in others:
+                each.admin("disablehandoff")
+            stale.kill()
+            # The stale replica then knows of no array.
+            make.has_arrays = seed % 2 == 0
+            write([db.plain, collection], make.writes(32))
+            others[1].admin("flush")
+            check(collection, 5)
+        finally:
+            stale.start()
+            for each in others:
+                each.admin("enablehandoff")
+        wait_for(lambda: all(each.admin("status").count("\nUN ") == 3 for each in cluster), "three nodes that are up")
+        # A coordinator is always one of the replicas that it reads.
+        with stale.connect() as second:
+            check(second[db.name].indexed, 150 if IS_THOROUGH else 40)
+        client.drop_database(db.name)
 
 
 def test_a_sort_with_a_limit_reads_only_its_documents(db):
