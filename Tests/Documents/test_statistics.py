@@ -88,6 +88,8 @@ def test_a_pipeline_that_only_counts_answers_as_a_scan_does(db):
     pipelines = [[{"$group": group}, {"$sort": {"_id": 1}}] for group in groups]
     pipelines += [[{"$skip": skip}, {"$count": "n"}, {"$set": {"m": "$n"}}] for skip in (1, 3)]
     db.c.insert_many({"_id": number} for number in range(3))
+    explained = db.command("explain", {"count": "c"}, verbosity="executionStats")["executionStats"]
+    assert explained["executionStages"] == {"stage": "RECORD_STORE_FAST_COUNT", "nReturned": 0, "nCounted": 3}
     for pipeline in pipelines:
         counted, scanned = ([encode(each) for each in db.c.aggregate(pipeline, **hint)] for hint in ({}, {"hint": {"$natural": 1}}))
         assert counted == scanned, pipeline

@@ -43,16 +43,21 @@ enum Explain {
         let later = aggregate?.observedStages() ?? []
         let (start, executes) = (clock.monotonicNanoseconds(), verbosity != "queryPlanner")
         var counts = Document()
-        if executes {
+        let isCount: Bool = invocation.arguments.owner == "count"
+        let stored: Int? = isCount ? try await stream.countWithoutScan(isExact: false, invocation.operation) : nil
+        if let stored {
+            counts = ["nReturned": 0, "nCounted": .integer(stored)]
+        } else if executes {
             counts = try await execute(stream, output: later.last?.stage, statement, invocation)
         } else if let fold = aggregate?.fold {
             _ = try await stream.start(folding: fold)
         }
         // The first page shows whether the indexes can serve the plan.
-        try await stream.open(wanted: 1)
+        if stored == nil { try await stream.open(wanted: 1) }
         let time = Int((clock.monotonicNanoseconds() - start) / 1_000_000)
         func plan(hasCounts: Bool) -> Value {
-            .document(stages(PlanReport(stream: stream, hasCounts: hasCounts), counts, statement, invocation))
+            if stored != nil { return .document(PlanReport.joined(["stage": "RECORD_STORE_FAST_COUNT"], hasCounts ? counts : [:])) }
+            return .document(stages(PlanReport(stream: stream, hasCounts: hasCounts), counts, statement, invocation))
         }
         var reply = DocumentBuilder()
         reply.append("explainVersion", "1")
