@@ -165,6 +165,8 @@ LATEST = {"from": "c", "localField": "kind", "foreignField": "kind", "pipeline":
         [{"$match": {"$expr": {"$or": [{"$eq": ["$who", {"$literal": n}]} for n in (7, 8)]}}}, {"$sort": {"_id": 1}}],
         [{"$match": {"$expr": {"$in": ["$_id", [7, 8]]}}}],
         [{"$limit": 3}, {"$lookup": LATEST}],
+        [{"$sort": {"at": 1}}, {"$group": {"_id": "$kind", "last": {"$last": "$_id"}}}, {"$sort": {"_id": 1}}],
+        [{"$group": {"_id": "$kind", "top": {"$top": {"sortBy": {"at": -1}, "output": "$_id"}}}}, {"$sort": {"_id": 1}}],
     ],
 )
 def test_an_index_serves_the_rewritten_pipeline(orders, pipeline):
@@ -179,16 +181,16 @@ def test_a_join_takes_the_first_matches_of_each_document(orders):
         assert [each["at"] for each in joined["latest"]] == times[2:5]
 
 
-@pytest.mark.parametrize("has_arrays", [False, True])
-def test_a_group_of_one_document_for_each_key_gives_the_same_with_an_index(db, has_arrays):
+@pytest.mark.parametrize("arrays", [[], [{"k": 2, "t": [-1, 99]}], [{"k": [3, 4], "t": -2}]])
+def test_a_group_of_one_document_for_each_key_gives_the_same_with_an_index(db, arrays):
     keys = [1, 1.0, "a", None, 2]
     documents = [{"_id": n, "k": keys[n % 5], "t": n * 7 % 40} for n in range(40)] + [{"_id": 40, "t": 50}, {"_id": 41, "k": 2}]
-    db.c.insert_many(documents + [{"_id": 42, "k": 2, "t": [-1, 99]}, {"_id": 43, "k": [3, 4], "t": -2}] * has_arrays)
+    db.c.insert_many(documents + [{"_id": 42} | each for each in arrays])
     db.c.create_index([("k", 1), ("t", -1)])
     ranked = {"sortBy": {"t": 1}, "output": "$_id"}
     for before, accumulator in [
-        ([{"$sort": {"k": 1, "t": -1}}], {"$first": "$_id"}),
         ([{"$sort": {"k": 1, "t": -1}}], {"$last": "$_id"}),
+        ([{"$sort": {"k": 1, "t": -1}}], {"$first": "$_id"}),
         ([{"$sort": {"t": 1}}], {"$last": "$_id"}),
         ([], {"$top": ranked}),
         ([], {"$bottom": ranked}),

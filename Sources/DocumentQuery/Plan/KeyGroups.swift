@@ -55,8 +55,13 @@ package struct KeyGroups: Sendable {
         let allowsArrays: Bool =
             grouped.isDistinct && candidate.alternatives.allSatisfy { $0.fields.count == field }
             && !parts[..<field].contains { $0.path.components[0] == grouped.path.components[0] }
-        guard allowsArrays || !index.isMultikey(field) else { return nil }
-        scan.singleValuedFields |= proving | (allowsArrays ? 0 : 1 << field)
+        var singleValued: UInt32 = allowsArrays ? 0 : 1 << field
+        // With an array in the sort, the first document of a run is not the one that `$last` or `$max` wants.
+        for (number, part) in parts.enumerated() where sort?.pattern.parts.contains(where: { $0.path == part.path }) == true {
+            singleValued |= 1 << number
+        }
+        guard singleValued & index.multikeyFields == 0 else { return nil }
+        scan.singleValuedFields |= proving | singleValued
         let distinctPath: FieldPath? = grouped.isDistinct ? FieldPath(grouped.path.components) : nil
         scan.groups = KeyGroups(layout: KeyLayout(definition.pattern), field: field, distinctPath: distinctPath)
         plan.access = .index(scan)
