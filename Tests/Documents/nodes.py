@@ -97,3 +97,16 @@ class Node:
 def connect(nodes, **options):
     """A client that may use any of the nodes."""
     return pymongo.MongoClient([f"127.0.0.1:{node.port}" for node in nodes], **{"socketTimeoutMS": 120_000} | options)
+
+
+def resident_growth(node, action):
+    """By how many MiB the node's resident memory grows at most while `action` runs."""
+    process = pathlib.Path(f"/proc/{node.process.pid}")
+
+    def peak():
+        return int((process / "status").read_text().split("VmHWM:")[1].split()[0]) >> 10
+
+    (process / "clear_refs").write_text("5")
+    before = peak()
+    action()
+    return peak() - before

@@ -1,14 +1,13 @@
 # SPDX-License-Identifier: Apache-2.0
 """Cursors, replies and large documents stay within the node's memory."""
 
-import pathlib
 import socket
 import struct
 from concurrent.futures import ThreadPoolExecutor
 
 import bson
 import pytest
-from nodes import Node, wait_for
+from nodes import Node, resident_growth, wait_for
 from pymongo.errors import CursorNotFound
 
 MIB = 1 << 20
@@ -37,19 +36,6 @@ def db(small):
         yield client.test
 
 
-def growth(node, action):
-    """By how many MiB the node's resident memory grows at most while `action` runs."""
-    process = pathlib.Path(f"/proc/{node.process.pid}")
-
-    def peak():
-        return int((process / "status").read_text().split("VmHWM:")[1].split()[0]) >> 10
-
-    (process / "clear_refs").write_text("5")
-    before = peak()
-    action()
-    return peak() - before
-
-
 def together(count, action):
     with ThreadPoolExecutor(count) as pool:
         return list(pool.map(action, range(count)))
@@ -67,7 +53,7 @@ def test_updates_of_large_documents_take_turns(small, db):
     def update(key):
         assert db.large.update_one({"_id": key}, {"$inc": {"n": 1}}).modified_count == 1
 
-    assert growth(small, lambda: together(LARGE_COUNT, update)) < 320
+    assert resident_growth(small, lambda: together(LARGE_COUNT, update)) < 320
     assert db.large.update_many({"n": 1}, {"$inc": {"n": 1}}).modified_count == LARGE_COUNT
     assert db.large.count_documents({"n": 2}) == LARGE_COUNT
 
@@ -81,7 +67,7 @@ def test_reads_of_large_documents_take_turns(small, db):
         lambda: sorted(db.large.distinct("_id", {"s": {"$exists": True}})) == keys,
     ]
     results = []
-    assert growth(small, lambda: results.extend(together(8, lambda index: reads[index % len(reads)]()))) < 320
+    assert resident_growth(small, lambda: results.extend(together(8, lambda index: reads[index % len(reads)]()))) < 320
     assert results == [True] * 8
 
 
@@ -105,7 +91,7 @@ def test_clients_that_read_no_replies_make_room_for_others(small, db):
 
 def test_forgotten_finds_hold_no_documents(small, db):
     ids = []
-    assert growth(small, lambda: ids.extend(db.command("find", "medium")["cursor"]["id"] for _ in range(200))) < 40
+    assert resident_growth(small, lambda: ids.extend(db.command("find", "medium")["cursor"]["id"] for _ in range(200))) < 40
     assert all(ids)
     assert db.command("killCursors", "medium", cursors=ids)["cursorsKilled"] == ids
 

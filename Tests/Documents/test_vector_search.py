@@ -4,6 +4,7 @@
 import contextlib
 import math
 import random
+import time
 
 import pytest
 from bson.binary import Binary, BinaryVectorDtype
@@ -12,7 +13,7 @@ from cassandra.cluster import Cluster
 from cassandra.concurrent import execute_concurrent_with_args
 from cassandra.query import SimpleStatement
 from nodes import wait_for
-from pymongo.errors import OperationFailure
+from pymongo.errors import ExecutionTimeout, OperationFailure
 from pymongo.operations import SearchIndexModel
 
 EUCLIDEAN = "USING 'sai' WITH OPTIONS = {'similarity_function': 'euclidean'}"
@@ -234,6 +235,30 @@ def search(collection, *stages, **options):
 
 def ids(documents):
     return [document["_id"] for document in documents]
+
+
+@pytest.mark.parametrize("is_cluster", [False, True])
+def test_a_costly_filter_finds_its_documents_and_obeys_the_deadline(request, is_cluster):
+    node = request.getfixturevalue("cluster")[0] if is_cluster else request.getfixturevalue("node")
+    with node.connect() as client:
+        collection = client.costly_filter.c
+        # Each condition is charged for the whole document.
+        collection.insert_many({"_id": i, "n": i, "s": "x" * 100_000, "v": [1, i / 100]} for i in range(1, 5))
+        collection.create_search_index(vector_index())
+
+        def any_of(values):
+            return {"$or": [{"n": {"$lt": -value}} for value in range(1, values)] + [{"n": {"$in": [2, 4]}}]}
+
+        assert ids(search(collection, filter=any_of(100))) == [2, 4]
+        assert ids(search(collection, filter=any_of(100), limit=1, exact=True, numCandidates=None)) == [2]
+        collection.insert_one({"_id": 0, "n": [0] * 100_000, "v": [1, 0]})
+        stage = {"index": "default", "path": "v", "queryVector": [1, 0], "limit": 1, "exact": True, "filter": any_of(1000)}
+        start = time.monotonic()
+        with pytest.raises(ExecutionTimeout):
+            collection.aggregate([{"$vectorSearch": stage}], maxTimeMS=500)
+        # The whole filter takes minutes in a debug build.
+        assert time.monotonic() - start < 20
+        client.drop_database("costly_filter")
 
 
 def test_vector_search_of_documents(node, db):

@@ -244,6 +244,32 @@ private struct Fragments {
         }
     }
 
+    @Test func whatStandsForALargeFragmentMergesToTheSameRow() throws {
+        var fragments = Fragments(seed: 5)
+        let large = [UInt8](repeating: 7, count: RowMerge.largeSizeMin)
+        var (winnerCount, remainderCount) = (0, 0)
+        for round in 0..<400 {
+            // As a source has them: without what their own deletions hide.
+            var pair = [fragments.fragment(), round % 2 == 0 ? fragments.fragment() : Fragment()]
+            for side in 0..<2 {
+                let value = Fragment.Value(flags: 0, timestamp: 10 + Int64(side * (round % 3 - 1)), bytes: large)
+                pair[side].cells[Fragment.Name(column: 1, isElement: false, path: [])] = value
+                pair[side] = Fragment.together([pair[side]], shadow: nil)
+            }
+            let (a, b) = (pair[0].encoded(base: fragments.base()), pair[1].encoded(base: fragments.base()))
+            let expected = Fragment.together(pair, shadow: nil)
+            if let winner = a.withView({ a in b.withView { RowMerge.winner(a, $0)?.array } }) {
+                winnerCount += 1
+                #expect(try Fragment(winner) == expected)
+            }
+            if let rest = a.withView({ a in b.withView { RowMerge.smallRemainder(of: a, beside: $0) } }) {
+                remainderCount += 1
+                #expect(try Fragment(try merge(rest, b)) == expected)
+            }
+        }
+        #expect(winnerCount > 100 && remainderCount > 100)
+    }
+
     @Test func plainCellsArePassedOverAndNoOthers() throws {
         var fragments = Fragments(seed: 17)
         for _ in 0..<2000 {

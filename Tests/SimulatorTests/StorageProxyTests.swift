@@ -105,7 +105,27 @@ private func put(_ value: [UInt8]?, _ rows: RowKey...) -> CompareAndSet<Int64> {
     CompareAndSet(rows) { _, timestamp in .write(rows.flatMap { mutation($0, value, at: timestamp) }, timestamp) }
 }
 
+private final class ClosedGate: LargeRowGate {
+    func admits(rowsOf size: Int) -> Bool { false }
+}
+
 @Suite struct StorageProxyTests {
+    /// The repair of an index page reads so, and would lose the rows that a shorter answer lacks.
+    @Test(arguments: [1, 3]) func aReadWithoutASizeLimitFailsAtARefusedRowInsteadOfEndingThere(nodes: Int) throws {
+        let fixture = try ProxyFixture(nodeCount: nodes)
+        let (table, large) = (fixture.tables[0], [UInt8](repeating: 1, count: 2 * StorageProxy.smallRowSizeMax))
+        _ = try fixture.apply([put([1], RowKey(table, key(0))), put(large, RowKey(table, key(1)))])
+        func read(bytesMax: Int) throws -> Int {
+            try fixture.run { node in
+                var proxy = node.proxy
+                proxy.gate = ClosedGate()
+                return try await proxy.read([key(0), key(1)], of: table, at: .quorum, bytesMax: bytesMax).count
+            }
+        }
+        #expect(try read(bytesMax: 4 << 20) == 1)
+        #expect(throws: ProxyError.self) { try read(bytesMax: .max) }
+    }
+
     @Test(arguments: [1, 3]) func updatesOfOneKeySeeEachOtherInOrderInAllTheirTables(nodes: Int) throws {
         let fixture = try ProxyFixture(nodeCount: nodes)
         let appends = (0..<12).map { index in
