@@ -54,7 +54,7 @@ package struct VectorSearchStage: Sendable {
     /// A filter as every replica parses it: without a collation, variables or expressions.
     package static func filter(_ conditions: Document) throws(DocumentError) -> Filter {
         let filter: Filter = try Filter(conditions, context: QueryContext(), allows: [])
-        // Replicas test it in the midst of a search, which cannot be interrupted.
+        // Every shard of every replica parses it, unmetered.
         guard case let count = filter.root.fieldTests.count, count > conditionsMax else { return filter }
         throw DocumentError(
             .badValue,
