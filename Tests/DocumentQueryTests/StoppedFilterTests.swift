@@ -10,7 +10,9 @@ import Testing
     @Test func aGeoFilterThatIsStoppedGivesNoOutcome() throws {
         let points: [Value] = (0..<500).map { .array([.double(Double($0) / 100), .double(1)]) }
         let line: Document = ["type": "LineString", "coordinates": .array(points)]
-        let crossing: Document = ["type": "LineString", "coordinates": .array([.array([1, 0]), .array([1, 2])])]
+        let crossing: Document = [
+            "type": "LineString", "coordinates": .array([0, 2].map { .array([.double(1.005), .double($0)]) }),
+        ]
         let condition: Document = ["$geoIntersects": .document(["$geometry": .document(crossing)])]
         let filter: StoredFilter = StoredFilter(try Filter(["at": .document(condition)], context: QueryContext()))
         let document: Document = ["at": .document(line)]
