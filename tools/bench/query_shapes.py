@@ -305,7 +305,7 @@ def django(data: Data) -> Shapes:
 
     related = [join_by_expression("users", "author", "_id", "user"), {"$unwind": "$user"}]
     has_comment = join_by_expression("comments", "_id", "post", "any", {"$project": {"_id": 1}}, {"$limit": 1})
-    counted = [{"$group": {"_id": None, "n": {"$sum": 1}}}, {"$project": {"_id": 0, "n": {"$ifNull": ["$n", 0]}}}]
+    counted: list[Document] = [{"$group": {"_id": None, "n": {"$sum": 1}}}, {"$project": {"_id": 0, "n": {"$ifNull": ["$n", 0]}}}]
     return {
         "get": lambda n: aggregate("users", where({"$eq": ["$email", f"user{n}@example.org"]}), {"$limit": 21}),
         "values_page": lambda n: aggregate("posts", where({"$eq": ["$category", n % CATEGORIES]}), COLUMNS, *page(NEWEST)),
