@@ -1,0 +1,105 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Queries take the plan that costs least for their values, and `explain` says why the others lost."""
+
+import pytest
+
+COUNT = 1200
+
+
+@pytest.fixture(scope="module")
+def posts(node):
+    """Half of them are in a file. The last ten are the only deleted ones, and one author has written most."""
+    with node.connect() as client:
+        posts = client.plan_choice.posts
+        for key in ("deleted", "author", "at", "tags", [("room", 1), ("at", -1), ("odd", 1)]):
+            posts.create_index(key)
+        documents = [
+            {
+                "_id": n,
+                "deleted": n >= COUNT - 10,
+                "author": n if n % 10 == 0 else -1,
+                "at": n,
+                "room": n % 6,
+                "odd": n % 2 == 1,
+                "tags": [n % 3, 3 + n % 2],
+            }
+            for n in range(COUNT)
+        ]
+        posts.insert_many(documents[::2])
+        node.admin("flush")
+        posts.insert_many(documents[1::2])
+        yield posts
+        client.drop_database("plan_choice")
+
+
+def explain(collection, command="find", **arguments):
+    return collection.database.command("explain", {command: collection.name, **arguments}, verbosity="executionStats")
+
+
+def leaves(stage):
+    inputs = stage.get("inputStages", [stage["inputStage"]] if "inputStage" in stage else [])
+    return [name for each in inputs for name in leaves(each)] or [stage.get("indexName", stage["stage"])]
+
+
+@pytest.mark.parametrize(
+    ("arguments", "indexes", "returned"),
+    [
+        ({"filter": {"deleted": False, "author": 70}}, ["author_1"], 1),
+        ({"filter": {"deleted": True, "author": -1}}, ["deleted_1"], 9),
+        ({"filter": {"deleted": False, "at": {"$gte": 5, "$lt": 15}}}, ["at_1"], 10),
+        ({"filter": {"deleted": False}, "sort": {"at": -1}, "limit": 10}, ["at_1"], 10),
+        ({"filter": {"deleted": True}, "sort": {"at": 1}, "limit": 5}, ["deleted_1"], 5),
+        ({"filter": {"at": {"$gte": COUNT - 8}}, "sort": {"_id": 1}, "limit": 20}, ["at_1"], 8),
+        ({"filter": {"deleted": False, "$or": [{"author": 70}, {"at": 70}, {"_id": 9}]}}, ["author_1", "at_1", "_id_"], 2),
+        ({"filter": {"room": {"$in": [1, 2]}}, "sort": {"at": -1}, "limit": 3, "hint": "room_1_at_-1_odd_1"}, None, 3),
+        ({"filter": {"room": 2, "odd": True}}, ["room_1_at_-1_odd_1"], 0),
+        ({"filter": {"author": -1}, "skip": 1000, "limit": 5}, ["author_1"], 5),
+        ({"filter": {}, "skip": 1100, "limit": 5}, ["COLLSCAN"], 5),
+    ],
+)
+def test_a_query_reads_few_documents(posts, arguments, indexes, returned):
+    explained = explain(posts, **arguments)
+    assert indexes in (None, leaves(explained["queryPlanner"]["winningPlan"]))
+    statistics = explained["executionStats"]
+    assert (statistics["nReturned"], statistics["totalDocsExamined"] <= 80) == (returned, True), statistics
+
+
+def test_explain_tells_why_a_plan_lost(posts):
+    (rejected,) = explain(posts, filter={"deleted": False, "author": 70})["queryPlanner"]["rejectedPlans"][:1]
+    rejection = rejected["rejection"]
+    assert leaves(rejected) == ["deleted_1"]
+    assert COUNT / 2 < rejection["estimatedKeys"] < 2 * COUNT
+    assert rejection["estimatedCost"] > rejection["winningPlanCost"] and rejection["docsExamined"] == 0
+    assert explain(posts, filter={"author": 70})["queryPlanner"]["rejectedPlans"] == []
+
+
+def test_a_plan_that_finds_nothing_is_abandoned(posts):
+    # If the matches were spread evenly, the index of the sort would find the first at once.
+    arguments = {"filter": {"_id": {"$gte": COUNT - 150}, "tags": {"$size": 2}}, "sort": {"at": 1}, "limit": 1}
+    assert [post["_id"] for post in posts.database.command("find", "posts", **arguments)["cursor"]["firstBatch"]] == [COUNT - 150]
+    arguments["filter"] = {"author": {"$gte": 600}, "room": {"$mod": [6, 0]}}
+    planner = explain(posts, **arguments)["queryPlanner"]
+    assert leaves(planner["winningPlan"]) == ["author_1"]
+    (tried,) = [plan["rejection"] for plan in planner["rejectedPlans"] if leaves(plan) == ["at_1"]]
+    assert tried["keysExamined"] < 300
+
+
+def test_counts_and_distinct_values_come_from_the_index_and_see_every_write(posts, node):
+    copy = posts.database.copy
+    copy.create_index("author")
+    copy.create_index("tags")
+    posts.aggregate([{"$merge": "copy"}])
+    node.admin("flush")
+    copy.update_many({"_id": {"$lt": 20}}, {"$set": {"author": 5, "tags": [9]}})
+    copy.update_many({"_id": {"$lt": 5}}, {"$set": {"author": 6}})
+    copy.delete_many({"_id": {"$in": [21, 22]}})
+    for _ in range(2):
+        for query, count in [({"author": -1}, COUNT * 9 // 10 - 20), ({"author": 5}, 15), ({"tags": 3}, COUNT // 2 - 11)]:
+            assert copy.count_documents(query) == count
+            assert explain(copy, "count", query=query)["executionStats"]["totalDocsExamined"] < 80
+        assert copy.distinct("tags") == [0, 1, 2, 3, 4, 9]
+        assert explain(copy, "distinct", key="tags")["executionStats"]["totalDocsExamined"] < 40
+        node.admin("flush")
+    # Then no scan may jump, since it would extract this document once for each of its values.
+    copy.insert_one({"tags": list(range(100, 400))})
+    assert len(copy.distinct("tags")) == 306
