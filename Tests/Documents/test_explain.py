@@ -28,8 +28,9 @@ def stages(plan):
 
 
 def test_every_command_shows_its_plan_and_its_counts(filled):
-    for scan, keys, examined in [(["COLLSCAN"], 0, 500), (["FETCH", "IXSCAN"], 5, 5)]:
+    for keys, usual in [(0, (["COLLSCAN"], 500)), (5, (["FETCH", "IXSCAN"], 5))]:
         for command, above in COMMANDS:
+            scan, examined = (["COUNT_SCAN"], 0) if keys and "count" in command else usual
             planned = filled.command("explain", command, verbosity="queryPlanner")
             assert stages(planned["queryPlanner"]["winningPlan"]) == above + scan and "executionStats" not in planned
             for verbosity in ["executionStats", "allPlansExecution"]:

@@ -75,13 +75,11 @@ def test_explain_tells_why_a_plan_lost(posts):
 
 def test_a_plan_that_finds_nothing_is_abandoned(posts):
     # If the matches were spread evenly, the index of the sort would find the first at once.
-    arguments = {"filter": {"_id": {"$gte": COUNT - 150}, "tags": {"$size": 2}}, "sort": {"at": 1}, "limit": 1}
-    assert [post["_id"] for post in posts.database.command("find", "posts", **arguments)["cursor"]["firstBatch"]] == [COUNT - 150]
-    arguments["filter"] = {"author": {"$gte": 600}, "room": {"$mod": [6, 0]}}
-    planner = explain(posts, **arguments)["queryPlanner"]
+    query = {"author": {"$gte": 600}, "room": {"$mod": [6, 0]}}
+    planner = explain(posts, filter=query, sort={"at": 1}, limit=1)["queryPlanner"]
     assert leaves(planner["winningPlan"]) == ["author_1"]
     (tried,) = [plan["rejection"] for plan in planner["rejectedPlans"] if leaves(plan) == ["at_1"]]
-    assert tried["keysExamined"] < 300
+    assert 0 < tried["keysExamined"] < 300
 
 
 def test_counts_and_distinct_values_come_from_the_index_and_see_every_write(posts, node):

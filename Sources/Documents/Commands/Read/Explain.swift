@@ -49,7 +49,9 @@ enum Explain {
             counts = ["nReturned": 0, "nCounted": .integer(stored)]
         } else if executes {
             counts = try await execute(stream, output: later.last?.stage, statement, invocation)
-        } else if let fold = aggregate?.fold {
+        } else if let fold = isCount
+            ? try GroupFold(["_id": .null, "n": ["$sum": 1]], context: stream.query.context) : aggregate?.fold
+        {
             _ = try await stream.start(folding: fold)
         }
         // The first page shows whether the indexes can serve the plan.
