@@ -21,7 +21,7 @@ def posts(node):
                 "at": n,
                 "room": n % 6,
                 "odd": n % 2 == 1,
-                "tags": [n % 3, 3 + n % 2],
+                "tags": [n % 3, 3 + n % 2] + [9] * (n == 7),
             }
             for n in range(COUNT)
         ]
@@ -52,6 +52,7 @@ def leaves(stage):
         ({"filter": {"at": {"$gte": COUNT - 8}}, "sort": {"_id": 1}, "limit": 20}, ["at_1"], 8),
         ({"filter": {"deleted": False, "$or": [{"author": 70}, {"at": 70}, {"_id": 9}]}}, ["author_1", "at_1", "_id_"], 2),
         ({"filter": {"room": {"$in": [1, 2]}}, "sort": {"at": -1}, "limit": 3, "hint": "room_1_at_-1_odd_1"}, None, 3),
+        ({"filter": {"tags": {"$all": [1, 9, 4]}}}, ["tags_1"], 1),
         ({"filter": {"room": 2, "odd": True}}, ["room_1_at_-1_odd_1"], 0),
         ({"filter": {"author": -1}, "skip": 1000, "limit": 5}, ["author_1"], 5),
         ({"filter": {}, "skip": 1100, "limit": 5}, ["COLLSCAN"], 5),

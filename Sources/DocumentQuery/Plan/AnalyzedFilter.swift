@@ -62,13 +62,33 @@ struct AnalyzedFilter {
             || choices.contains { $0.first?.constraints.contains { $0.path == first.path } ?? true }
     }
 
+    /// Only one of several constraints on an array can bound a scan, as for `$all`. So each of the first few gets a candidate.
+    private func variants(for index: PlannerIndex) -> [AnalyzedFilter] {
+        let parts: [KeyPattern.Part] = index.definition.pattern.parts
+        for number in parts.indices where index.isMultikey(number) && !index.definition.pattern.hasDerivedParts {
+            let rivals: [FieldConstraint] = constraints.filter {
+                $0.path == parts[number].path && !$0.isWeak && !$0.needsSingleValue
+            }
+            guard rivals.count > 1 else { continue }
+            let others: [FieldConstraint] = constraints.filter { $0.path != parts[number].path }
+            return rivals.prefix(6).map { kept in
+                var variant: AnalyzedFilter = self
+                variant.constraints = [kept] + others
+                return variant
+            }
+        }
+        return [self]
+    }
+
     /// The indexes that narrow the scan or give its order, the best by the rules first.
     func candidates(of indexes: [PlannerIndex], sort: SortOrder?, hasLimit: Bool) -> [IndexCandidate] {
         var found: [(candidate: IndexCandidate, score: Int)] = []
         for index in indexes.filter({ mayUse($0.definition.pattern, sort: sort) }).flatMap(parts) {
-            let candidate = IndexCandidate(index, filter: self, sort: sort)
-            let score = candidate.isComplete ? candidate.score(hasLimit: hasLimit) : 0
-            if score > 0 { found.insert((candidate, score), at: found.firstIndex { $0.score < score } ?? found.count) }
+            for filter in variants(for: index) {
+                let candidate = IndexCandidate(index, filter: filter, sort: sort)
+                let score = candidate.isComplete ? candidate.score(hasLimit: hasLimit) : 0
+                if score > 0 { found.insert((candidate, score), at: found.firstIndex { $0.score < score } ?? found.count) }
+            }
         }
         return found.map(\.candidate)
     }
