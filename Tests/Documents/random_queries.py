@@ -49,6 +49,7 @@ class Query:
     is_collated: bool = False
     # The path of `distinct` and `$group`.
     key: str = "_id"
+    hint: list = field(default_factory=list)
 
     @property
     def options(self):
@@ -67,7 +68,7 @@ class Query:
             stages = [{"$match": self.filter}] + ([{"$sort": dict(self.sort)}] if self.sort else [])
             stages += [{"$" + name: count} for name, count in window.items()] + self.last_stages()
             body = {"aggregate": collection, "pipeline": stages, "cursor": {"batchSize": self.batch_size}}
-        return body | self.options
+        return body | self.options | ({"hint": dict(self.hint)} if self.hint else {})
 
     def last_stages(self):
         if self.kind in ("$first", "$last"):
@@ -80,7 +81,7 @@ class Query:
 
     def simpler(self):
         """This query with one part less, in every way."""
-        for name, plain in (("skip", 0), ("limit", 0), ("batch_size", 1000), ("is_collated", False)):
+        for name, plain in (("skip", 0), ("limit", 0), ("batch_size", 1000), ("is_collated", False), ("hint", [])):
             if getattr(self, name) != plain:
                 yield replace(self, **{name: plain})
         if self.sort:
@@ -105,7 +106,7 @@ class Generator:
         self.random = random.Random(seed)
         self.has_arrays = False
         self.id_count = 0
-        self.indexes = [index for index in INDEXES if self.chance(0.7)]
+        self.indexes = [index for index in INDEXES if self.chance(0.7) or index[0] == [("k", 1), ("n", 1)]]
 
     def chance(self, probability):
         return self.random.random() < probability
@@ -117,7 +118,7 @@ class Generator:
     def value(self, path, depth=0):
         choice, number = self.random.choice, self.random.randrange
         if path == "_id":
-            return number(self.id_count + 1)
+            return number(self.id_count)
         if path == "k" and self.chance(0.95):
             return choice([0, 0, 0, 0, 0.0, 1, 1, 2, 3, Int64(4)])
         if path == "n" and self.chance(0.95):
@@ -162,7 +163,12 @@ class Generator:
         listed = [self.value(path, 1), self.value(path), choice([*PATTERNS, None])]
         if self.chance(0.65):
             return choice([self.points(path), self.points(path), compared, {choice(["$gt", "$lte", "$ne"]): self.value(path)}])
-        others = [{"$in": listed}, {"$nin": listed[:2]}, {"$exists": self.chance(0.7)}, {"$type": choice(["number", "int", "null"])}]
+        others = [
+            {"$in": listed},
+            {"$nin": listed[:2]},
+            {"$exists": self.chance(0.7)},
+            {"$type": choice(["number", "int", "null"])},
+        ]
         others += [None, {"$ne": None}, {"$not": compared}, {"$mod": [2, 0]}, choice(PATTERNS), {"$not": choice(PATTERNS)}]
         if path.startswith("a"):
             others += [{"$elemMatch": compared}, {"$elemMatch": {"x": self.value(path), "y": compared}}]
@@ -187,31 +193,45 @@ class Generator:
         order = {path: sign * direction for path, direction in keys}
         return list(({**order, "_id": order.get("_id", sign)} if self.chance(0.15) else order).items())
 
-    def merge(self, keys):
+    def merge(self, query):
         """Fixes the first field of a compound index to several values, and sorts by the next one."""
+        choice = self.random.choice
+        compound = [keys for keys, options in self.indexes if len(keys) > 1 and not options]
+        # A merge pays only for common values, which `k` has.
+        keys = choice(compound + [keys for keys in compound if keys[0][0] == "k"] * 2)
         (first, _), (second, _) = keys[:2]
-        later = {second: self.condition(second)} if self.chance(0.3) else {}
-        others = [other[0][0] for other, _ in self.indexes if len(other) > 1 and other[1][0] == second]
-        branches = [{path: self.points(path)} | later for path in (first, self.random.choice(others))]
-        listed = {first: {"$in": [self.value(first) for _ in range(3)]}} | later
-        return self.random.choice([listed, {"$or": branches}]), self.sort(keys[1 : self.random.randint(2, 3)])
+        later = {second: self.condition(second)} if self.chance(0.25) else {}
+        order, limit = self.sort(keys[1 : self.random.randint(2, 3)]), choice([1, 3, 5, 10, 20])
+        query = replace(query, sort=order, skip=choice([0, 0, 2]), limit=limit, batch_size=choice([1, 4, 1000]), hint=[])
+        if self.chance(0.6):
+            listed = {first: {"$in": [0, *(self.value(first) for _ in range(3))]}}
+            return replace(query, filter=listed | later, hint=choice([keys, []]))
+        other = choice([each[0][0] for each in compound if each[1][0] == second])
+        return replace(query, filter={"$or": [{first: choice([0, self.value(first)])} | later, {other: self.points(other)}]})
 
     def query(self):
         choice, keys = self.random.choice, self.keys()
         kind = choice(["find"] * 7 + ["aggregate", "count", "count", "countDocuments", "$count", "distinct", "distinct"])
         kind = kind if self.chance(0.8) else choice(["$first", "$first", "$last", "$last", "$group", "$min", "$max"])
         query = Query(kind, self.filter(keys), batch_size=choice([1000, 1000, 40, 7]), is_collated=self.chance(0.15))
+        # A hint runs plans that would lose on so few documents. That of a sparse or partial index would change the result.
+        if self.chance(0.15) and (keys, {}) in self.indexes:
+            query = replace(query, hint=keys)
         if kind in ("find", "aggregate"):
             query = replace(query, skip=choice([0, 0, 0, 3, self.id_count // 3]), limit=choice([0, 1, 5, 20]))
             query = replace(query, batch_size=choice([1, 2, 1000])) if query.limit == 5 else query
-            if len(keys) > 1 and self.chance(0.4):
-                selected, order = self.merge(keys)
-                return replace(query, filter=selected, sort=order, skip=query.skip % 7)
+            if self.chance(0.3):
+                return self.merge(query)
             order = choice([[], keys, keys[:1], keys[1:], self.keys()[:1], [("_id", 1)]])
             return replace(query, sort=self.sort(order), filter={} if query.skip and self.chance(0.4) else query.filter)
         if "count" in kind:
             query = replace(query, skip=choice([0, 0, 0, 3]), limit=choice([0, 0, 0, 20]))
-            return replace(query, filter={}) if self.chance(0.1) else query
+            if self.chance(0.5):
+                # An index alone can count one range of its keys.
+                *fixed, (last, _) = keys[: self.random.randint(1, 3)]
+                bound = {last: {choice(["$eq", "$gt", "$lte"]): self.value(last)}}
+                return replace(query, filter={path: self.value(path) for path, _ in fixed} | bound, skip=0, limit=0)
+            return replace(query, filter={}) if self.chance(0.15) else query
         # The key is an index's first field, or its second after a condition on the first.
         place = self.random.randrange(min(len(keys), 2))
         prefix = {keys[0][0]: self.points(keys[0][0])} if place else {}

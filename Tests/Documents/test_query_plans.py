@@ -15,6 +15,9 @@ from random_queries import NATURAL, Checker, Generator, Query
 IS_THOROUGH = "THOLOS_THOROUGH" in os.environ
 BOUNDS = os.environ.get("THOLOS_SEEDS", "0-29" if IS_THOROUGH else "0-1").split("-")
 SEEDS = range(int(BOUNDS[0]), int(BOUNDS[-1]) + 1)
+# Documents for each turn. Some choices of the planner need thousands.
+THOROUGH_SIZES = [40, 40, 300, 40, 100, 1500]
+PLANS = {"IXSCAN", "OR", "SORT_MERGE", "COUNT_SCAN", "DISTINCT_SCAN"}
 
 
 def stages(plan):
@@ -35,25 +38,29 @@ def write(collections, writes):
 def test_queries_return_the_same_with_and_without_indexes(db, node, seed):
     make = Generator(seed)
     models = make.index_models()
-    db.indexed.create_indexes(models[2:])
-    plans = []
+    # Queries hint only indexes without options, so others can be built late.
+    late = [model for model in models if set(model.document) != {"key", "name"}][:2]
+    db.indexed.create_indexes([model for model in models if model not in late])
+    seen = set()
     for turn in range(5):
         # The first arrays arrive after plans have relied on their absence.
         make.has_arrays = turn >= 3
-        write([db.plain, db.indexed], make.writes(400 if IS_THOROUGH and seed % 3 == 2 else 32))
-        if turn == 1:
-            db.indexed.create_indexes(models[:2])
+        write([db.plain, db.indexed], make.writes(THOROUGH_SIZES[seed % 6] if IS_THOROUGH else 40))
+        if turn == 1 and late:
+            db.indexed.create_indexes(late)
         if make.chance(0.6):
             node.admin("flush")
         if turn >= 2 and make.chance(0.25):
             node.admin("compact", db.name)
         checker = Checker(db.plain, db.indexed)
         assert {document["_id"]: encode(document) for document in db.indexed.find(hint=NATURAL)} == checker.stored
-        queries = [make.query() for _ in range(60 if IS_THOROUGH else 24)]
-        for query in queries:
+        for _ in range(60 if IS_THOROUGH else 24):
+            query = make.query()
             checker.check(query)
-        plans += [stages(checker.plan(query)) for query in queries[:8]]
-    assert sum("COLLSCAN" not in plan for plan in plans) > len(plans) // 5
+            if not seen >= PLANS:
+                seen.update(stages(checker.plan(query)))
+    # Another seed may draw no index for some plan.
+    assert seen >= (PLANS if seed < 2 else {"IXSCAN"})
 
 
 @pytest.mark.parametrize("seed", SEEDS[:: 5 if IS_THOROUGH else len(SEEDS)])
