@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Seeded indexes, documents, writes and queries, and a check of one collection's answers against those of a copy without indexes."""
+"""Seeded indexes, documents, writes and queries, and a check of their answers against a collection without indexes."""
 
 import random
 from dataclasses import dataclass, field, replace

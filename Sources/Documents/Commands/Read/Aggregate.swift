@@ -88,7 +88,8 @@ struct Aggregate {
         let batchSize = try options.count("batchSize")
         // The writes are done before the reply, whatever the batch size.
         let (pipeline, writes) = (aggregate.pipeline, aggregate.pipeline.writes)
-        let count: Int? = pipeline.onlyCounts ? try await aggregate.input.countWithoutScan(isExact: true, invocation.operation) : nil
+        let count: Int? =
+            pipeline.onlyCounts ? try await aggregate.input.countWithoutScan(isExact: true, invocation.operation) : nil
         let results =
             count.map { pipeline.stream(counted: $0, access: aggregate.access) }
             ?? pipeline.stream(over: aggregate.ownInput ?? aggregate.input, access: aggregate.access)
