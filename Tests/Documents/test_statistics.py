@@ -34,30 +34,30 @@ def cpu_of(node, action):
 
 def test_a_small_collection_has_exact_totals_after_every_change(new_node):
     node = new_node().start()
-    with node.connect() as client:
-        items = client.shop.items
 
-        def restart(shard_count):
-            node.kill()
-            node.settings["num_shards"] = shard_count
-            node.start()
+    def restart_with_more_shards(_):
+        node.kill()
+        node.settings["num_shards"] = 3
+        node.start()
 
-        changes = [
-            lambda: items.insert_many({"_id": number} for number in range(600)),
-            lambda: items.update_many({"_id": {"$lt": 30}}, {"$set": {"text": "x" * 5000}}),
-            lambda: items.delete_many({"_id": {"$mod": [10, 0]}}),
-            lambda: items.insert_one({"_id": 10}),
-            lambda: node.admin("flush"),
-            lambda: items.update_many({"_id": {"$lt": 20}}, {"$unset": {"text": 1}}),
-            lambda: items.delete_many({"_id": {"$mod": [10, 1]}}),
-            lambda: node.admin("flush"),
-            lambda: node.admin("compact", "shop"),
-            lambda: restart(3),
-            lambda: items.delete_many({}),
-        ]
-        for change in changes:
-            change()
-            assert_exact(items)
+    changes = [
+        lambda items: items.insert_many({"_id": number} for number in range(600)),
+        lambda items: items.update_many({"_id": {"$lt": 30}}, {"$set": {"text": "x" * 5000}}),
+        lambda items: items.delete_many({"_id": {"$mod": [10, 0]}}),
+        lambda items: items.insert_one({"_id": 10}),
+        lambda _: node.admin("flush"),
+        lambda items: items.update_many({"_id": {"$lt": 20}}, {"$unset": {"text": 1}}),
+        lambda items: items.delete_many({"_id": {"$mod": [10, 1]}}),
+        lambda _: node.admin("flush"),
+        lambda _: node.admin("compact", "shop"),
+        restart_with_more_shards,
+        lambda items: items.delete_many({}),
+    ]
+    for change in changes:
+        # The restart closes a client's connections.
+        for step in (change, assert_exact):
+            with node.connect() as client:
+                step(client.shop.items)
 
 
 def test_a_large_collection_is_counted_cheaply_and_exactly_once_it_is_quiet(db, node):
