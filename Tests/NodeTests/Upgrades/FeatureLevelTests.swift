@@ -51,6 +51,34 @@ import Testing
         try cluster.change(role)
     }
 
+    @Test func replicasAreAskedForRowCountsOnlyOnceTheLevelHasRisen() throws {
+        let cluster = try TestCluster(count: 3)
+        let table = TestTables.table("rows", number: 1)
+        try cluster.change(.putTable(table))
+        try upgradeAllButLast(cluster)
+        func rangesToScan() throws -> [TokenRange]? {
+            let (node, coordinator) = (cluster.members[0].node.node, cluster.members[0].member.coordinator)
+            let request = RowCountRequest(storageID: table.storageID, column: 2, options: [])
+            let count = Box<RowCount?>(nil)
+            node.shards[0].run { shard in
+                CoordinatedCount(
+                    request: request,
+                    table: table,
+                    level: .quorum,
+                    proxy: node.proxy,
+                    coordinator: coordinator,
+                    owner: shard
+                ).start { count.value = $0 }
+            }
+            try cluster.run("the count") { count.value != nil }
+            return count.value?.unknown
+        }
+        #expect(try rangesToScan() == [.all])
+        cluster.network.lost = []
+        try cluster.run("the level rises") { cluster.members.allSatisfy { $0.member.coordinator.view.featureLevel == .current } }
+        #expect(try rangesToScan() == [])
+    }
+
     @Test func aFeatureThatIsInUseStaysOn() throws {
         let cluster = try TestCluster(count: 3)
         try cluster.change(.putRole(RoleSchema(id: UUID(random: 3, 3), name: "reader")))

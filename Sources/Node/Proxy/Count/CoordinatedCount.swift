@@ -21,9 +21,11 @@ struct CoordinatedCount: Sendable {
 
     /// Call it on the owner's executor, where `done` is called too.
     ///
-    /// - Parameter excluded: the nodes that have failed to answer, as those of earlier versions do.
+    /// - Parameter excluded: the nodes that have failed to answer.
     func start(excluded: [NodeID] = [], _ done: @escaping @Sendable (RowCount) -> Void) {
         let view: ClusterView = coordinator.view
+        // Releases 0.1.0 do not know the message.
+        guard view.featureLevel >= .replicationChanges else { return done(RowCount(unknown: [.all])) }
         func cover(at level: Consistency) -> ReplicaCover? {
             try? ReplicaCover(table, at: level, view, coordinator, owner, excluded: excluded, slow: []) { _ in true }
         }
