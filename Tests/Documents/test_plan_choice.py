@@ -102,3 +102,42 @@ def test_counts_and_distinct_values_come_from_the_index_and_see_every_write(post
     # Then no scan may jump, since it would extract this document once for each of its values.
     copy.insert_one({"tags": list(range(100, 400))})
     assert len(copy.distinct("tags")) == 306
+
+
+def test_pages_without_a_sort_fit_together(posts):
+    query = {"at": {"$gte": 0, "$lt": 900}, "author": {"$gte": 400}}
+    pages = [post["_id"] for page in range(11) for post in posts.find(query, skip=5 * page, limit=5)]
+    assert sorted(pages) == list(range(400, 900, 10))
+
+
+def test_a_filter_that_nothing_meets_can_be_sorted(posts):
+    for query in [
+        {"tags": {"$all": []}},
+        {"$expr": False},
+        {"room": {"$in": []}},
+        {"$or": [{"at": {"$in": []}}, {"tags": {"$all": []}}]},
+    ]:
+        assert list(posts.find(query).sort("at").limit(3)) == []
+
+
+def test_a_queue_comes_to_use_the_index_of_its_state(db):
+    db.jobs.create_index("state")
+    db.jobs.create_index("priority")
+    db.jobs.insert_many({"_id": n, "state": "new", "priority": n} for n in range(800))
+    db.jobs.update_many({"_id": {"$lt": 795}}, {"$set": {"state": "done"}})
+    runs = [explain(db.jobs, filter={"state": "new"}, sort={"priority": 1}, limit=1) for _ in range(12)]
+    assert runs[-1]["executionStats"]["totalKeysExamined"] < 50
+
+
+def test_a_jump_hides_no_document_from_later_scans(new_node):
+    node = new_node(num_shards=1).start()
+    with node.connect() as client:
+        items = client.jump.items
+        items.create_index([("a", 1), ("b", 1)])
+        items.insert_many({"_id": n, "a": 1, "b": 5} for n in range(41) if n != 20)
+        node.admin("flush")
+        items.insert_many([{"_id": 20, "a": 1, "b": 5}] + [{"_id": n, "a": 1, "b": 1} for n in (50, 51, 52)])
+        items.delete_many({"_id": {"$lt": 41, "$ne": 20}})
+        for _ in range(2):
+            assert [item["_id"] for item in items.find({"a": 1, "b": 5})] == [20]
+            assert items.distinct("a", {"a": 1, "b": {"$in": [1, 5]}}) == [1]

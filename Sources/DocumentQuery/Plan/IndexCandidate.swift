@@ -129,7 +129,7 @@ struct IndexCandidate {
             // Without values there is no scan that could find the arrays which the bounds rule out.
             guard !split.isEmpty, parts.count <= countMax, spend(256 * split.count) else { return nil }
         }
-        return parts
+        return parts.isEmpty ? nil : parts
     }
 
     /// Ranks the candidates before anything is known of the data. Higher is better; 0 is no better than a collection scan.

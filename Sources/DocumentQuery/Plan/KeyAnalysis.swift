@@ -4,8 +4,10 @@ internal import BSON
 
 /// What the keys of an index scan say about a filter: which conditions they can test, and whether they decide it alone.
 struct KeyAnalysis {
-    /// The most conditions, and the most intervals in one, that are tested for each key.
-    private static let sizeMax: (conditions: Int, intervals: Int) = (64, 1024)
+    /// The most weight of all conditions that are tested for each key, and the most intervals in one.
+    private static let sizeMax: (weight: Int, intervals: Int) = (64, 1024)
+    /// That of a regular expression; a comparison has 1.
+    private static let patternWeight: Int = 24
 
     /// A condition on one field, as the keys that it allows.
     private struct Bounded {
@@ -19,8 +21,7 @@ struct KeyAnalysis {
     private let index: PlannerIndex
     private let parts: [KeyPattern.Part]
     private let collator: (any Collator)?
-    private var conditionCount: Int = 0
-    private var isCostly: Bool = false
+    private var weight: Int = 0
     private(set) var keyFilter: KeyFilter?
     /// The fields that `keyFilter` tests.
     private(set) var testedFields: UInt32 = 0
@@ -45,7 +46,7 @@ struct KeyAnalysis {
             }
             if isEnforced { noteProof(found) } else if let condition = self.condition(of: found) { conditions.append(condition) }
         }
-        if !conditions.isEmpty { keyFilter = KeyFilter(conditions, KeyLayout(pattern), isCostly: isCostly) }
+        if !conditions.isEmpty { keyFilter = KeyFilter(conditions, KeyLayout(pattern), weight: min(weight, Self.sizeMax.weight)) }
     }
 
     /// The bit of a field that may hold arrays; an `_id` never does.
@@ -81,9 +82,9 @@ struct KeyAnalysis {
         provingFields = found.isExact && needed & index.multikeyFields == 0 ? provingFields.map { $0 | needed } : nil
     }
 
-    private mutating func mayTest(_ field: Int) -> Bool {
-        conditionCount += 1
-        guard bit(field) & index.multikeyFields == 0, conditionCount <= Self.sizeMax.conditions else { return false }
+    private mutating func mayTest(_ field: Int, weight added: Int = 1) -> Bool {
+        weight += added
+        guard bit(field) & index.multikeyFields == 0, weight <= Self.sizeMax.weight else { return false }
         testedFields |= bit(field)
         return true
     }
@@ -102,7 +103,7 @@ struct KeyAnalysis {
     /// A condition that every match of a node meets; nil if the keys can test none.
     private mutating func condition(of node: FilterNode) -> KeyFilter.Condition? {
         switch node {
-        case _ where conditionCount > Self.sizeMax.conditions || !spend(32): break
+        case _ where weight > Self.sizeMax.weight || !spend(32): break
         case .and(let children):
             let parts: [KeyFilter.Condition] = children.compactMap { condition(of: $0) }
             return parts.isEmpty ? nil : .all(parts)
@@ -119,9 +120,8 @@ struct KeyAnalysis {
         case .field(let test) where test.condition is RegexCondition:
             provingFields = nil
             guard let regex = test.condition as? RegexCondition, let field = field(of: test), collation(of: field) == nil,
-                mayTest(field)
+                mayTest(field, weight: Self.patternWeight)
             else { return nil }
-            isCostly = true
             return .matches(field: field, regex.expression)
         case .field, .not: if let found = bounded(node) { return condition(of: found) }
         }

@@ -22,11 +22,11 @@ package final class KeyFilter: Sendable {
 
     private let conditions: [Condition]
     private let layout: KeyLayout
-    /// Whether it runs regular expressions.
-    package let isCostly: Bool
+    /// About how many passes over a key it takes.
+    package let weight: Int
 
-    init(_ conditions: [Condition], _ layout: KeyLayout, isCostly: Bool) {
-        (self.conditions, self.layout, self.isCostly) = (conditions, layout, isCostly)
+    init(_ conditions: [Condition], _ layout: KeyLayout, weight: Int) {
+        (self.conditions, self.layout, self.weight) = (conditions, layout, weight)
     }
 
     /// False if the document of a term cannot match.

@@ -38,10 +38,14 @@ enum ReadCommands {
             case "filter", "sort", "projection", "collation", "min", "max":
                 guard field.type == .document else { throw arguments.wrongType(field.name, field.value, expected: "object") }
                 if field.name == "min" { query.min = field.container } else if field.name == "max" { query.max = field.container }
+                if field.name == "projection", field.container?.contains(where: { $0.container?["$meta"] == "indexKey" }) == true {
+                    query.showsIndexKey = true
+                }
             case "singleBatch", "returnKey", "showRecordId", "tailable", "awaitData", "oplogReplay", "noCursorTimeout",
                 "allowPartialResults", "allowDiskUse":
                 guard let isSet = field.value.asBool else { throw arguments.wrongType(field.name, field.value, expected: "bool") }
                 if field.name == "allowDiskUse" { query.context.allowsDiskUse = isSet }
+                if isSet, field.name == "returnKey" { query.showsIndexKey = true }
                 if isSet { try refuseUnsupported(field.name, arguments) }
             default: break
             }

@@ -46,6 +46,7 @@ final class GroupScan: PlanStream {
         }
         self.page = scan.documents(in: page).documents
         try scan.note(page, matches: page.rows.count)
+        scan.operation.notePage(size: page.rows.reduce(0) { $0 + $1.byteCount })
         self.request = Self.request(after: page, of: request)
         return nil
     }

@@ -53,8 +53,8 @@ final class IndexStream: PlanStream {
 
     var isAtEnd: Bool { request == nil && page == nil }
 
-    /// Limits the first page to about so many keys on each shard.
-    func limitFirstPage(to keyCount: Int) { request?.keysMax = keyCount }
+    /// Limits the next page to about so many keys on each shard.
+    func limitPage(to keyCount: Int) { request?.keysMax = keyCount }
 
     /// What to read next, for `take`; nil at the end.
     func nextRequest(wanted: Int) -> OrderedScan? {

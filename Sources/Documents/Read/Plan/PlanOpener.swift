@@ -27,11 +27,11 @@ struct PlanOpener {
 
     /// The scan of the collection that competes with a plan; nil if none could win, or if its sort might not fit in memory.
     func collectionScan(insteadOf plan: QueryPlan) -> QueryPlan? {
-        guard case .index(let scan) = plan.access, scan.groups == nil, plan.nearest == nil else { return nil }
-        let isOrdered: Bool = plan.isSorted && (query.needsOrder || query.sort != nil)
-        guard !isOrdered || (scan.provingFields == nil && (query.limit != nil || query.context.allowsDiskUse)), !counts(plan) else {
-            return nil
+        guard let scan = plan.indexScan, scan.groups == nil, plan.nearest == nil, !query.showsIndexKey else { return nil }
+        if plan.isSorted, query.needsOrder || query.sort != nil {
+            guard scan.provingFields == nil, query.context.allowsDiskUse, operation.service.workspace.canSpill else { return nil }
         }
+        guard !counts(plan) else { return nil }
         return plan.collectionScan(keepsOrder: query.needsOrder)
     }
 
@@ -73,7 +73,7 @@ struct PlanOpener {
             access.ranges.count <= OrderedScan.windowSize ? make() : try await query.context.computeOffShard(make)
         request.singleKeyFields = access.singleValuedFields
         if let keys = access.keyFilter {
-            request.termTest = TermTest(isCostly: keys.isCostly, admits: { keys.admits($0) }) { [isReversed = access.isReversed] in
+            request.termTest = TermTest(weight: keys.weight, admits: { keys.admits($0) }) { [isReversed = access.isReversed] in
                 keys.nextBound(after: $0, isReversed: isReversed)
             }
         }

@@ -27,6 +27,7 @@ struct PlanRace {
     /// By trial; empty before the estimates.
     private var costs: [Double] = []
     private var leader: Int = 0
+    private var rejected: [RejectedPlan] = []
 
     private var query: Query { opener.query }
 
@@ -41,42 +42,76 @@ struct PlanRace {
         // Beside the collection scan alone, a query that ends with its first page needs no estimate.
         let isOpen: Bool = trials.count { !$0.isCollectionScan } > 1 || trials[0].plan.scans.count > 1
         let enough: Int = isOpen ? max(wanted, min(query.end ?? .max, 32)) : wanted
-        if isOpen { await estimate() }
+        if isOpen {
+            await estimate()
+            if isPaged { keepOneOrder() }
+            chooseLeader(goal: query.end)
+        }
         var size: Int = 0
-        while true {
-            let trial: PlanTrial = trials[leader]
-            let isFull: Bool = trial.found.count >= min(trial.plan.isSorted ? enough : .max, Self.foundMax)
-            if trial.isCollectionScan || trial.isCount || isFull || size >= opener.operation.pageSize { break }
-            let wanted: Int = trial.plan.isSorted ? enough - trial.found.count : .max
-            if trial.stream == nil, let refusal = try await start(trial, wanted: wanted) { return .refused(refusal) }
-            guard let documents = try await trial.stream?.next(wanted: wanted) else { break }
+        while !isDecided(enough: enough), size < opener.operation.pageSize {
+            let number: Int = outsider ?? leader
+            let trial: PlanTrial = trials[number]
+            let wanted: Int = trial.plan.isSorted ? max(enough - trial.found.count, 1) : .max
+            if let refusal = try await start(trial, wanted: wanted) { return .refused(refusal) }
+            let documents: [Document] = try await trial.stream?.next(wanted: wanted) ?? []
             trial.found += documents
             size += documents.reduce(0) { $0 + $1.size }
-            if trial.stream?.isAtEnd == true || (trial.plan.isSorted && trial.found.count >= query.end ?? .max) { break }
-            if costs.isEmpty { await estimate() } else { chooseLeader() }
+            if trial.stream?.isAtEnd != false || (trial.plan.isSorted && trial.found.count >= query.end ?? .max) {
+                leader = number
+                break
+            }
+            if costs.isEmpty { await estimate() }
+            chooseLeader(goal: query.end)
         }
-        return .won(trials[leader], rejected: trials.indices.filter { $0 != leader }.map(reject))
+        for number in trials.indices where number != leader { reject(number) }
+        return .won(trials[leader], rejected: rejected)
     }
 
-    private func reject(_ number: Int) -> RejectedPlan {
-        trials[number].found = []
-        return RejectedPlan(trial: trials[number], costs: costs.isEmpty ? nil : (costs[number], costs[leader]))
+    private func isDecided(enough: Int) -> Bool {
+        let trial: PlanTrial = trials[leader]
+        return trial.isCollectionScan || trial.isCount
+            || trial.found.count >= min(trial.plan.isSorted ? enough : .max, Self.foundMax)
     }
 
+    /// A plan whose estimate may be too high, for example by stale postings. Together these get an eighth of the leader's work.
+    private var outsider: Int? {
+        guard trials[leader].spent >= 256 else { return nil }
+        let others: [Int] = trials.indices.filter { $0 != leader && trials[$0].plan.indexScan != nil && !trials[$0].isCount }
+        guard 8 * others.reduce(0, { $0 + trials[$1].spent }) < trials[leader].spent else { return nil }
+        return others.min { trials[$0].spent < trials[$1].spent }
+    }
+
+    /// Whether the query may be one of several pages, in an order that only its plan gives them.
+    private var isPaged: Bool { query.sort == nil && query.needsOrder && query.end.map { $0 > 1 } ?? (query.skip > 0) }
+
+    /// Keeps only the plan that is best for all matches, and the collection scan in its order, so that all pages fit together.
+    private mutating func keepOneOrder() {
+        if trials[0].plan.indexScan != nil { trials.removeAll(where: \.isCollectionScan) }
+        chooseLeader(goal: nil)
+        for number in trials.indices where number != leader { reject(number) }
+        let rival: QueryPlan? = opener.collectionScan(insteadOf: trials[leader].plan)
+        (trials, leader) = ([trials[leader]] + (rival.map { [PlanTrial($0, opener.newScan(), isCount: false)] } ?? []), 0)
+    }
+
+    private mutating func reject(_ number: Int) {
+        rejected.append(RejectedPlan(trials[number], costs: costs.isEmpty ? nil : (costs[number], costs[leader])))
+    }
+
+    /// Sizes the next page of a trial, and reads it if it is the first.
     private func start(_ trial: PlanTrial, wanted: Int) async throws(DocumentError) -> IndexRefusal? {
-        let stream: any PlanStream = try await opener.stream(for: trial.plan, trial.scan)
-        trial.stream = stream
-        if let index = stream as? IndexStream, !costs.isEmpty {
-            // The first page should do if the estimate is right, and cost little more if it is wrong.
-            let keyCount: Double = 2 * costs[leader] / Double(opener.operation.service.node.shards.count)
-            index.limitFirstPage(to: Int(min(max(keyCount, 32), 2048)))
+        let isNew: Bool = trial.stream == nil
+        if isNew { trial.stream = try await opener.stream(for: trial.plan, trial.scan) }
+        if let index = trial.stream as? IndexStream, !costs.isEmpty, isNew || trial !== trials[leader] {
+            // The leader's first page should do if the estimate is right, and cost little more if it is wrong.
+            let keyCount: Double = trial === trials[leader] ? 2 * costs[leader] : trials[leader].spent / 8
+            index.limitPage(to: Int(min(max(keyCount / Double(opener.operation.service.node.shards.count), 32), 2048)))
         }
-        return try await stream.start(wanted: wanted)
+        return isNew ? try await trial.stream?.start(wanted: wanted) : nil
     }
 
-    private mutating func chooseLeader() {
+    private mutating func chooseLeader(goal: Int?) {
         evidence.matches = max(trials.filter { !$0.isCollectionScan }.map(\.projectedMatches).min() ?? 1, 1)
-        costs = trials.map { $0.remainingCost(of: query, evidence) }
+        costs = trials.map { $0.remainingCost(of: query, goal: goal, evidence) }
         // Without documents of its own, this node cannot tell what a scan of the collection costs.
         let rivals: [Int] = trials.indices.filter { !trials[$0].isCollectionScan || evidence.rowCount > 0 }
         // The margin keeps plans of about the same cost from taking turns.
@@ -86,7 +121,6 @@ struct PlanRace {
     private mutating func estimate() async {
         for trial in trials where !trial.isCollectionScan { (trial.plan, trial.keyCount) = await estimated(trial.plan) }
         evidence.matchesMax = max(trials.filter { !$0.isCollectionScan }.map(\.keyCount).min() ?? 1, 1)
-        chooseLeader()
     }
 
     /// The keys of a plan, and for a union the plan with the narrowest way to read each branch.

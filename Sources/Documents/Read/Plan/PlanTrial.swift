@@ -48,7 +48,9 @@ final class PlanTrial: DocumentStream {
     var projectedMatches: Double { max(keyCount, keysSeen) * min(Double(found.count + 1) / (keysSeen + 1), 1) }
 
     /// About what it still costs to answer the query.
-    func remainingCost(of query: Query, _ evidence: Evidence) -> Double {
+    ///
+    /// - Parameter goal: how many matches are enough; nil for all.
+    func remainingCost(of query: Query, goal: Int?, _ evidence: Evidence) -> Double {
         let sorting: Double = plan.isSorted ? 0 : Self.sortedCost * evidence.matches
         guard !isCollectionScan else {
             // In the order of `_id`, many matches are read through that index.
@@ -61,7 +63,7 @@ final class PlanTrial: DocumentStream {
         let (seen, guess): (Double, Double) = (keysSeen, testsKeys ? 0.5 : 1)
         // A plan that has outrun its estimate seems the dearer the longer it takes.
         var cost: Double = max(keyCount - seen, seen / 4) * (spent + 16 * guess) / (seen + 16)
-        if plan.isSorted, let goal = query.end {
+        if plan.isSorted, let goal {
             // Another plan's bad luck may come from its order, so it counts only in part.
             let costOfMatch: Double = guess * max(keyCount / (evidence.matchesMax * evidence.matches).squareRoot(), 1)
             cost = min(cost, Double(max(goal - found.count, 0)) * (spent + costOfMatch) / Double(found.count + 1))
@@ -77,16 +79,23 @@ final class PlanTrial: DocumentStream {
 
 /// A plan that has lost, for `explain`.
 struct RejectedPlan {
-    let trial: PlanTrial
+    private let trial: PlanTrial
+    private let wasTried: Bool
     /// What it and the winner still had to do when the race ended; nil if the winner was done before any estimate.
-    let costs: (own: Double, winner: Double)?
+    private let costs: (own: Double, winner: Double)?
+
+    /// Frees what the trial has read.
+    init(_ trial: PlanTrial, costs: (own: Double, winner: Double)?) {
+        (self.trial, wasTried, self.costs) = (trial, trial.stream != nil, costs)
+        (trial.stream, trial.found) = (nil, [])
+    }
 
     var explanation: Document {
         func number(_ value: Double) -> Value { .integer(Int(min(value, 1e15).rounded())) }
         let reason: String =
             switch costs {
             case nil: "the winning plan had found enough with its first page"
-            case _ where trial.stream != nil: "it was tried, and the winning plan found the documents at less cost"
+            case _ where wasTried: "it was tried, and the winning plan found the documents at less cost"
             case let costs? where costs.own > costs.winner: "its estimated cost is higher"
             default: "its estimated cost is not much lower, and the winning plan fits the query as well or better"
             }

@@ -49,7 +49,7 @@ final class ReplicaIndexScan: FanOutQuery {
     func requests(for cover: ReplicaCover, timeout: UInt64) -> [[UInt8]] {
         scan.seen?.rewind(to: scan, closes: true)
         var whole = scan
-        if scan.predicate != nil { whole.rowsMax = max(scan.rowsMax, Self.filteredRowsMin) }
+        if scan.predicate != nil || scan.termTest != nil { whole.rowsMax = max(scan.rowsMax, Self.filteredRowsMin) }
         return cover.nodes.map { _, tokens in
             let fraction = tokens.reduce(0) { $0 + Double($1.last.biased - $1.first.biased) } / Double(UInt64.max)
             var request = OrderedReadRequest(whole.share(fraction), of: table.storageID, tokens: tokens)

@@ -10,10 +10,11 @@ extension StorageProxy {
     /// Rows are spread by hash, so the caller's shard is a fair sample, and asking it costs no message.
     package func estimate(_ ranges: [KeyBounds], of index: UInt32, in table: TableSchema) async -> IndexEstimate? {
         let owner: Shard = node.shards.first { $0.executor.isCurrent } ?? node.shards[0]
+        let now: Int64 = node.environment.clock.secondsSinceEpoch()
         var sample: IndexEstimate? = await withUnsafeContinuation { continuation in
             owner.run { shard in
                 shard.store.read { () throws(StorageError) -> IndexEstimate? in
-                    try shard.store.table(storageID: table.storageID)?.estimate(ranges, of: index)
+                    try shard.store.table(storageID: table.storageID)?.estimate(ranges, of: index, now: now)
                 } done: {
                     // The scan reports a failure, if it meets it too.
                     continuation.resume(returning: try? $0.get())

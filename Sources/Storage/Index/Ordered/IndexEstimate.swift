@@ -3,7 +3,7 @@
 internal import Bytes
 package import Model
 
-/// About how much a scan of an index would read; stale postings and overwritten rows count too.
+/// About how much a scan of an index would read; overwritten rows count too, and stale postings outside `DeadTerms`.
 package struct IndexEstimate: Sendable {
     /// The postings in the scan's ranges.
     package var postingCount: Double = 0
@@ -18,9 +18,12 @@ extension TableStore {
     private static let countedPostingsMax: Int = 12
 
     /// Estimates a few bounded ranges from the sources' index blocks, within `ShardStore.read`; nil if the table lacks the index.
-    package func estimate(_ ranges: [KeyBounds], of index: UInt32) throws(StorageError) -> IndexEstimate? {
+    package func estimate(_ ranges: [KeyBounds], of index: UInt32, now: Int64) throws(StorageError) -> IndexEstimate? {
         guard let terms = termReader(of: index) else { return nil }
-        let runs: [KeyBounds] = ranges.map { KeyBounds(lower: Self.posting($0.lower, index), upper: Self.posting($0.upper, index)) }
+        let dead: [KeyBounds] = deadTerms.ranges(of: index, at: now)
+        let runs: [KeyBounds] = ranges.flatMap { Self.parts(of: $0, without: dead) }.map {
+            KeyBounds(lower: Self.posting($0.lower, index), upper: Self.posting($0.upper, index))
+        }
         var estimate: IndexEstimate = IndexEstimate()
         for source in try postingSources(of: index, in: ranges, terms) {
             let cursor: PostingCursor = PostingCursor(source)
@@ -30,6 +33,16 @@ extension TableStore {
             $0 + Double($1.reader.statistics.rowCount)
         }
         return estimate
+    }
+
+    /// What is left of a range without the first and last few dead ranges in it, as before the head of a work queue.
+    private static func parts(of range: KeyBounds, without dead: [KeyBounds]) -> [KeyBounds] {
+        let inside: ArraySlice<KeyBounds> = dead.drop { !range.lower.lexicographicallyPrecedes($0.upper) }
+            .prefix { $0.lower.lexicographicallyPrecedes(range.upper) }
+        guard !inside.isEmpty else { return [range] }
+        let gaps: [KeyBounds] = Array(inside.prefix(2) + inside.dropFirst(2).suffix(2))
+        return zip([range.lower] + gaps.map(\.upper), gaps.map(\.lower) + [range.upper])
+            .filter { $0.lexicographicallyPrecedes($1) }.map { KeyBounds(lower: $0, upper: $1) }
     }
 
     private static func posting(_ term: [UInt8], _ index: UInt32) -> [UInt8] {

@@ -136,7 +136,7 @@ package final class OrderedIndexCursor: @unchecked Sendable {  // Owner: the sha
     private var isFull: Bool {
         guard position.count > 0, !isStopped else { return isStopped }
         // A posting alone costs about an eighth of one with its row.
-        let discount: Int = page.keysUnread == 0 || scan.termTest?.isCostly == true ? 0 : page.keysUnread * 7 / 8
+        let discount: Int = page.keysUnread * 7 / 8
         return page.rows.count >= max(scan.rowsMax, 1) || buffer.byteCount >= max(scan.bytesMax, 1)
             || page.keysExamined - discount >= scan.keysMax || examinedBytes >= Self.examinedBytesMax || work >= Self.pageWorkMax
     }
@@ -149,7 +149,11 @@ package final class OrderedIndexCursor: @unchecked Sendable {  // Owner: the sha
 
     private var rowsLeft: Int { max(scan.rowsMax - page.rows.count, 1) }
 
-    private func admits(_ term: ByteView) -> Bool { scan.termTest?.admits(term) ?? true }
+    private func admits(_ term: ByteView) -> Bool {
+        guard let test = scan.termTest else { return true }
+        work += test.weight * (4 + term.count / 16)
+        return test.admits(term)
+    }
 
     /// Takes the current posting without reading its row; false if that has to be read.
     @inline(__always)

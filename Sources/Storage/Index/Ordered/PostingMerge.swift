@@ -80,8 +80,14 @@ struct PostingMerge: ~Copyable {
     /// Leaves out the rest of a range that contains the current term.
     mutating func skip(_ skipped: KeyBounds) {
         let range = ranges[rangeNumber]
-        ranges[rangeNumber] =
-            isReversed ? KeyBounds(lower: range.lower, upper: skipped.lower) : KeyBounds(lower: skipped.upper, upper: range.upper)
+        // A seek beyond the range would take some sources past postings of the next one, and not others.
+        if isReversed {
+            let upper: [UInt8] = skipped.lower.lexicographicallyPrecedes(range.lower) ? range.lower : skipped.lower
+            ranges[rangeNumber] = KeyBounds(lower: range.lower, upper: upper)
+        } else {
+            let lower: [UInt8] = skipped.upper.withView(range.endsAbove) ? skipped.upper : range.upper
+            ranges[rangeNumber] = KeyBounds(lower: lower, upper: range.upper)
+        }
     }
 
     private static func stored(_ term: ByteView) -> ByteView { term.prefix(min(term.count, termLengthMax)) }

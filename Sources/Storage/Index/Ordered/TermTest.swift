@@ -10,14 +10,14 @@ package final class TermTest: Sendable {
     package let admits: @Sendable (_ term: ByteView) -> Bool
     /// For a term that is not admitted: a bound in scan direction, up to which no other is; nil if none is known.
     let nextBound: @Sendable (_ term: ByteView) -> [UInt8]?
-    /// Whether a test may take as long as reading a row.
-    let isCostly: Bool
+    /// About how many passes over a term a test takes.
+    let weight: Int
 
     package init(
-        isCostly: Bool,
+        weight: Int,
         admits: @escaping @Sendable (ByteView) -> Bool,
         nextBound: @escaping @Sendable (ByteView) -> [UInt8]?
     ) {
-        (self.isCostly, self.admits, self.nextBound) = (isCostly, admits, nextBound)
+        (self.weight, self.admits, self.nextBound) = (weight, admits, nextBound)
     }
 }
