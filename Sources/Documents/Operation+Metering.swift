@@ -8,8 +8,18 @@ extension Operation {
     /// Runs a step that is nearly always short, and may be repeated: at once, or else off the shard.
     @inline(__always)
     func run<Output>(_ step: () throws(DocumentError) -> Output) async throws(DocumentError) -> Output {
-        if let output = try attempt(step) { return output }
+        var output: Output?
+        if try finishes({ () throws(DocumentError) in output = try step() }), let output { return output }
         return try await context.computeOffShard(step)
+    }
+
+    /// `attempt` without generic code, which costs too much for each row; false if the step was abandoned.
+    @inline(__always)
+    func finishes(_ step: () throws(DocumentError) -> Void) throws(DocumentError) -> Bool {
+        var failure: DocumentError?
+        let isDone: Bool = completes { do throws(DocumentError) { try step() } catch { failure = error } }
+        if isDone, let failure { throw failure }
+        return isDone
     }
 
     /// Resizes a reservation, after a wait if the budget is short.
@@ -31,12 +41,12 @@ extension Invocation {
     func parse<Output>(size: Int? = nil, _ body: () throws(DocumentError) -> Output) async throws(DocumentError) -> Output {
         let size: Int = size ?? arguments.body.size
         if size <= Self.freeSize {
-            var held: Int = 0
-            let output: Output? = try operation.attempt { () throws(DocumentError) -> Output in
-                defer { held = Work.held }
-                return try body()
+            var (output, held): (Output?, Int) = (nil, 0)
+            let isDone: Bool = try operation.finishes { () throws(DocumentError) in
+                output = try body()
+                held = Work.held
             }
-            if let output, held <= Self.growth * Self.freeSize { return output }
+            if isDone, let output, held <= Self.growth * Self.freeSize { return output }
         }
         return try await parseLarge(size: size, body)
     }

@@ -100,7 +100,7 @@ enum ExpressionFilter {
     /// Then so does the filter, which an index can serve.
     private static func exactly(_ test: FieldTest, source: Field) -> FilterNode {
         .document(
-            DocumentTest(source: source, implied: [.field(test)]) { document throws(DocumentError) in
+            DocumentTest(source: source, implied: [.field(test)], isImpliedExactly: true) { document throws(DocumentError) in
                 try charge(4 + document.size / 16)
                 var field: Field? = test.path.field(0, of: document)
                 for step in test.path.components.indices.dropFirst() {

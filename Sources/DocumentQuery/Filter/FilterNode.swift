@@ -94,6 +94,8 @@ struct DocumentTest: Sendable {
     let source: Field
     /// Conditions that every matching document meets, and that an index may serve.
     var implied: [FilterNode] = []
+    /// Whether `implied` says the same as the test, of a document that has the path and no array on it.
+    var isImpliedExactly: Bool = false
     /// The same for conditions that no filter can express.
     var ranges: [FieldConstraint] = []
     /// Set for `$text` and `$near`.

@@ -63,6 +63,10 @@ struct KeyAnalysis {
         switch node {
         case .field(let inner): (test, isNegated) = (inner, false)
         case .not(.field(let inner)): (test, isNegated) = (inner, true)
+        case .document(let expression) where expression.isImpliedExactly:
+            guard let found = expression.implied.first.flatMap(bounded) else { return nil }
+            // The key of a missing field is null too.
+            return Bounded(field: found.field, bounds: found.bounds, isExact: found.isExact && found.suffices, suffices: false)
         default: return nil
         }
         guard let field = field(of: test), !(test.condition is RegexCondition) else { return nil }

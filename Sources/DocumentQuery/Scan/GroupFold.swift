@@ -34,8 +34,8 @@ package struct GroupFold: Sendable {
     /// Whether it only reads a few fields, so that it takes little time for a small document.
     package var isSimple: Bool {
         let nodes: [ExpressionNode] =
-            (stage.keyParts.isEmpty ? [stage.key] : stage.keyParts) + stage.fields.definitions.map(\.argument)
-        return nodes.count <= 16
+            (stage.keyPaths.isEmpty ? [stage.key] : []) + stage.fields.definitions.map(\.argument)
+        return nodes.count + stage.keyPaths.count <= 16
             && nodes.allSatisfy { $0.plainPath != nil || $0.isConstant && ValueLimits.shallowSize(of: $0.constant) < 256 }
     }
 

@@ -62,13 +62,13 @@ final class DocumentSink: ScanProgram, @unchecked Sendable {  // Owner: the shar
             let isCheap: Bool = isSimple && bytes.count <= Self.smallSize
             // Rows that replicas have sent keep coming after the page's time is up.
             let mayCompute: Bool = deferred.isEmpty && (hasTime || isCheap)
-            if !isCheap || rowCount & 63 == 0 { hasTime = try checkTime() }
+            if bytes.count > Self.smallSize || rowCount & (isSimple ? 63 : 15) == 0 { hasTime = try checkTime() }
             rowCount += 1
             var isDone: Bool = mayCompute
             if mayCompute, isCheap {
                 try add(bytes)
             } else if mayCompute {
-                isDone = try operation.attempt { () throws(DocumentError) in try add(bytes) } != nil
+                isDone = try operation.finishes { () throws(DocumentError) in try add(bytes) }
             }
             if !isDone {
                 deferred.append(Document(trusted: bytes))

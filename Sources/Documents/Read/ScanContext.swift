@@ -11,6 +11,9 @@ internal import Synchronization
 
 /// What the scans of one query share: the collection, the filter, and counts for `explain`.
 final class ScanContext: Sendable {
+    /// After so much, shards leave the rest of a page untested.
+    private static let pageWorkMax: Int = 1 << 19
+
     let table: TableSchema
     let filter: Filter
     let operation: Operation
@@ -27,8 +30,8 @@ final class ScanContext: Sendable {
     private let failure = Mutex<DocumentError?>(nil)
     /// The keys of the page's rows that took too long to test on a shard.
     private let untested: Mutex<Set<[UInt8]>> = Mutex([])
-    /// When shards stop testing the rows of the page; 0 before its first row.
-    private let pageEnd: Atomic<UInt64> = Atomic(0)
+    /// The units of `Work` that the page's costlier rows have taken.
+    private let pageWork: Atomic<Int> = Atomic(0)
 
     init(_ table: TableSchema, filter: Filter, context: QueryContext? = nil, _ operation: Operation) {
         self.context = context
@@ -50,10 +53,18 @@ final class ScanContext: Sendable {
             guard let bytes = DocumentRow.bytes(in: fragment) else { return false }
             do throws(DocumentError) {
                 if stored.isSimple, bytes.count <= DocumentSink.smallSize { return try stored.matches(bytes) }
-                if hasTime(), let isMatch = try operation.attempt({ () throws(DocumentError) in try stored.matches(bytes) }) {
-                    return isMatch
+                if pageWork.load(ordering: .relaxed) < Self.pageWorkMax {
+                    var (isMatch, units): (Bool, Int) = (false, bytes.count / 32)
+                    let isDone: Bool = try operation.finishes { () throws(DocumentError) in
+                        let credit: Int = Work.credit ?? 0
+                        isMatch = try stored.matches(bytes)
+                        units += credit - (Work.credit ?? 0)
+                    }
+                    // A page has too few rows for cheap ones to add up. Very costly ones use up the request's time slice.
+                    if units > 128 { pageWork.add(units, ordering: .relaxed) }
+                    if isDone { return isMatch }
                 }
-                pageEnd.store(1, ordering: .relaxed)
+                pageWork.store(Self.pageWorkMax, ordering: .relaxed)
                 untested.withLock { _ = $0.insert(key.array) }
                 return true
             } catch {
@@ -63,18 +74,12 @@ final class ScanContext: Sendable {
         }
     }
 
-    private func hasTime() -> Bool {
-        let now: UInt64 = operation.service.clock.monotonicNanoseconds()
-        if case let end = pageEnd.load(ordering: .relaxed), end != 0 { return now < end }
-        pageEnd.store(now + 2 * Work.slice, ordering: .relaxed)
-        return true
-    }
-
     /// The documents of a page, and the addresses of those that `predicate` has not tested.
     func documents(in page: IndexPage) -> (documents: [Document], untested: Set<UnsafeRawPointer>) {
         var documents: [Document] = []
         documents.reserveCapacity(page.rows.count)
-        let keys: Set<[UInt8]> = pageEnd.exchange(0, ordering: .relaxed) == 0 ? [] : untested.withLock { exchange(&$0, with: []) }
+        let keys: Set<[UInt8]> =
+            pageWork.exchange(0, ordering: .relaxed) < Self.pageWorkMax ? [] : untested.withLock { exchange(&$0, with: []) }
         var open: Set<UnsafeRawPointer> = []
         for row in page.rows {
             guard let document = withExtendedLifetime(row, { Self.document(in: row.fragment) }) else { continue }

@@ -60,7 +60,7 @@ final class GroupTable {
         collator = stage.context.collator
         self.isPositioned = isPositioned
         columns = stage.fields.definitions.map { Column($0, isPositioned: isPositioned) }
-        keyPaths = stage.keyParts.compactMap(\.plainPath)
+        keyPaths = stage.keyPaths
         seed = stage.context.randomBits()
     }
 

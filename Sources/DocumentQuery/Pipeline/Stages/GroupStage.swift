@@ -11,6 +11,8 @@ struct GroupStage: Stage {
     var source: Value?
     /// The fields that the key consists of, if it has nothing else.
     var keyParts: [ExpressionNode] = []
+    /// Their paths.
+    var keyPaths: [FieldPath] = []
     /// The operand of the stage that it was derived from.
     var origin: Value?
     var ordering: StageOrdering { fields.needsOrder ? .shows : .hides }
@@ -45,8 +47,10 @@ extension GroupStage {
         let key: Value = parts.count == 1 ? [parts[0].name: ["$ifNull": [parts[0].value, .null]]] : id
         self.init(key: try ExpressionParser(context).parse(key), fields: fields, context: context)
         source = operand
-        let nodes = parts.count > 1 ? try parts.map { try ExpressionParser(context).parse($0.value) } : [self.key]
-        if nodes.allSatisfy({ $0.plainPath != nil }) { keyParts = nodes }
+        let nodes = parts.isEmpty ? [self.key] : try parts.map { try ExpressionParser(context).parse($0.value) }
+        guard case let paths = nodes.compactMap(\.plainPath), paths.count == nodes.count else { return }
+        keyPaths = paths
+        keyParts = parts.count == 1 ? [try ExpressionParser(context).parse(["$ifNull": [parts[0].value, .null]])] : nodes
     }
 
     static func sortByCount(_ operand: Value, _ context: QueryContext) throws -> [any Stage] {
