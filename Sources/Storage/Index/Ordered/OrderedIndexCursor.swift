@@ -84,9 +84,8 @@ package final class OrderedIndexCursor: @unchecked Sendable {  // Owner: the sha
         var postings = try PostingMerge(sources, index: scan.index, ranges: ranges, isReversed: scan.isReversed)
         let dead = table.deadTerms.ranges(of: scan.index, at: now)
         // Only its terms tell at which of several postings in the scan a row belongs.
-        let hasOnePosting: Bool =
-            scan.output != .rows && (fields == 0 || (scan.ranges.count == 1 && terms.isOneKey(scan.ranges[0])))
-        let currency: PostingCurrency? = hasOnePosting ? PostingCurrency(sources, of: table) : nil
+        let hasOnePosting: Bool = fields == 0 || (scan.ranges.count == 1 && terms.isOneKey(scan.ranges[0]))
+        var currency: PostingCurrency? = hasOnePosting && scan.output != .rows ? PostingCurrency(sources, of: table) : nil
         let batchSize: Int = currency == nil && scan.grouping == nil ? PostingBatch.countMax : 1
         // A write may come before the next turn.
         defer { endDeadRun(table) }
@@ -112,12 +111,20 @@ package final class OrderedIndexCursor: @unchecked Sendable {  // Owner: the sha
                 }
                 batch.removeAll()
                 repeat {
-                    batch.append(term: postings.term, key: postings.place, rangeNumber: postings.rangeNumber)
+                    batch.append(
+                        term: postings.term,
+                        key: postings.place,
+                        rangeNumber: postings.rangeNumber,
+                        source: postings.sourceNumber
+                    )
                     hasMore = try postings.next()
                 } while hasMore && isAdmitted && batch.count < min(rowsLeft, batchSize)
                     && postings.term.count < PostingMerge.termLengthMax && dead.place(of: postings.term) == nil
                     && admits(postings.term)
-                if try !take(&batch, isAdmitted: isAdmitted, source) { hasMore = true }
+                // For a few rows it costs more than it saves.
+                let locates: Bool = batch.count >= 8 && hasOnePosting && scan.seen == nil
+                if locates, currency == nil { currency = PostingCurrency(sources, of: table) }
+                if try !take(&batch, isAdmitted: isAdmitted, locates ? currency : nil, source) { hasMore = true }
             }
         }
         if isGroupingRefused { return .multikey(fields: fields) }
@@ -173,7 +180,9 @@ package final class OrderedIndexCursor: @unchecked Sendable {  // Owner: the sha
             }
         } else if !givenGroup.isEmpty, givenGroup.withView({ term.hasPrefix($0) }) {
             postings.skip(KeyBounds(lower: givenGroup, upper: givenGroup + [0xFF]))
-        } else if let currency, isAsked(postings.place), try currency.isCurrent(postings.place, in: postings.sourceNumber) {
+        } else if scan.output != .rows, let currency, isAsked(postings.place),
+            try currency.isCurrent(postings.place, in: postings.sourceNumber)
+        {
             hasMetLivePosting = true
             give(term, key: postings.place, fragment: .empty, expecting: rowsLeft)
         } else {
@@ -186,18 +195,32 @@ package final class OrderedIndexCursor: @unchecked Sendable {  // Owner: the sha
     }
 
     /// Takes the postings of a batch; false if the page is full before its end.
-    private func take(_ batch: inout PostingBatch, isAdmitted: Bool, _ source: Source) throws(StorageError) -> Bool {
+    private func take(
+        _ batch: inout PostingBatch,
+        isAdmitted: Bool,
+        _ currency: PostingCurrency?,
+        _ source: Source
+    ) throws(StorageError) -> Bool {
         if batch.count > 1, let rows = source.table.active?.rows { batch.prefetchRows(in: rows) }
+        currency?.locateRows(of: batch)
         for number in 0..<batch.count {
             guard !isFull else { return false }
             let isStale: Bool
             do throws(StorageError) {
-                isStale = try take(
-                    batch.term(number),
-                    key: batch.key(number),
-                    source,
-                    expecting: isAdmitted ? batch.count - number : nil
+                let (term, key, expecting): (ByteView, ByteView, Int) = (
+                    batch.term(number), batch.key(number), batch.count - number
                 )
+                if let currency, isAsked(key), let fragment = try currency.fragment(number, of: batch),
+                    source.terms.cell(in: fragment) != nil
+                {
+                    examinedBytes += fragment.count
+                    source.table.sampleRead(Key.partition(of: key))
+                    add(term, key: key, fragment: fragment, expecting: expecting)
+                    move(to: term, source)
+                    isStale = false
+                } else {
+                    isStale = try take(term, key: key, source, expecting: isAdmitted ? expecting : nil)
+                }
             } catch .wouldBlock {
                 // The other rows ask for their blocks too, so that the disk reads them all at once.
                 for later in number + 1..<batch.count where isAsked(batch.key(later)) { _ = try? row(batch.key(later), source) }

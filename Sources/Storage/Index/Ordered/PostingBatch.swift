@@ -11,6 +11,7 @@ struct PostingBatch: ~Copyable {
         let keyStart: Int
         let end: Int
         let rangeNumber: Int
+        let source: Int
         var leaf: UInt32 = 0
     }
 
@@ -24,17 +25,21 @@ struct PostingBatch: ~Copyable {
     func term(_ number: Int) -> ByteView { bytes.view[entries[number].start..<entries[number].keyStart] }
     func key(_ number: Int) -> ByteView { bytes.view[entries[number].keyStart..<entries[number].end] }
     func rangeNumber(_ number: Int) -> Int { entries[number].rangeNumber }
+    /// `PostingMerge.sourceNumber`.
+    func source(_ number: Int) -> Int { entries[number].source }
 
     mutating func removeAll() {
         bytes.removeAll()
         entries.removeAll(keepingCapacity: true)
     }
 
-    mutating func append(term: ByteView, key: ByteView, rangeNumber: Int) {
+    mutating func append(term: ByteView, key: ByteView, rangeNumber: Int, source: Int) {
         let start: Int = bytes.count
         bytes.append(term)
         bytes.append(key)
-        entries.append(Entry(start: start, keyStart: start + term.count, end: bytes.count, rangeNumber: rangeNumber))
+        entries.append(
+            Entry(start: start, keyStart: start + term.count, end: bytes.count, rangeNumber: rangeNumber, source: source)
+        )
     }
 
     /// Has the processor fetch the rows that a memtable has: first all their leaves, then all their entries.

@@ -3,13 +3,13 @@
 internal import Bytes
 internal import Model
 
-/// Tells which postings are current without reading their rows.
+/// Tells which postings are current without reading their rows, and finds such rows without asking other sources.
 ///
 /// A posting is current if its source has one live version of the row, and no source that may be as new has another. Use it
 /// within one turn of the shard.
 final class PostingCurrency {
-    private struct Origin {
-        var memtable: MemtablePostings?
+    private final class Origin {
+        var memtable: Memtable?
         var sstable: LiveSSTable?
         /// The other sources, whose writes may be as new.
         var rivalMemtables: [Memtable] = []
@@ -19,6 +19,10 @@ final class PostingCurrency {
     /// By the number of the source; nil if its rows may have expired or been deleted with their partition.
     private let origins: [Origin?]
     private let blocks: ShardBlocks
+    /// One for each posting of a batch, as far as they were needed.
+    private var cursors: [SSTableCursor?] = []
+    /// A bit for each posting of the last batch whose row `fragment` can give.
+    private var located: UInt32 = 0
 
     init(_ sources: [PostingSource], of table: TableStore) {
         let memtables: [Memtable] = table.memtables.filter { !$0.isEmpty }
@@ -26,30 +30,77 @@ final class PostingCurrency {
         blocks = table.blocks
         origins = sources.map { source in
             guard !hasRangeDeletions else { return nil }
-            var origin: Origin = Origin()
+            let origin: Origin = Origin()
             let oldest: Int64
             switch source {
             case .memtable(let postings, _):
-                origin.memtable = postings
-                oldest = memtables.first { $0.postings === postings }?.minTimestamps.write ?? .min
+                guard let memtable = memtables.first(where: { $0.postings === postings }) else { return nil }
+                (origin.memtable, oldest) = (memtable, memtable.minTimestamps.write)
             case .sstable(let reader, _):
                 let facts: SSTableStatistics = reader.statistics
                 guard facts.expiringCellCount + facts.partitionDeletionCount + facts.rangeMarkerCount == 0 else { return nil }
                 origin.sstable = table.sstables.first { $0.reader === reader }
                 oldest = facts.minTimestamp
             }
-            origin.rivalMemtables = memtables.filter { $0.postings !== origin.memtable }
+            origin.rivalMemtables = memtables.filter { $0 !== origin.memtable }
             origin.rivalFiles = table.byTimestamp.prefix { $0.reader.statistics.maxTimestamp >= oldest }
                 .filter { $0.reader !== origin.sstable?.reader }
             return origin
         }
     }
 
+    deinit { for case let cursor? in cursors { blocks.takeBack(cursor) } }
+
+    /// Finds the blocks with the rows of a batch's current postings, each in its posting's own source.
+    ///
+    /// All take one step before the next, so that their memory is waited for at once.
+    func locateRows(of batch: borrowing PostingBatch) {
+        if cursors.isEmpty { cursors = Array(repeating: nil, count: PostingBatch.countMax) }
+        var inFiles: UInt32 = 0
+        located = 0
+        // An error is met again by the ordinary read.
+        for number in 0..<batch.count where (try? isCurrent(batch.key(number), in: batch.source(number))) == true {
+            located |= 1 << number
+            guard let reader = origins[batch.source(number)]?.sstable?.reader else { continue }
+            inFiles |= 1 << number
+            cursors[number]?.detach()
+            cursors[number]?.reuse(for: reader)
+            if cursors[number] == nil { cursors[number] = blocks.cursor(reader) }
+        }
+        take(.findIndexBlock, then: .fetchIndexBlock, of: inFiles, batch)
+        take(.findDataBlock, then: .fetchDataBlock, of: inFiles, batch)
+    }
+
+    private func take(
+        _ step: SSTableCursor.SeekStep,
+        then fetch: SSTableCursor.SeekStep,
+        of rows: UInt32,
+        _ batch: borrowing PostingBatch
+    ) {
+        for number in 0..<batch.count where (rows & located) >> number & 1 == 1 {
+            guard let cursor = cursors[number], case let key = batch.key(number) else { continue }
+            if cursor.take(step, atOrAfter: key) ?? cursor.take(fetch, atOrAfter: key) != nil { located &= ~(1 << number) }
+        }
+    }
+
+    /// The row of a located posting, valid until the next call; nil if it must be read in the ordinary way. Ask in order.
+    func fragment(_ number: Int, of batch: borrowing PostingBatch) throws(StorageError) -> ByteView? {
+        // Blocks may be large.
+        if number > 0 { cursors[number - 1]?.detach() }
+        guard located >> number & 1 == 1, case let key = batch.key(number) else { return nil }
+        if let memtable = origins[batch.source(number)]?.memtable { return memtable.row(key) }
+        guard let cursor = cursors[number] else { return nil }
+        if let error = cursor.take(.loadDataBlock, atOrAfter: key) ?? cursor.take(.findEntry, atOrAfter: key) { throw error }
+        return cursor.isValid && cursor.key.equals(key) ? cursor.value : nil
+    }
+
     /// False means that only the row can tell.
     func isCurrent(_ key: ByteView, in source: Int) throws(StorageError) -> Bool {
         guard let origin = origins[source] else { return false }
         let token: Token = Key.token(of: key)
-        guard origin.memtable?.unsettled.mayContain(token) != true, origin.sstable?.mayHold(token) != false else { return false }
+        guard origin.memtable?.postings?.unsettled.mayContain(token) != true, origin.sstable?.mayHold(token) != false else {
+            return false
+        }
         for memtable in origin.rivalMemtables where memtable.rows.find(key).isValid { return false }
         guard !origin.rivalFiles.isEmpty else { return true }
         let hash: UInt64 = PartitionFilter.hash(partition: Key.partition(of: key))
