@@ -131,7 +131,8 @@ private struct ModelCollection {
             let known = indexes.dropFirst().map {
                 PlannerIndex(definition: $0.definition, multikeyFields: knowsArrays ? $0.multikeyFields : 0)
             }
-            return try QueryPlanner(filter: filter, sort: sort, indexes: known).plans().flatMap(Self.variants).filter { plan in
+            let planner = QueryPlanner(filter: filter, sort: sort, indexes: known)
+            return try (planner.plans() + planner.plans().filter { $0.scans.count > 1 }.map(Self.reversed)).filter { plan in
                 let isServed = plan.scans.compactMap(\.indexScan).allSatisfy {
                     $0.singleValuedFields & index(of: $0).multikeyFields == 0
                 }
@@ -141,12 +142,10 @@ private struct ModelCollection {
         }
     }
 
-    /// A union with the first way of each branch, and with the last.
-    private static func variants(_ plan: QueryPlan) -> [QueryPlan] {
-        guard case .union(let branches) = plan.access else { return [plan] }
-        var other = plan
-        other.access = .union(branches.map { $0.reversed() })
-        return [plan, other]
+    /// Makes a union take the last way of each branch.
+    private static func reversed(_ plan: QueryPlan) -> QueryPlan {
+        if case .union(let branches) = plan.access { plan.access = .union(branches.map { $0.reversed() }) }
+        return plan
     }
 
     /// The numbers of the documents that a plan without branches reads; nil for a collection scan.

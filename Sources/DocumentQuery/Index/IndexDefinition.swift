@@ -3,8 +3,8 @@
 package import BSON
 internal import Bytes
 
-/// An index of a collection: its key pattern and options.
-package struct IndexDefinition: Sendable {
+/// An index of a collection: its key pattern and options. It is a class since every query passes it around.
+package final class IndexDefinition: Sendable {
     /// The first byte of `stored`.
     ///
     /// It changes whenever a document's terms do, so that older indexes are rebuilt.
@@ -15,16 +15,16 @@ package struct IndexDefinition: Sendable {
     package let name: String
     package let keyPattern: Document
     package let isUnique: Bool
-    package private(set) var isSparse: Bool
+    package let isSparse: Bool
     package let isHidden: Bool
     package let expireAfterSeconds: Int?
     package let partialFilter: Filter?
     /// Nil compares strings by their bytes.
     package let collation: Collation?
-    private(set) var pattern: KeyPattern
+    let pattern: KeyPattern
     let wildcard: WildcardPattern?
     /// The version of the collation keys that the index was built with; empty without a collation.
-    private var keyVersion: [UInt8]
+    private let keyVersion: [UInt8]
 
     /// The index that every collection has.
     ///
@@ -39,28 +39,37 @@ package struct IndexDefinition: Sendable {
     /// The key `{_id: 1}` gives `id`, whatever its name.
     ///
     /// - Parameter defaultCollation: the collection's, for a specification that names none.
-    package init(specification: Document, defaultCollation: Collation? = nil) throws(DocumentError) {
+    package convenience init(specification: Document, defaultCollation: Collation? = nil) throws(DocumentError) {
         let parsed = try IndexSpecification(specification, defaultCollation: defaultCollation)
-        self =
-            parsed.isID
-            ? .id
-            : IndexDefinition(
+        if parsed.isID {
+            self.init(.id)
+        } else {
+            self.init(
                 normalized: parsed.normalized,
                 parts: parsed.parts,
                 partialFilter: parsed.partialFilter,
                 collation: parsed.collation
             )
+        }
     }
 
     /// Nil for bytes that `stored` of this version did not give.
-    package init?(stored: [UInt8]) {
+    package convenience init?(stored: [UInt8]) {
         guard stored.count > 5, stored[0] == Self.extractorVersion,
             case let end = 1 + Int(stored.withView { $0.loadLittleEndian(1, as: UInt32.self) }), end <= stored.count,
             let document = stored.withView({ try? Document(validating: $0[1..<end]) }),
             let definition = try? IndexDefinition(specification: document)
         else { return nil }
-        self = definition
-        keyVersion = Array(stored[end...])
+        self.init(definition, keyVersion: Array(stored[end...]))
+    }
+
+    /// A copy. With other parts it is sparse, as the part of a wildcard index is.
+    private init(_ other: IndexDefinition, parts: [KeyPattern.Part]? = nil, keyVersion: [UInt8]? = nil) {
+        (specification, name, keyPattern) = (other.specification, other.name, other.keyPattern)
+        (isUnique, isSparse, isHidden) = (other.isUnique, other.isSparse || parts != nil, other.isHidden)
+        (expireAfterSeconds, partialFilter, collation) = (other.expireAfterSeconds, other.partialFilter, other.collation)
+        (wildcard, self.keyVersion) = (other.wildcard, keyVersion ?? other.keyVersion)
+        pattern = parts.map { KeyPattern(parts: $0, collator: other.collation) } ?? other.pattern
     }
 
     private init(normalized: Document, parts: [KeyPattern.Part], partialFilter: Filter? = nil, collation: Collation? = nil) {
@@ -80,13 +89,10 @@ package struct IndexDefinition: Sendable {
 
     /// The part of a wildcard index that holds one path, as the planner sees it.
     func restricted(to path: QueryPath) -> IndexDefinition {
-        var part = self
         let parts = pattern.parts.map {
             $0.wildcard == nil ? $0 : KeyPattern.Part(path: path, isDescending: false, isWildcardPath: true)
         }
-        part.pattern = KeyPattern(parts: parts, collator: collation)
-        part.isSparse = true
-        return part
+        return IndexDefinition(self, parts: parts)
     }
 
     /// `specification` in a form that takes no default collation from the collection that it is given to.
@@ -109,11 +115,7 @@ package struct IndexDefinition: Sendable {
     }
 
     /// The definition for building the index again with this ICU.
-    package var renewed: IndexDefinition {
-        var renewed: IndexDefinition = self
-        renewed.keyVersion = collation?.keyVersion ?? []
-        return renewed
-    }
+    package var renewed: IndexDefinition { IndexDefinition(self, keyVersion: collation?.keyVersion ?? []) }
 
     /// Whether this is the index `_id_`.
     ///
@@ -162,8 +164,6 @@ package struct IndexDefinition: Sendable {
     /// The definition with one option set, as `collMod` does.
     package func changing(_ option: String, to value: Value) throws(DocumentError) -> IndexDefinition {
         let others = specification.filter { $0.name != option }.map { ($0.name, $0.value) }
-        var changed = try IndexDefinition(specification: Document(others + [(option, value)]))
-        changed.keyVersion = keyVersion
-        return changed
+        return IndexDefinition(try IndexDefinition(specification: Document(others + [(option, value)])), keyVersion: keyVersion)
     }
 }

@@ -86,7 +86,10 @@ struct FieldUse: Sendable {
     func pruned(_ document: Document) -> Document {
         guard !isAll else { return document }
         var builder: DocumentBuilder = DocumentBuilder()
+        let names: [[UInt8]]? = excluded == nil && parts.count <= 8 ? Array(parts.keys) : nil
         for field in document {
+            // Most fields are not read, and comparing a few names is cheaper than hashing one.
+            if let names, !names.contains(where: { $0.withView(field.nameBytes.equals) }) { continue }
             let name: [UInt8] = field.nameBytes.array
             guard let use: FieldUse = excluded?.contains(name) == false ? .all : parts[name] else { continue }
             if !use.isAll, let inner = field.subdocument {

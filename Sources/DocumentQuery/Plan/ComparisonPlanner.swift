@@ -65,7 +65,7 @@ struct ComparisonPlanner {
             singleValuedFields: isIntersection || sort != nil ? 1 : 0,
             provingFields: 0
         )
-        var plan: QueryPlan = QueryPlan(access: .index(scan), isSorted: true, filter: filter, sort: sort)
+        let plan: QueryPlan = QueryPlan(access: .index(scan), isSorted: true, filter: filter, sort: sort)
         plan.origin = (index, [IndexBounds(firstField: ValueBounds([interval]))], isReversed)
         return plan
     }

@@ -72,7 +72,7 @@ struct SearchPlanner {
             guard isIndexed(filter.root) else { throw refusal("all branches of an $or with $text need an index") }
             return QueryPlan(access: .collection, isSorted: sort == nil, filter: filter, sort: sort)
         }
-        var plan = QueryPlan(candidate, filter: filter, sort: sort)
+        let plan = QueryPlan(candidate, filter: filter, sort: sort)
         plan.searchStage = [
             "stage": "TEXT_MATCH", "indexName": .string(index.definition.name), "parsedTextQuery": .document(query.explanation),
         ]
@@ -116,7 +116,7 @@ struct SearchPlanner {
         }
         guard let (candidate, scan) = best else { throw search.missingIndex }
         try search.bind(to: scan.index, at: path)
-        var plan = QueryPlan(candidate, filter: filter, sort: sort)
+        let plan = QueryPlan(candidate, filter: filter, sort: sort)
         if sort == nil { plan.nearest = scan }
         plan.searchStage = [
             "stage": scan.index.isGlobe ? "GEO_NEAR_2DSPHERE" : "GEO_NEAR_2D",

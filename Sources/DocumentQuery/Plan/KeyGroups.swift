@@ -46,7 +46,7 @@ package struct KeyGroups: Sendable {
             return nil
         }
         let candidate: IndexCandidate = IndexCandidate(index, filter: analyzed, sort: sort)
-        var plan: QueryPlan = QueryPlan(candidate, analyzed, sort: sort)
+        let plan: QueryPlan = QueryPlan(candidate, analyzed, sort: sort)
         guard candidate.isComplete || (grouped.isDistinct && definition.partialFilter == nil), plan.isSorted,
             candidate.alternatives.allSatisfy({ $0.fields.count >= field && $0.fields.prefix(field).allSatisfy(\.hasOnlyPoints) }),
             case .index(var scan) = plan.access, let proving = scan.provingFields, scan.keyFilter == nil, scan.ranges.count <= 1024

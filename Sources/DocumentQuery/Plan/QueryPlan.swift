@@ -51,7 +51,7 @@ package struct IndexScan: Sendable {
 /// How to find the documents of a query.
 ///
 /// The whole filter must still be applied to each, unless the scan of an index proves it.
-package struct QueryPlan: Sendable {
+package final class QueryPlan: @unchecked Sendable {  // Owner: its query; nothing changes it once it is chosen.
     package enum Access: Sendable {
         /// Reads these partition keys in this order. There are none if nothing can match.
         case ids([[UInt8]])
@@ -79,6 +79,10 @@ package struct QueryPlan: Sendable {
     package var nearest: NearestScan?
     /// What `explain` shows of a text or near search.
     var searchStage: Document?
+
+    init(access: Access, isSorted: Bool, filter: Filter, sort: SortOrder?) {
+        (self.access, self.isSorted, self.filter, self.sort) = (access, isSorted, filter, sort)
+    }
 
     /// What the documents must still be sorted by.
     package var remainingSort: SortOrder? { isSorted ? nil : sort }
@@ -120,7 +124,7 @@ package struct QueryPlan: Sendable {
 
 extension QueryPlan {
     /// - Parameter keys: what the keys of the candidate say about the filter.
-    init(_ candidate: IndexCandidate, filter: Filter, sort: SortOrder?, keys: @autoclosure () -> KeyAnalysis? = nil) {
+    convenience init(_ candidate: IndexCandidate, filter: Filter, sort: SortOrder?, keys: @autoclosure () -> KeyAnalysis? = nil) {
         self.init(access: candidate.access, isSorted: sort == nil || candidate.order != nil, filter: filter, sort: sort)
         origin = (candidate.index, candidate.alternatives, candidate.order?.isReversed ?? false)
         guard case .index(var scan) = access, let keys = keys() else { return }
@@ -129,7 +133,7 @@ extension QueryPlan {
         access = .index(scan)
     }
 
-    init(_ candidate: IndexCandidate, _ analyzed: AnalyzedFilter, sort: SortOrder?) {
+    convenience init(_ candidate: IndexCandidate, _ analyzed: AnalyzedFilter, sort: SortOrder?) {
         let filter: Filter = analyzed.filter
         self.init(
             candidate,

@@ -101,7 +101,7 @@ package struct QueryPlanner {
             return [naturalPlan(isReversed: natural < 0)]
         }
         let usable: [PlannerIndex] = if let hint { [try Self.index(for: hint, among: usable)] } else { usable }
-        var plans: [QueryPlan]
+        let plans: [QueryPlan]
         if let search = filter.search {
             guard !hasKeyLimits else { throw DocumentError(.badValue, "\(search.name) allows no min or max") }
             let planner = SearchPlanner(filter: filter, sort: sort, indexes: indexes, usable: usable)
@@ -116,7 +116,7 @@ package struct QueryPlanner {
         } else {
             plans = try hintedPlans(on: usable[0])
         }
-        for number in plans.indices { plans[number].isForced = true }
+        for plan in plans { plan.isForced = true }
         return plans
     }
 

@@ -144,7 +144,7 @@ final class QueryStream: FoldableStream {
 
     /// Plans again when an index turns out to be multikey, or not built.
     private func open(_ collection: Collection, wanted: Int) async throws(DocumentError) -> any DocumentStream {
-        let opener: PlanOpener = PlanOpener(query: query, collection: collection, operation: operation, fold: fold)
+        let opener: PlanOpener = PlanOpener(owner: self, collection: collection, operation: operation, fold: fold)
         if let size = query.sampleSize, case let scan = opener.newScan() {
             self.scan = scan
             if let sample = try await SampleScan(size: size, of: collection, scan) { return sample }

@@ -72,6 +72,7 @@ private final class RowCounter: @unchecked Sendable {  // Owner: the shard's exe
         guard share.requested > 0 else { return done(.success(ranges.map { _ in RowTally() })) }
         let isKnown: Bool = hasTotals && totals.isDisjoint && ranges.count == 1 && !options.contains(.digest)
         if isKnown, !options.contains(.bytes) { return finish(rows: totals.liveRows, bytes: 0, isExact: true) }
+        if let answer = table.segmentCounts?.answer, answer.ranges == ranges { return finish(answer.tallies, isExact: true) }
         let sampleRows: Double = Double(512 * min(totals.sourceCount + 1, 16))
         if options.contains(.rough) { return sample(rows: sampleRows) { [self] in extrapolate($0, $1) } }
         let stale: Double = segments.reduce(0) { counts.drift(of: $1) == 0 ? $0 : $0 + $1.tokens.share } / share.requested
@@ -150,7 +151,9 @@ private final class RowCounter: @unchecked Sendable {  // Owner: the shard's exe
     // MARK: Answers
 
     private func finishFromSegments(isExact: Bool) {
-        finish(byRange.map { $0.reduce(into: RowTally()) { $0.add($1.count.tally) } }, isExact: isExact)
+        let tallies: [RowTally] = byRange.map { $0.reduce(into: RowTally()) { $0.add($1.count.tally) } }
+        if isExact, segments.allSatisfy({ counts.drift(of: $0) == 0 }) { counts.answer = (ranges, tallies) }
+        finish(tallies, isExact: isExact)
     }
 
     private func extrapolate(_ sample: SegmentCounts.Count, _ sampled: Double) {

@@ -35,6 +35,8 @@ final class SegmentCounts {
 
     /// Whether a count runs in the background.
     var isRecounting: Bool = false
+    /// The last exact answer, until a write comes.
+    var answer: (ranges: [[TokenRange]], tallies: [RowTally])?
     private let span: TokenRange
     /// The tokens of a bucket differ in this many low bits.
     private let shift: UInt64
@@ -62,6 +64,7 @@ final class SegmentCounts {
     func isTooCoarse(for entries: Int) -> Bool { min(entries / Self.bucketRows, Self.bucketCountMax) > 8 * writes.count }
 
     func noteWrite(_ token: Token) {
+        if answer != nil { answer = nil }
         if span.contains(token) { writes[Int((token.biased - span.first.biased) >> shift)] += 1 }
     }
 

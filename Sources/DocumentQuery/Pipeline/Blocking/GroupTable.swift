@@ -32,6 +32,8 @@ final class GroupTable {
     private let collator: (any Collator)?
     private let columns: [Column]
     private let keyPaths: [FieldPath]
+    /// The encoded key of all documents, if that is null or a number, as for a total.
+    private let constantKey: [UInt8]?
     private let idPath: FieldPath = FieldPath([Array("_id".utf8)])
     /// Whether the documents come from a collection in any order, and count as if they came in `_id` order.
     private let isPositioned: Bool
@@ -61,6 +63,7 @@ final class GroupTable {
         self.isPositioned = isPositioned
         columns = stage.fields.definitions.map { Column($0, isPositioned: isPositioned) }
         keyPaths = stage.keyPaths
+        constantKey = stage.key.constant.flatMap { $0.isNumber || $0.type == .null ? OrderedKey.encode($0) : nil }
         seed = stage.context.randomBits()
     }
 
@@ -217,6 +220,10 @@ final class GroupTable {
     /// Fills `key`, and returns the key's value if it had to be computed for that.
     private func encodeKey(of document: Document) throws -> Value? {
         key.removeAll()
+        if let constantKey {
+            key.append(constantKey)
+            return nil
+        }
         guard !keyPaths.isEmpty else {
             let value: Value = try stage.key.finalValue(in: document) ?? .null
             try append(value)

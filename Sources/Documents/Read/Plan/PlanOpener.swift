@@ -11,11 +11,14 @@ struct PlanOpener {
     /// A shorter skip is not worth a page of its own.
     static let unreadSkipMin: Int = 32
 
-    let query: Query
+    /// A reference, since a `Query` is costly to copy.
+    let owner: QueryStream
     let collection: Collection
     let operation: Operation
     /// What the shards could make of the documents.
     let fold: GroupFold?
+
+    var query: Query { _read { yield owner.query } }
 
     func newScan() -> ScanContext { ScanContext(collection.table, filter: query.filter, context: query.context, operation) }
 
@@ -68,7 +71,7 @@ struct PlanOpener {
     @inline(__always)
     private func request(for access: DocumentQuery.IndexScan) async throws(DocumentError) -> OrderedScan {
         guard let index = collection.index(named: access.index.name) else { throw IndexRefusal.error }
-        let make = { [query] in index.request(for: access.ranges, isReversed: access.isReversed, of: query) }
+        func make() -> OrderedScan { index.request(for: access.ranges, isReversed: access.isReversed, of: query) }
         var request: OrderedScan =
             access.ranges.count <= OrderedScan.windowSize ? make() : try await query.context.computeOffShard(make)
         request.singleKeyFields = access.singleValuedFields

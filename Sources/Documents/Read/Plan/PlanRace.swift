@@ -119,35 +119,34 @@ struct PlanRace {
     }
 
     private mutating func estimate() async {
-        for trial in trials where !trial.isCollectionScan { (trial.plan, trial.keyCount) = await estimated(trial.plan) }
+        for trial in trials where !trial.isCollectionScan { trial.keyCount = await keyCount(of: trial.plan) }
         evidence.matchesMax = max(trials.filter { !$0.isCollectionScan }.map(\.keyCount).min() ?? 1, 1)
     }
 
-    /// The keys of a plan, and for a union the plan with the narrowest way to read each branch.
-    private mutating func estimated(_ plan: QueryPlan) async -> (QueryPlan, Double) {
+    /// Also leaves each branch of a union with its narrowest way.
+    private mutating func keyCount(of plan: QueryPlan) async -> Double {
         switch plan.access {
-        case .collection: return (plan, evidence.rowCount)
-        case .ids(let ids): return (plan, Double(ids.count))
-        case .index(let scan): return (plan, await keyCount(in: scan.ranges, of: scan.index))
+        case .collection: return evidence.rowCount
+        case .ids(let ids): return Double(ids.count)
+        case .index(let scan): return await keyCount(in: scan.ranges, of: scan.index)
         case .union(let branches):
-            var (plan, total): (QueryPlan, Double) = (plan, 0)
             // The parts of a merge share their index, so a few stand for all.
             if case let scans = plan.scans.compactMap(\.indexScan), branches.allSatisfy({ $0.count == 1 }),
-                scans.count == branches.count, scans.allSatisfy({ $0.index.name == scans[0].index.name })
+                scans.count == branches.count, scans.allSatisfy({ $0.index === scans[0].index })
             {
-                return (plan, await keyCount(in: scans.flatMap(\.ranges), of: scans[0].index))
+                return await keyCount(in: scans.flatMap(\.ranges), of: scans[0].index)
             }
-            var chosen: [[QueryPlan]] = []
+            var (chosen, total): ([[QueryPlan]], Double) = ([], 0)
             for ways in branches {
-                var best: (plan: QueryPlan, keyCount: Double) = await estimated(ways[0])
+                var best: (plan: QueryPlan, keyCount: Double) = (ways[0], await keyCount(of: ways[0]))
                 for way in ways.dropFirst() where best.keyCount > 16 {
-                    if case let other = await estimated(way), other.1 < best.keyCount { best = other }
+                    if case let count = await keyCount(of: way), count < best.keyCount { best = (way, count) }
                 }
                 chosen.append([best.plan])
                 total += best.keyCount
             }
             plan.access = .union(chosen)
-            return (plan, total)
+            return total
         }
     }
 

@@ -27,7 +27,7 @@ final class PlanTrial: DocumentStream {
     /// A union remembers its documents, and more would take too much memory.
     private static let unionKeysMax: Double = 2_000_000
 
-    var plan: QueryPlan
+    let plan: QueryPlan
     let scan: ScanContext
     let isCount: Bool
     /// The estimated keys in its ranges.
