@@ -56,7 +56,6 @@ extension MeteredRequest {
     private static var memoryWaitMax: UInt64 { 5_000_000_000 }
 
     /// Runs a short computation in the midst of a shard's work; nil if it was abandoned, so that `compute` must repeat it.
-    @export(implementation)
     package func attempt<Output, Failure>(_ body: () throws(Failure) -> Output) throws(Failure) -> Output? {
         var result: Result<Output, Failure>?
         let isComplete: Bool = completes {
