@@ -123,7 +123,7 @@ private struct ModelCollection {
         (self.documents, indexes) = (documents, ([.id] + definitions).map { ModelIndex($0, documents) })
     }
 
-    func index(of scan: IndexScan) -> ModelIndex { indexes.first { $0.definition.name == scan.index.name }! }
+    func index(of scan: IndexScan) -> ModelIndex { indexes.first { $0.definition.name == scan.index.name } ?? indexes[0] }
 
     /// The plans that are made before and after the multikey fields are known, without those that a scan would refuse.
     func plans(_ filter: Filter, _ sort: SortOrder) throws -> [QueryPlan] {

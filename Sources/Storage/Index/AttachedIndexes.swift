@@ -148,16 +148,18 @@ final class PostingSectionCursor {
         isValid = true
     }
 
-    /// About how many postings there are in a range, as the index says of the blocks: of the first and
-    /// the last of them, the share of their bytes in the range counts.
+    /// About how many postings there are in a range, as the index says of the blocks. Of the first of them the
+    /// share of its bytes in the range counts, and so of the last if it is the first or the second.
     func estimatedCount(in range: KeyBounds) throws(StorageError) -> Int {
         try range.lower.withView { (lower) throws(StorageError) in try seek(atOrAfter: lower) }
         guard isValid, isBelow(key, range.upper) else { return 0 }
         var count = -(try postingsBeforeInBlock().before)
+        var blockCount = 0
         while true {
             repeat {
                 let listed = try IndexEntry.read(index) { _ in malformed(indexHandle) }
                 count = min(count + listed.entryCount, SSTableFormat.statedMax)
+                blockCount += 1
             } while index.next() && isBelow(index.key, range.upper)
             guard !index.isMalformed else { throw malformed(indexHandle) }
             // Standing at a block: the range ends before it.
@@ -172,8 +174,10 @@ final class PostingSectionCursor {
             guard index.seekToFirst() else { throw malformed(indexHandle) }
         }
         guard !top.isMalformed else { throw malformed(indexes.topHandle) }
-        try range.upper.withView { (upper) throws(StorageError) in try seek(atOrAfter: upper) }
-        if isValid, isBelow(index.key, range.upper) { count -= try postingsBeforeInBlock().rest }
+        if blockCount <= 2 {
+            try range.upper.withView { (upper) throws(StorageError) in try seek(atOrAfter: upper) }
+            if isValid, isBelow(index.key, range.upper) { count -= try postingsBeforeInBlock().rest }
+        }
         isValid = false
         return max(count, 1)
     }

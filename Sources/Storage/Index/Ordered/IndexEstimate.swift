@@ -14,9 +14,6 @@ package struct IndexEstimate: Sendable {
 }
 
 extension TableStore {
-    /// So many postings are counted one by one, since ranks are too coarse for a narrow range.
-    private static let countedPostingsMax: Int = 12
-
     /// Estimates a few bounded ranges from the sources' index blocks, within `ShardStore.read`; nil if the table lacks the index.
     package func estimate(_ ranges: [KeyBounds], of index: UInt32, now: Int64) throws(StorageError) -> IndexEstimate? {
         guard let terms = termReader(of: index) else { return nil }
@@ -27,7 +24,7 @@ extension TableStore {
         var estimate: IndexEstimate = IndexEstimate()
         for source in try postingSources(of: index, in: ranges, terms) {
             let cursor: PostingCursor = PostingCursor(source)
-            for run in runs { estimate.postingCount += Double(try Self.count(run, with: cursor)) }
+            for run in runs { estimate.postingCount += Double(try cursor.roughCount(in: run)) }
         }
         estimate.rowCount = sstables.reduce(memtables.reduce(0) { $0 + Double($1.rows.count) }) {
             $0 + Double($1.reader.statistics.rowCount)
@@ -50,14 +47,5 @@ extension TableStore {
         PostingKey.appendIndex(index, to: &key)
         key.append(term)
         return key.array
-    }
-
-    private static func count(_ run: KeyBounds, with cursor: PostingCursor) throws(StorageError) -> Int {
-        try run.lower.withView { (lower) throws(StorageError) in try cursor.seek(atOrAfter: lower) }
-        for count in 0..<countedPostingsMax {
-            guard cursor.isValid, run.endsAbove(cursor.key) else { return count }
-            try cursor.next()
-        }
-        return max(try cursor.estimatedCount(in: run), countedPostingsMax)
     }
 }
