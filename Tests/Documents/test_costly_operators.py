@@ -108,7 +108,7 @@ NAMES = [f"f{number}" for number in range(30_000)]
 @pytest.fixture(scope="module")
 def wide(client):
     """A database with one document of long arrays and many fields."""
-    db = client.wide
+    db = client.wide_document
     db.c.insert_one({"a": list(range(50_000)), "b": [Binary(b"")] * 50_000, "t": ["a"] * 50_000, "o": dict.fromkeys(NAMES, 1)})
     yield db
     client.drop_database(db)

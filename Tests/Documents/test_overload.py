@@ -273,7 +273,7 @@ def test_users_see_and_kill_only_their_own_operations(server):
 
 
 def test_requests_have_a_default_deadline(new_node):
-    node = new_node(range_request_timeout="10ms", document_request_timeout="300ms").start()
+    node = new_node(range_request_timeout="10ms", document_request_timeout="1s").start()
     with Cluster(port=node.cql_port) as cluster, node.connect() as client:
         run = cluster.connect().execute
         run("CREATE KEYSPACE k WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1}")

@@ -98,7 +98,7 @@ def test_what_cannot_spill_is_refused(small):
     assert refusal(lambda: db.c.aggregate(GROUP, allowDiskUse=False)) == 292
     assert refusal(lambda: db.c.aggregate([{"$group": {"_id": None} | ONE_GROUP}], allowDiskUse=False)) == 292
     assert refusal(lambda: db.c.aggregate(WHOLE, allowDiskUse=False)) == 292
-    assert refusal(lambda: db.c.aggregate([{"$set": {"copy": ["$text"] * 6}}, *SORT])) == 14031
+    assert refusal(lambda: db.c.aggregate([{"$set": {"copy": ["$text"] * 6, "key": {"$ifNull": ["$key", 0]}}}, *SORT])) == 14031
     assert len(list(db.c.find(allow_disk_use=False).sort("key").limit(20))) == 20
     wait_for(lambda: not files(node), "the files to be removed")
 

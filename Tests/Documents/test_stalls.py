@@ -185,6 +185,8 @@ def test_a_stopping_node_waits_for_cursors_and_then_for_drivers(nodes):
     with node.connect(serverMonitoringMode="poll", heartbeatFrequencyMS=600_000, serverSelectionTimeoutMS=2000) as client:
         cursor = client.shop.items.find(batch_size=2)
         next(cursor)
+        # Half a second after its first heartbeat the driver may send a second one, and nothing tells whether it will.
+        time.sleep(1.5)
         node.process.terminate()
         wait_for(lambda: readiness(node) == 503, "/ready to fail")
         assert client.admin.command("hello")["ok"] == 1
