@@ -78,9 +78,13 @@ struct ExecutorTests {
         await withCheckedContinuation { continuation in
             pool.execute {
                 // Nobody else gives it jobs, and it has no thread for these yet.
-                for _ in 0..<2 { pool.execute(look) }
+                pool.execute(look)
+                // A pool that is stopping counts differently, so the last job ends the wait.
+                pool.execute {
+                    look()
+                    continuation.resume()
+                }
                 look()
-                continuation.resume()
             }
         }
         pool.stop()
