@@ -42,6 +42,8 @@ enum InternodeFuzz {
         case .orderedReadAnswer: read(body, as: OrderedReadAnswer.self)
         case .nearest: read(body, as: NearestRequest.self)
         case .nearestAnswer: read(body, as: NearestAnswer.self)
+        case .clock: read(body, as: ClockMessage.self)
+        case .clockAnswer: read(body, as: ClockAnswer.self)
         case .failure: read(body, as: RequestFailure.self)
         case .paxos: read(body, as: PaxosMessage.self)
         case .paxosAnswer: read(body, as: PaxosAnswer.self)

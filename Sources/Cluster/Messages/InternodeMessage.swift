@@ -38,6 +38,9 @@ package enum MessageKind: UInt8, Sendable, CaseIterable {
     /// `NearestRequest`, and what answers it.
     case nearest = 27
     case nearestAnswer = 28
+    /// `ClockMessage`, and what answers it.
+    case clock = 29
+    case clockAnswer = 30
 
     /// Written out, since other modules reach what the compiler would derive through a table of functions alone, and each message
     /// is asked some times.

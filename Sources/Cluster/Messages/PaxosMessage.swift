@@ -6,7 +6,8 @@ package import Model
 /// A step of Paxos for one partition, on its way to a replica. The answer is a `PaxosAnswer`.
 ///
 ///     body = timeout (varint, microseconds) storage-id (16) partition (length-prefixed)
-///            count (varint) read* request [index-fence (varint)]          read = `ReadRequest`, length-prefixed
+///            count (varint) read* request [index-fence (varint)] [flags (1) [coordinator (16)]]
+///     read = `ReadRequest`, length-prefixed          flags = 01 uses the reserve, 02 has a coordinator
 package struct PaxosMessage: MessageBody {
     /// The most runs of keys that a conditional write reads: a row for each statement of the largest batch, and the static row.
     package static let readsMax = 65_536
@@ -24,6 +25,8 @@ package struct PaxosMessage: MessageBody {
     package var indexFence: UInt32?
     /// Whether the step belongs to a deletion or a serial read, which a replica serves below `disk_reserve` too.
     package var usesReserve: Bool = false
+    /// Set for the prepare of a write in a tracked keyspace. The replica opens a write, and its promise has its clock.
+    package var coordinator: NodeID?
 
     package init(
         timeout: UInt64,
@@ -47,8 +50,10 @@ package struct PaxosMessage: MessageBody {
         for read in reads { read.bytes.withView { writer.appendLengthPrefixed($0) } }
         request.encode(to: &writer)
         // The flag follows a proposal's fence, and the highest fence refuses nothing.
-        if case .propose = request, indexFence != nil || usesReserve { writer.appendVarint(UInt64(indexFence ?? .max)) }
-        if usesReserve { writer.append(UInt8(1)) }
+        let flags: UInt8 = (usesReserve ? 1 : 0) | (coordinator == nil ? 0 : 2)
+        if case .propose = request, indexFence != nil || flags != 0 { writer.appendVarint(UInt64(indexFence ?? .max)) }
+        if flags != 0 { writer.append(flags) }
+        if let coordinator { writer.appendUUID(coordinator.uuid) }
     }
 
     package init(from reader: inout ByteReader) throws(MalformedBytes) {
@@ -66,8 +71,10 @@ package struct PaxosMessage: MessageBody {
         request = try PaxosRequest(from: &reader)
         if case .propose = request, !reader.isAtEnd { indexFence = UInt32(try reader.readCount(max: Int(UInt32.max))) }
         guard !reader.isAtEnd else { return }
-        usesReserve = try reader.readByte() == 1
-        guard usesReserve else { throw MalformedBytes(offset: reader.offset - 1, expected: "the flag of a deletion") }
+        let flags: UInt8 = try reader.readByte()
+        guard (1...3).contains(flags) else { throw MalformedBytes(offset: reader.offset - 1, expected: "the flags of a step") }
+        usesReserve = flags & 1 != 0
+        if flags & 2 != 0 { coordinator = NodeID(try reader.readUUID()) }
     }
 }
 

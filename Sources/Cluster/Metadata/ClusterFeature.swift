@@ -34,11 +34,12 @@ package enum ClusterFeature: String, Sendable {
     case vectorIndexes = "vector indexes"
     case replicationChanges = "changing the replication of a keyspace"
     case deletionsOnFullDisks = "conditional deletes on a full disk"
+    case transactions = "transactions, snapshot reads and change streams"
 
     package var level: FeatureLevel {
         switch self {
         case .collections, .roles, .columnMasks, .readdedColumns, .partitionRateLimits, .vectorIndexes: .documents
-        case .replicationChanges, .deletionsOnFullDisks: .replicationChanges
+        case .replicationChanges, .deletionsOnFullDisks, .transactions: .replicationChanges
         }
     }
 }
@@ -55,6 +56,7 @@ extension ClusterMetadata {
             return movesRows(of: name, to: replication) ? .replicationChanges : nil
         case .putRole, .dropRole: return .roles
         case .putTable(let table):
+            if table.collection != nil, table.name == LockRecord.tableName { return .transactions }
             if table.collection != nil || table.folderName != table.name { return .collections }
             if !table.masks.isEmpty { return .columnMasks }
             if table.dropTimes.affectsReads { return .readdedColumns }

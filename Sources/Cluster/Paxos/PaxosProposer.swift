@@ -244,6 +244,9 @@ package struct PaxosProposer: Sendable {
     /// The current attempt's ballot: its time is the timestamp of the mutation to propose.
     package var currentBallot: Ballot { ballot }
 
+    /// The latest clock in the current attempt's promises; 0 if they have none.
+    package var promisedClock: Int64 { promises.reduce(0) { max($0, $1.promise.clock ?? 0) } }
+
     /// How many attempts others' later ballots ended so far.
     package var contention: Int { contended }
 

@@ -73,6 +73,8 @@ package struct PaxosPromise: Hashable, Sendable {
     package let promisedWrite: Ballot?
     /// What the replica reads of the partition after it has promised: the caller's form.
     package var read: [UInt8]
+    /// The replica's clock, in a tracked keyspace. The write's timestamp must be later.
+    package var clock: Int64?
 
     package init(
         accepted: PaxosVote? = nil,
@@ -233,13 +235,14 @@ extension PaxosAnswer {
         writer.append(formatVersion)
         switch self {
         case .promised(let ballot, let promise):
-            writer.append(1)
+            writer.append(promise.clock == nil ? 1 : 8)
             writer.append(ballot)
             writer.append(optional: promise.accepted)
             writer.append(optional: promise.committed)
             writer.append(optional: promise.promisedWrite)
             writer.appendVarint(promise.read.count)
             writer.append(promise.read)
+            if let clock = promise.clock { writer.appendBigEndian(clock) }
         case .rejected(let ballot, let by):
             writer.append(2)
             writer.append(ballot)
@@ -270,16 +273,17 @@ extension PaxosAnswer {
         let kind = try reader.readByte()
         let ballot = try reader.readBallot()
         switch kind {
-        case 1:
+        case 1, 8:
             let accepted = try reader.readOptionalVote()
             let committed = try reader.readOptionalVote()
             let promisedWrite = try reader.readOptionalBallot()
-            let promise = PaxosPromise(
+            var promise = PaxosPromise(
                 accepted: accepted,
                 committed: committed,
                 promisedWrite: promisedWrite,
                 read: try reader.readLengthPrefixed().array
             )
+            if kind == 8 { promise.clock = try reader.readBigEndian() as Int64 }
             self = .promised(ballot, promise)
         case 2: self = .rejected(ballot, by: try reader.readBallot())
         case 3: self = .accepted(ballot)

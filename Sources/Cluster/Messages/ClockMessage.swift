@@ -1,0 +1,65 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import Bytes
+
+/// A request about a node's hybrid clock or its open writes (docs/internals/transactions.md).
+///
+///     body = 01 | 02 time (8) keyspace (UTF-8) | 03 storage-id (16) partition (length-prefixed) ballot (16)
+package enum ClockMessage: MessageBody, Hashable {
+    /// Asks for a `ClockAnswer` at once.
+    case read
+    /// Asks for one when the node has no open write in the keyspace that could get this timestamp or an earlier one.
+    case close(time: Int64, keyspace: String)
+    /// Ends the open writes of a partition up to a ballot. It has no answer.
+    case release(TablePartition, upTo: Ballot)
+
+    package func append(to writer: inout ByteWriter) {
+        switch self {
+        case .read: writer.append(1)
+        case .close(let time, let keyspace):
+            writer.append(2)
+            writer.appendBigEndian(time)
+            writer.append(utf8: keyspace)
+        case .release(let partition, let ballot):
+            writer.append(3)
+            partition.append(to: &writer)
+            writer.append(ballot)
+        }
+    }
+
+    package init(from reader: inout ByteReader) throws(MalformedBytes) {
+        switch try reader.readByte() {
+        case 1: self = .read
+        case 2:
+            let time: Int64 = try reader.readBigEndian()
+            self = .close(time: time, keyspace: String(decoding: try reader.readView(reader.remaining).buffer, as: UTF8.self))
+        case 3: self = .release(try TablePartition(from: &reader), upTo: try reader.readBallot())
+        default: throw MalformedBytes(offset: reader.offset - 1, expected: "a request about the clock")
+        }
+    }
+}
+
+///     body = clock (8) oldest-start (8) epoch (8)
+package struct ClockAnswer: MessageBody, Hashable {
+    package let clock: Int64
+    /// When the oldest tracked write or group began that the node is coordinating, on its wall clock; `.max` if there is none.
+    package let oldestStart: Int64
+    /// The node's metadata epoch.
+    package let epoch: UInt64
+
+    package init(clock: Int64, oldestStart: Int64, epoch: UInt64) {
+        (self.clock, self.oldestStart, self.epoch) = (clock, oldestStart, epoch)
+    }
+
+    package func append(to writer: inout ByteWriter) {
+        writer.appendBigEndian(clock)
+        writer.appendBigEndian(oldestStart)
+        writer.appendBigEndian(epoch)
+    }
+
+    package init(from reader: inout ByteReader) throws(MalformedBytes) {
+        clock = try reader.readBigEndian()
+        oldestStart = try reader.readBigEndian()
+        epoch = try reader.readBigEndian()
+    }
+}

@@ -1,0 +1,76 @@
+// SPDX-License-Identifier: Apache-2.0
+
+/// The two-phase commit of a group, for its coordinator and for any node that resolves its locks.
+///
+///     lock --> decide --+--> apply --> finish
+///       |     recover --+
+///       '---------------+--> unlock
+///
+/// The driver runs all `steps` in any order, and passes their replies to `take`, until there are none. The first step in the
+/// home fixes the outcome, so machines of one group may race each other.
+package struct GroupMachine: Hashable, Sendable {
+    package enum Outcome: Hashable, Sendable {
+        /// A majority has applied every part.
+        case committed(time: Int64)
+        /// No part will ever be applied.
+        case aborted
+        case unknown
+    }
+
+    /// The next round; empty at the end.
+    package private(set) var steps: [GroupStep]
+    package private(set) var outcome: Outcome = .unknown
+    /// How often the current round has been repeated. The driver pauses before a repetition.
+    package private(set) var repetitions: Int = 0
+    /// The partitions that may have a lock of the group, as far as this machine knows.
+    private let locked: [TablePartition]
+    private let failuresMax: Int
+    private let waitsMax: Int
+    private var failures: Int = 0
+    /// The latest timestamp of a lock.
+    private var floor: Int64 = 0
+
+    /// Commits a group of one part or more. Only one machine may ever do that for an id.
+    package init(committing parts: [TablePartition], failuresMax: Int = 3, waitsMax: Int = 100) {
+        (locked, self.failuresMax, self.waitsMax) = (parts, failuresMax, waitsMax)
+        steps = parts.map(GroupStep.lock)
+    }
+
+    /// Finds out the outcome of a group, aborting it if there is none, and removes its locks from some partitions.
+    package init(resolving parts: [TablePartition], failuresMax: Int = 3) {
+        (locked, self.failuresMax, waitsMax, steps) = (parts, failuresMax, 0, [.recover])
+    }
+
+    /// Takes a reply for each of `steps`, in their order.
+    package mutating func take(_ replies: [GroupReply]) {
+        guard let first = steps.first else { return }
+        for case .locked(let time) in replies { floor = max(floor, time) }
+        if replies.contains(.failed) { failures += 1 }
+        let open: [GroupStep] = zip(steps, replies).filter { $1 == .failed || $1 == .wait }.map(\.0)
+        let isHopeless: Bool = failures > failuresMax || (replies.contains(.wait) && repetitions >= waitsMax)
+        // Nobody else decides to commit, so before `decide` is sent an abort needs no receipt.
+        if case .lock = first, isHopeless || replies.contains(.conflict) { return unlock(.aborted) }
+        guard open.isEmpty else {
+            (steps, repetitions) = (isHopeless ? [] : open, repetitions + 1)
+            return
+        }
+        switch (first, replies[0]) {
+        case (.lock, _): begin([.decide(above: floor)])
+        case (.apply(_, let time), _):
+            outcome = .committed(time: time)
+            begin([.finish])
+        case (_, .committed(let time, let parts)):
+            guard !parts.isEmpty else { return unlock(.committed(time: time)) }
+            begin(parts.map { .apply($0, time: time) })
+        case (_, .aborted): unlock(.aborted)
+        default: steps = []
+        }
+    }
+
+    private mutating func unlock(_ outcome: Outcome) {
+        self.outcome = outcome
+        begin(locked.map(GroupStep.unlock))
+    }
+
+    private mutating func begin(_ next: [GroupStep]) { (steps, repetitions, failures) = (next, 0, 0) }
+}

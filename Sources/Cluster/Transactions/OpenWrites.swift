@@ -1,0 +1,61 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import Model
+
+/// A partition of a table, which has one Paxos state and at most one lock.
+package struct TablePartition: Hashable, Comparable, Sendable {
+    package let storageID: UUID
+    /// The partition part of its keys.
+    package let key: [UInt8]
+
+    package init(_ storageID: UUID, _ key: [UInt8]) { (self.storageID, self.key) = (storageID, key) }
+
+    package static func < (a: TablePartition, b: TablePartition) -> Bool {
+        a.storageID == b.storageID ? a.key.lexicographicallyPrecedes(b.key) : a.storageID < b.storageID
+    }
+}
+
+/// The writes that a replica has promised in one keyspace, and that a majority may not have applied yet.
+///
+/// The timestamp of each is above its `clock`. So a time is closed on this replica once no open write has an earlier clock.
+package struct OpenWrites: Hashable, Sendable {
+    package struct Write: Hashable, Sendable {
+        package let ballot: Ballot
+        /// The replica's clock at the promise.
+        package let clock: Int64
+        /// Nil if the write was read from the disk.
+        package let coordinator: NodeID?
+        /// When it was opened, on the monotonic clock.
+        package let since: UInt64
+
+        package init(ballot: Ballot, clock: Int64, coordinator: NodeID? = nil, since: UInt64 = 0) {
+            (self.ballot, self.clock, self.coordinator, self.since) = (ballot, clock, coordinator, since)
+        }
+    }
+
+    /// The writes of each partition, in the order in which they were opened.
+    package private(set) var partitions: [TablePartition: [Write]] = [:]
+
+    package init() {}
+
+    /// Returns false if the ballot is open already.
+    @discardableResult
+    package mutating func open(_ write: Write, in partition: TablePartition) -> Bool {
+        guard partitions[partition]?.contains(where: { $0.ballot == write.ballot }) != true else { return false }
+        partitions[partition, default: []].append(write)
+        return true
+    }
+
+    /// Removes and returns the writes of a partition up to a ballot.
+    @discardableResult
+    package mutating func release(_ partition: TablePartition, upTo ballot: Ballot) -> [Write] {
+        guard let writes = partitions.removeValue(forKey: partition) else { return [] }
+        let later: [Write] = writes.filter { $0.ballot > ballot }
+        guard !later.isEmpty else { return writes }
+        partitions[partition] = later
+        return writes.filter { $0.ballot <= ballot }
+    }
+
+    /// How many writes may get a timestamp of `time` or earlier.
+    package func count(blocking time: Int64) -> Int { partitions.values.reduce(0) { $0 + $1.count { $0.clock < time } } }
+}
