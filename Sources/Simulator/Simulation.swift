@@ -15,7 +15,7 @@ package struct SimulationOptions: Sendable {
     /// Nanoseconds of virtual time in which there is work and faults happen.
     package var duration = SimulatedTime.minute
     package var faults = Set(FaultKind.allCases)
-    package var workloads = WorkloadKind.allCases
+    package var workloads = WorkloadKind.standard
     package var planted: PlantedBugs = []
     /// What goes wrong; nil for what the seed says.
     package var schedule: FaultSchedule?

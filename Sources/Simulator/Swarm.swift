@@ -14,7 +14,7 @@ package struct Swarm: Sendable {
 
     package init(seed: UInt64, nodeCount: Int) {
         var random = SplitMix64(seed: SplitMix64.mixed(seed ^ 0x73_7761_726d))
-        workloads = Swarm.draw(WorkloadKind.allCases, &random)
+        workloads = Swarm.draw(WorkloadKind.standard, &random)
         var faults = Set(Swarm.draw(FaultKind.possible(nodeCount: nodeCount), &random))
         // A node that doesn't hear of changes does no harm where nothing changes.
         if faults.contains(.staleNode) { faults.insert(.move) }

@@ -10,7 +10,7 @@ import Testing
 @Suite struct SwarmTests {
     @Test func everyFeatureIsThereInSomeRunsAndLeftOutInOthers() {
         let swarms = (1...200 as ClosedRange<UInt64>).map { Swarm(seed: $0, nodeCount: 5) }
-        for workload in WorkloadKind.allCases {
+        for workload in WorkloadKind.standard {
             #expect((50...150).contains(swarms.count { $0.workloads.contains(workload) }))
         }
         for fault in FaultKind.allCases {
@@ -21,7 +21,7 @@ import Testing
         #expect(swarms.contains { $0.workloads.count == 1 })
         #expect(
             swarms.contains {
-                $0.workloads == WorkloadKind.allCases && $0.faults.count == FaultKind.allCases.count
+                $0.workloads == WorkloadKind.standard && $0.faults.count == FaultKind.allCases.count
             }
         )
     }

@@ -11,6 +11,8 @@ package struct ClientRequest: Sendable {
     package var isBatch = false
     /// A MongoDB command, in place of statements.
     private(set) var command: Document?
+    /// Whether a command's error is handed on as its answer, for a client that interprets it.
+    private(set) var acceptsErrors: Bool = false
     package var consistency = Consistency.quorum
     /// Who decides about a conditional write; nil for all replicas.
     package var serialConsistency: Consistency?
@@ -42,6 +44,19 @@ package struct ClientRequest: Sendable {
     init(command: Document) {
         statements = []
         self.command = command
+    }
+
+    /// The same command with more fields.
+    func adding(_ fields: Document) -> ClientRequest {
+        var request = self
+        request.command = command?.appending(fields)
+        return request
+    }
+
+    var acceptingErrors: ClientRequest {
+        var request = self
+        request.acceptsErrors = true
+        return request
     }
 
     /// The request as a trace shows it.

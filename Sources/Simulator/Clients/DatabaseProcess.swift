@@ -101,7 +101,8 @@ package final class DatabaseProcess: ClientService, @unchecked Sendable {  // Ow
         let shard = node.shards[random.pick(0...node.shards.count - 1)]
         if let command = request.command {
             Task(executorPreference: shard.executor) { [documents = database.documents] in
-                completion(RequestOutcome(reply: await documents.run(CommandRequest(body: command), connection: ConnectionState())))
+                let reply = await documents.run(CommandRequest(body: command), connection: ConnectionState())
+                completion(request.acceptsErrors ? .answer(Answer(reply: reply)) : RequestOutcome(reply: reply))
             }
             return
         }

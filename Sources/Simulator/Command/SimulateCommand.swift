@@ -19,7 +19,8 @@ package struct SimulateCommand: ParsableCommand {
 
             Each seed draws which workloads and which kinds of faults its run has, few or all of them \
             (swarm testing), and whether there are two data centers. What is named with --workload, \
-            --faults or --data-centers is taken as it is; "all" is everything at once.
+            --faults or --data-centers is taken as it is; "all" is everything at once. The workloads \
+            bank, append and stream are never drawn.
 
             WORKLOADS
             \(SimulateCommand.folded(WorkloadKind.allCases.map(\.rawValue).joined(separator: ", "), behind: "  "))
@@ -157,7 +158,7 @@ package struct SimulateCommand: ParsableCommand {
         }
         switch workload {
         case "swarm": options.workloads = swarm.workloads
-        case "all": break
+        case "all": options.workloads = WorkloadKind.allCases
         default: options.workloads = try SimulateCommand.names(workload, "workload")
         }
         if let planted {

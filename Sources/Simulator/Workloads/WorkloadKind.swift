@@ -17,6 +17,14 @@ package enum WorkloadKind: String, Sendable, CaseIterable {
     case retry
     case indexBuild = "index-build"
     case lateAttempt = "late-attempt"
+    case bank
+    case append
+    case stream
+
+    /// The workloads that run unless others are named.
+    ///
+    /// The rest turn on the history of the keyspace, which changes how every document in it is written.
+    package static let standard: [WorkloadKind] = allCases.filter { ![.bank, .append, .stream].contains($0) }
 
     func make(_ context: WorkloadContext) -> any Workload {
         switch self {
@@ -35,6 +43,9 @@ package enum WorkloadKind: String, Sendable, CaseIterable {
         case .retry: RetryWorkload(context)
         case .indexBuild: IndexBuildWorkload(context)
         case .lateAttempt: LateAttemptWorkload(context)
+        case .bank: BankWorkload(context)
+        case .append: AppendWorkload(context)
+        case .stream: StreamWorkload(context)
         }
     }
 }
