@@ -77,7 +77,7 @@ package final class Database: Sendable {
     /// In a cluster, call it once the member is ready.
     package func start(done: @escaping @Sendable () -> Void) {
         documents.indexMaintenance.start(documents, notice: notice)
-        batches.start(done: done)
+        node.recoverOpenWrites { [batches] in batches.start(done: done) }
     }
 
     /// Runs a MongoDB command for a caller inside the process.
@@ -90,6 +90,7 @@ package final class Database: Sendable {
     /// In a cluster, call it before the member stops.
     package func stop() {
         documents.indexMaintenance.stop()
+        node.stopSettling()
         batches.stop()
     }
 

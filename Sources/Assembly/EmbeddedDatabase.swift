@@ -44,6 +44,7 @@ package final class EmbeddedDatabase: Sendable {
         self.folder = folder
         self.shards = shards
         self.background = background
+        await withCheckedContinuation { continuation in database.node.recoverOpenWrites { continuation.resume() } }
         let replayed = await withCheckedContinuation { continuation in
             database.batches.replayAll { continuation.resume(returning: $0) }
         }

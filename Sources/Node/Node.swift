@@ -28,6 +28,9 @@ package final class Node: Sendable {
     package let timestampBound: TimestampBound
     /// Gives the timestamps of all writes that this node coordinates.
     package let writeClock: WriteClock
+    /// Gives those of tracked keyspaces.
+    package let clock: HybridClock
+    let transactions: TransactionRegistry = TransactionRegistry()
     /// The memory of answers to clients.
     package let answerSpace: AnswerSpace
     /// What requests may take of the memory: a quarter.
@@ -69,6 +72,7 @@ package final class Node: Sendable {
         recovery = parts.recovery
         timestampBound = parts.timestampBound
         writeClock = WriteClock(parts.environment.clock, parts.timestampBound)
+        clock = parts.clock
         memory = MemoryBudget(size: (parts.options.memory ?? 8 << 30) / 4)
         computePool = ComputePool(parts.environment, memory: memory, parallelism: parts.shards.count)
         answerSpace = AnswerSpace(sizeMax: parts.options.answerSpaceMax, budget: memory)
@@ -391,12 +395,14 @@ package final class Node: Sendable {
     package func close(done: @escaping @Sendable (StorageError?) -> Void) {
         deferredStart?.close()
         viewBuilder.stop()
+        transactions.stop()
         onEachShard({ shard, finish in shard.store.close(done: finish) }) { [self] error in
             state.withLock { state in
                 _ = state.metadata.settle(state.schema)
                 state.metadata.close()
             }
             timestampBound.close()
+            clock.close()
             files.manifest.close()
             if let failure = StopRecord(environment.fileSystem, root: options.dataDirectory).write() {
                 tasks.tell("The clean stop was not recorded, so the next start cannot check that the logs are complete: \(failure)")

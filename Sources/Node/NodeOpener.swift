@@ -40,6 +40,7 @@ struct NodeOpener {
         let lock: any FileLock
         let recovery: RecoveryReport
         let timestampBound: TimestampBound
+        let clock: HybridClock
         let systemKeyspaces: Set<String>
         /// Whether the folder is that of a node in a cluster, be it the only one.
         let isMember: Bool
@@ -152,6 +153,7 @@ struct NodeOpener {
         if report.replayedRecords > 0 {
             try storing { () throws(FileError) in try RepairProofs.noteReplay(environment, dataDirectory: root) }
         }
+        let clock: HybridClock = try HybridClock(environment, dataDirectory: root)
         let timestampBound = try TimestampBound(
             environment,
             dataDirectory: root,
@@ -174,6 +176,7 @@ struct NodeOpener {
             lock: lock,
             recovery: report,
             timestampBound: timestampBound,
+            clock: clock,
             systemKeyspaces: Set(systemSchema.keyspaces.keys),
             isMember: isMember,
             deferred: diskFull == nil ? nil : DeferredStart(replay)

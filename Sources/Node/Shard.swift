@@ -25,6 +25,9 @@ package final class Shard: @unchecked Sendable {  // Owner: its executor.
     /// The compare-and-set writes that the shard coordinates.
     var paxosQueues = PaxosQueues()
     var recentProposals: RecentProposals = RecentProposals()
+    let openWrites: OpenWriteTracker = OpenWriteTracker()
+    /// As of the schema that the store is ready for.
+    private(set) var trackedKeyspaces: [String: TrackedKeyspace] = [:]
 
     init(index: Int, executor: any Executor, store: ShardStore, schema: Schema) {
         self.index = index
@@ -33,6 +36,7 @@ package final class Shard: @unchecked Sendable {  // Owner: its executor.
         self.schema = schema
         preparedSchema = schema
         store.adoptViews(schema)
+        trackedKeyspaces = TrackedKeyspace.all(in: schema)
     }
 
     /// Makes the store ready for writes that are planned with a new schema: new tables are made, others changed. Those that are
@@ -41,6 +45,7 @@ package final class Shard: @unchecked Sendable {  // Owner: its executor.
         let old = preparedSchema
         guard schema.epoch > old.epoch else { return }
         preparedSchema = schema
+        trackedKeyspaces = TrackedKeyspace.all(in: schema)
         let changes = schema.changes(since: old)
         // What an operator has switched off for a table stays so when it is truncated, and what was counted of it is kept.
         var former: [UUID: TableStore] = [:]

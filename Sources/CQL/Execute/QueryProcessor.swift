@@ -45,6 +45,7 @@ package final class QueryProcessor: Sendable {
         var schema = SystemSchema.schema
         schema.apply(.putTable(BatchTable.schema), version: schema.version)
         schema.apply(.putTable(PaxosStore.table), version: schema.version)
+        schema.apply(.putTable(OpenWriteStore.table), version: schema.version)
         for table in SystemSchema.traceTables { schema.apply(.putTable(table), version: schema.version) }
         return schema
     }()

@@ -421,7 +421,7 @@ package final class Coordinator: Sendable {
     private func receive(_ message: InternodeMessage, from address: NodeAddress) {
         switch message.kind {
         case .writeAnswer, .readAnswer, .failure, .paxosAnswer, .counterAnswer, .repairAnswer, .streamAnswer,
-            .orderedReadAnswer, .nearestAnswer:
+            .orderedReadAnswer, .nearestAnswer, .clockAnswer:
             let index = PendingRequests.shard(of: message.request)
             guard index < node.shards.count else { return }
             let requests = pending[index]
@@ -429,7 +429,7 @@ package final class Coordinator: Sendable {
             // What comes on the shard's own loop is a turn of its own.
             if executor.isCurrent { return requests.answer(message, from: address) }
             executor.execute { requests.answer(message, from: address) }
-        case .write, .read, .paxos, .counter, .repair, .stream, .orderedRead, .nearest:
+        case .write, .read, .paxos, .counter, .repair, .stream, .orderedRead, .nearest, .clock:
             // The sender may know tables and nodes that this one has yet to hear of.
             if serves(message.epoch) { return serve(message, from: address) }
             catchUp(message.epoch, address) { [self] isAtEpoch in

@@ -32,6 +32,8 @@ package struct PaxosOperation: Sendable {
     var fencesIndexes = false
     /// Whether the write only deletes, so that replicas with a full disk take part.
     var isDeletion: Bool = false
+    /// Set in a tracked keyspace. Called before each `decide` with the attempt's ballot and the latest clock of its promises.
+    var onPromises: (@Sendable (Ballot, Int64) -> Void)?
     /// Called with the time that `decide` was given for a value, when that value is committed.
     var onCommit: (@Sendable (Int64) -> Void)?
 
@@ -318,6 +320,7 @@ final class PaxosDriver: @unchecked Sendable {  // Owner: the shard's executor.
         )
         message.usesReserve = (operation.isDeletion || operation.decide == nil)
             && view.featureLevel >= ClusterFeature.deletionsOnFullDisks.level
+        if case .prepare = request, operation.onPromises != nil { message.coordinator = view.local }
         // A value from an earlier attempt may be decided already, so it has to be finished whatever the schema.
         if operation.fencesIndexes, case .propose(let vote) = request, vote.value.origin == vote.ballot, !vote.value.isEmpty {
             message.indexFence = operation.table.nextIndexID
@@ -390,6 +393,7 @@ final class PaxosDriver: @unchecked Sendable {  // Owner: the shard's executor.
         }
         obstacle = nil
         if operation.fencesIndexes, isFenced || owner.hasNewerIndexes(than: operation.table) { return giveUp(.abandoned) }
+        operation.onPromises?(proposer.currentBallot, proposer.promisedClock)
         guard let decision = decide(merged, Int64(proposer.currentBallot.micros)) else { return giveUp(.abandoned) }
         if case .propose(let mutation) = decision, let refusal = refusal(ofSize: mutation.count) {
             return giveUp(.finished(refusal, []))

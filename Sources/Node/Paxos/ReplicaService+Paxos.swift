@@ -15,8 +15,12 @@ extension ReplicaService {
         let mutation: [UInt8]
         /// What the latter changes in views.
         let changes: ViewChanges?
+        /// In a tracked keyspace: the write that a promise opens, and the time that the clock must durably reach; or 0.
+        let opened: (write: OpenWrites.Write, keyspace: String)?
+        let time: Int64
 
-        init(_ answer: PaxosAnswer, _ mutation: [UInt8], _ changes: ViewChanges?) {
+        init(_ answer: PaxosAnswer, _ mutation: [UInt8], _ changes: ViewChanges?, opened: (OpenWrites.Write, String)? = nil, time: Int64) {
+            (self.opened, self.time) = (opened, time)
             self.answer = answer
             self.mutation = mutation
             self.changes = changes
@@ -40,13 +44,17 @@ extension ReplicaService {
         run(on: token, terms, refused: { done(.failure($0)) }) { [self] shard in
             let now = node.environment.clock.secondsSinceEpoch()
             shard.store.read { () throws(RequestFailure) in
-                try ReplicaService.step(message, now, on: shard, planted: self.node.environment.planted)
+                try ReplicaService.step(message, now, on: shard, of: self.node)
             } done: { [self] result in
                 if let failure = staleness(of: terms) { return done(.failure(failure)) }
                 // The same turn: nothing comes between the state that was read and the one that is written.
                 switch result {
                 case .failure(let failure): done(.failure(failure))
                 case .success(let step):
+                    if let (write, keyspace) = step.opened {
+                        shard.openWrites.open(write, in: TablePartition(message.storageID, message.partition), of: keyspace, shard, node)
+                    }
+                    let done = step.time == 0 ? done : raisingClock(to: step.time, before: done)
                     guard !step.mutation.isEmpty else {
                         // What the answer follows from may still be on its way to the disk.
                         return shard.store.whenDurable { error in
@@ -66,12 +74,25 @@ extension ReplicaService {
         }
     }
 
+    /// Raises the clock at once, and holds the answer back until that is durable.
+    private func raisingClock(
+        to time: Int64,
+        before done: @escaping @Sendable (Result<PaxosAnswer, RequestFailure>) -> Void
+    ) -> @Sendable (Result<PaxosAnswer, RequestFailure>) -> Void {
+        node.clock.raise(to: time)
+        _ = node.clock.covers(time)
+        return { [clock = node.clock] result in
+            clock.raise(to: time) { done($0.map { .failure(RequestFailure(.unknown, ProxyError.clock($0).description)) } ?? result) }
+        }
+    }
+
     private static func step(
         _ message: PaxosMessage,
         _ now: Int64,
         on shard: Shard,
-        planted: PlantedBugs
+        of node: Node
     ) throws(RequestFailure) -> Step {
+        let planted: PlantedBugs = node.environment.planted
         guard let table = shard.store.table(storageID: message.storageID) else {
             throw RequestFailure.unknownTable(message.storageID)
         }
@@ -81,10 +102,15 @@ extension ReplicaService {
         if let fence = message.indexFence, table.schema.nextIndexID > fence {
             throw RequestFailure(.staleSchema, "the table has an index that the write was planned without")
         }
+        let isTracked: Bool = shard.tracking(of: table.schema) != nil
+        var time: Int64 = 0
         switch message.request {
+        case .prepare(_, isRead: false) where isTracked && message.coordinator == nil:
+            throw RequestFailure(.staleSchema, "the database has begun to keep a history, which the write was planned without")
         case .prepare, .inquire: break
         case .propose(let vote), .commit(let vote):
             if let failure = refusal(of: vote.value.bytes, on: shard) { throw failure }
+            if isTracked { time = TrackedKeyspace.latestTimestamp(in: vote.value.bytes) }
         }
         // A write may depend on rows of other tables that have the same partition key.
         let tables = try message.reads.map { (read) throws(RequestFailure) in
@@ -100,14 +126,22 @@ extension ReplicaService {
                 floor: PaxosStore.floor(of: table.schema, now: now)
             )
             var answer = transition.answer
+            var opened: OpenWrites.Write?
             if case .promised(let ballot, var promise) = answer {
+                if isTracked, let coordinator = message.coordinator {
+                    let (clock, since): (Int64, UInt64) = (node.clock.now(), node.environment.clock.monotonicNanoseconds())
+                    // A repeated prepare must not give an earlier clock than the first.
+                    node.clock.raise(to: clock)
+                    promise.clock = clock
+                    opened = OpenWrites.Write(ballot: ballot, clock: clock, coordinator: coordinator, since: since)
+                }
                 promise.put(try answers(to: message, of: tables))
                 answer = .promised(ballot, promise)
             }
             let decided = transition.mutation ?? []
             let changes = try shard.store.viewChanges(of: decided)
             guard let state = transition.state else {
-                return Step(answer, decided, changes)
+                return Step(answer, decided, changes, time: time)
             }
             let mutation = PaxosStore.mutation(
                 state,
@@ -117,7 +151,9 @@ extension ReplicaService {
                 now: now,
                 with: decided
             )
-            return Step(answer, mutation, changes)
+            guard let opened else { return Step(answer, mutation, changes, time: time) }
+            let row: [UInt8] = OpenWriteStore.opening(opened, in: TablePartition(message.storageID, message.partition))
+            return Step(answer, mutation + row, changes, opened: (opened, table.schema.keyspace), time: time)
         } catch {
             throw RequestFailure(error)
         }

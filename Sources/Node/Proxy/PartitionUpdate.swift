@@ -20,6 +20,8 @@ package struct UpdateDecision<Value: Sendable>: Sendable {
     /// Empty if nothing is to be written.
     let mutation: [UInt8]
     let value: Value
+    /// Whether the partition has a lock afterwards. Only an update that `managesLocks` sets it.
+    var leavesLock: Bool = false
 
     /// Writes a mutation (`MutationWriter`).
     ///
@@ -77,6 +79,8 @@ package protocol PartitionUpdate: Sendable {
     var expiryTime: Int64? { get }
     /// Whether it only deletes, or is a step of a deletion. Replicas then keep its Paxos state below `disk_reserve` too.
     var isDeletion: Bool { get }
+    /// Whether it reads the partition's lock itself. In a tracked keyspace, any other fails with `ProxyError.locked` at a lock.
+    var managesLocks: Bool { get }
 
     /// All rows that `decide` may look at.
     func rowKeys() throws(Failure) -> [RowKey]
@@ -90,6 +94,10 @@ package protocol PartitionUpdate: Sendable {
     func failure(_ error: ProxyError) -> Failure
 }
 
+extension PartitionUpdate {
+    package var managesLocks: Bool { false }
+}
+
 /// An update that names its rows in advance and decides on their fragments.
 package struct CompareAndSet<Value: Sendable>: PartitionUpdate {
     /// Gets the rows as `StorageProxy.read` returns them, and a timestamp that is later than everything in them.
@@ -101,6 +109,8 @@ package struct CompareAndSet<Value: Sendable>: PartitionUpdate {
     package var gate: (any LargeRowGate)?
     /// If this is the latest timestamp in the first row, `decide` gets the large values of that write empty, which saves a copy.
     package var knownTimestamp: Int64?
+    /// Set by the steps of groups: the table whose partition's lock is among the rows.
+    var lockedTable: TableSchema?
     private let rows: [RowKey]
     private let body: Decide
 
@@ -115,7 +125,8 @@ package struct CompareAndSet<Value: Sendable>: PartitionUpdate {
         body = decide
     }
 
-    package var table: TableSchema { rows[0].table }
+    package var table: TableSchema { lockedTable ?? rows[0].table }
+    package var managesLocks: Bool { lockedTable != nil }
     package var expiryTime: Int64? { nil }
     package func rowKeys() throws(ProxyError) -> [RowKey] { rows }
     package func failure(_ error: ProxyError) -> ProxyError { error }

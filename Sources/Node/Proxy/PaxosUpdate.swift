@@ -10,10 +10,7 @@ internal import Storage
 ///
 /// One of each runs at a time, since they would only abort each other.
 struct PaxosQueues {
-    struct Partition: Hashable {
-        let storageID: UUID
-        let key: [UInt8]
-    }
+    typealias Partition = TablePartition
 
     /// A partition has an entry while one of its updates runs.
     private var waiting: [Partition: ArraySlice<@Sendable () -> Void>] = [:]
@@ -48,7 +45,14 @@ final class PaxosUpdate<Update: PartitionUpdate>: @unchecked Sendable {  // Owne
     private let completion: @Sendable (Update.Outcome) -> Void
     private var lastDecision: Result<Update.Value, Update.Failure>?
     /// The values of the decisions to write, by ballot time: a proposal may win after a later one was made.
-    private var proposals: [(time: Int64, value: Update.Value)] = []
+    private var proposals: [(time: Int64, value: Update.Value, release: Ballot?)] = []
+    private var tracked: TrackedKeyspace?
+    /// In a tracked keyspace: the ballot and the promised clock of the last attempt that was decided on.
+    private var attempt: (ballot: Ballot, clock: Int64)?
+    /// That attempt's ballot, unless it leaves a lock.
+    private var releasable: Ballot?
+    /// The update's number in `TransactionRegistry`.
+    private var registration: UInt64?
     private var committedTime: Int64?
     /// Whether it waits behind other updates, and its caller has no answer yet.
     private var isQueued: Bool = false
@@ -70,7 +74,7 @@ final class PaxosUpdate<Update: PartitionUpdate>: @unchecked Sendable {  // Owne
     }
 
     private var clock: any Clock { coordinator.node.environment.clock }
-    private var partition: PaxosQueues.Partition { .init(storageID: update.table.storageID, key: update.partition) }
+    private var partition: PaxosQueues.Partition { .init(update.table.storageID, update.partition) }
 
     func start() {
         guard options.queues else { return perform() }
@@ -97,8 +101,11 @@ final class PaxosUpdate<Update: PartitionUpdate>: @unchecked Sendable {  // Owne
     private func perform() {
         guard proxy.deadline == .max || clock.monotonicNanoseconds() < proxy.deadline else { return finish(notStarted) }
         let rows: [RowKey]
+        tracked = shard.tracking(of: update.table)
         do throws(Update.Failure) {
-            rows = try update.rowKeys().sorted { $0.key.lexicographicallyPrecedes($1.key) }
+            var keys: [RowKey] = try update.rowKeys()
+            if let tracked, !update.managesLocks { keys.append(tracked.lockRow(of: partition)) }
+            rows = keys.sorted { $0.key.lexicographicallyPrecedes($1.key) }
         } catch {
             return finish(.failure(error))
         }
@@ -136,15 +143,62 @@ final class PaxosUpdate<Update: PartitionUpdate>: @unchecked Sendable {  // Owne
         operation.fencesIndexes = options.fencesIndexes
         operation.isDeletion = update.isDeletion
         operation.onCommit = { [self] in committedTime = $0 }
-        coordinator.perform(operation, in: update.table.keyspace, owner: shard) { [self] in finish(outcome(of: $0)) }
+        if tracked != nil {
+            operation.onPromises = { [self] in attempt = ($0, $1) }
+            registration = proxy.node.transactions.begin(at: clock.microsecondsSinceEpoch())
+        }
+        coordinator.perform(operation, in: update.table.keyspace, owner: shard) { [self] result in
+            if let registration {
+                release(after: result)
+                proxy.node.transactions.end(registration)
+            }
+            finish(outcome(of: result))
+        }
+    }
+
+    /// Ends the replicas' open writes once nothing is left to wait for. Whoever misses that settles the partition itself.
+    private func release(after result: PaxosResult) {
+        // The ballot is that of the attempt which read the rows: a later one may have passed a lock without seeing it.
+        let ballot: Ballot? =
+            switch result {
+            case .finished(.applied, _) where [.quorum, .all].contains(options.commit):
+                proposals.last { $0.time == committedTime }?.release
+            case .finished(.notApplied, _): releasable
+            default: nil
+            }
+        let view: ClusterView = coordinator.view
+        guard let ballot, let placement = view.placement(of: update.table.keyspace) else { return }
+        shard.openWrites.release(partition, upTo: ballot, shard, proxy.node)
+        let message: InternodeMessage = InternodeMessage(
+            .clock,
+            epoch: 0,
+            body: ClockMessage.release(partition, upTo: ballot).bytes
+        )
+        let replicas: ReplicaSet = placement.map.replicas(of: update.partition.withView { Key.token(of: $0) })
+        for id in replicas.natural + replicas.pending where id != view.local && coordinator.isReachable(id) {
+            coordinator.send(message, to: id, view)
+        }
+    }
+
+    private func decision(_ lookup: RowLookup, at time: Int64) throws(Update.Failure) -> UpdateDecision<Update.Value> {
+        guard let tracked, let attempt else { return try update.decide(lookup, timestamp: time) }
+        let planted: PlantedBugs = proxy.node.environment.planted
+        let timestamp: Int64 =
+            planted.contains(.promiseWithoutClock) ? time : max(time, attempt.clock + 1, proxy.node.clock.now() + 1)
+        releasable = nil
+        let decision: UpdateDecision<Update.Value> = try tracked.decide(update, lookup, timestamp: timestamp, planted: planted)
+        if !decision.leavesLock || planted.contains(.releaseWithLock) { releasable = attempt.ballot }
+        // The next write of this node comes later, whichever replicas it has.
+        proxy.node.clock.raise(to: TrackedKeyspace.latestTimestamp(in: decision.mutation))
+        return decision
     }
 
     private func decide(_ lookup: RowLookup, at time: Int64) -> PaxosDecision? {
         do throws(Update.Failure) {
-            let decision = try update.decide(lookup, timestamp: time)
+            let decision = try decision(lookup, at: time)
             lastDecision = .success(decision.value)
             guard !decision.mutation.isEmpty else { return .keep }
-            proposals.append((time, decision.value))
+            proposals.append((time, decision.value, releasable))
             return .propose(decision.mutation)
         } catch {
             lastDecision = .failure(error)

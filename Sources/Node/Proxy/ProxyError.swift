@@ -24,6 +24,8 @@ package enum ProxyError: Error, Sendable, CustomStringConvertible {
     case tableDropped
     /// The `LargeRowGate` has not admitted rows of this many bytes.
     case largeRow(size: Int)
+    /// A transaction that is being committed has locked the partition. Nothing was written.
+    case locked
     /// The caller's own input or function has failed with this error. Nothing was written.
     case caller(any Error)
 
@@ -44,7 +46,7 @@ package enum ProxyError: Error, Sendable, CustomStringConvertible {
 
     package var kind: Kind {
         switch self {
-        case .overloaded, .largeRow: .overloaded
+        case .overloaded, .largeRow, .locked: .overloaded
         case .staleSchema: .staleSchema
         case .tableDropped, .write(.unknownTable): .tableDropped
         case .write(.closed), .write(.drained), .write(.commitLog(.closed)): .shuttingDown
@@ -74,6 +76,7 @@ package enum ProxyError: Error, Sendable, CustomStringConvertible {
         case .storage(let error): error.descriptionForClients
         case .write(let error): error.description
         case .overloaded(let text): text
+        case .locked: "a transaction that is being committed has locked the document; nothing was written, try again"
         case .caller(let error): "\(error)"
         case .largeRow(let size): "this node has no memory free for a row of \(size) bytes; try again"
         case .staleSchema: "an index was added to the table while the write was under way; nothing was written, try again"

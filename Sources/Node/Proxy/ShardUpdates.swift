@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import Bytes
+internal import Cluster
 internal import Environment
 internal import Model
 internal import Storage
@@ -23,6 +24,15 @@ final class ShardUpdates<Update: PartitionUpdate>: Sendable {
         var results: [UpdateResult<Update.Value>] = []
         var mutation: [UInt8] = []
         var viewChanges: ViewChanges?
+        /// The latest timestamp of a tracked write; 0 if there is none.
+        var trackedTime: Int64 = 0
+        /// The partitions that steps of groups lock, and those that they leave without a lock.
+        var locked: [TablePartition] = []
+        var unlocked: [TablePartition] = []
+        /// Tracked writes get later timestamps than this; 0 if the keyspace is not tracked.
+        let clock: Int64
+        /// That of the other writes.
+        let timestamp: Int64
     }
 
     private enum Step: Sendable {
@@ -32,6 +42,8 @@ final class ShardUpdates<Update: PartitionUpdate>: Sendable {
         case noRoom
         /// `WriteClock` must first make its bound durable.
         case noTimestamp
+        /// The same for `HybridClock`.
+        case noClock
     }
 
     private let updates: [Update]
@@ -76,7 +88,13 @@ final class ShardUpdates<Update: PartitionUpdate>: Sendable {
             guard coordinator == nil else { return .reroute }
             guard shard.store.hasRoom else { return .noRoom }
             guard let timestamp = proxy.node.writeClock.nextConditional() else { return .noTimestamp }
-            return .decided(try decide(indices.prefix(Self.updatesPerTurn), timestamp: timestamp))
+            var clock: Int64 = 0
+            if !shard.trackedKeyspaces.isEmpty, shard.trackedKeyspaces[updates[0].table.keyspace] != nil {
+                clock = max(proxy.node.clock.now(), timestamp)
+                proxy.node.clock.raise(to: clock + 1)
+                guard proxy.node.clock.covers(clock + 1) else { return .noClock }
+            }
+            return .decided(try decide(indices.prefix(Self.updatesPerTurn), timestamp: timestamp, clock: clock))
         } done: { [self] result in
             switch result {
             case .success(.decided(let chunk)):
@@ -92,6 +110,10 @@ final class ShardUpdates<Update: PartitionUpdate>: Sendable {
                     return fail(indices, .overloaded("the memtables are full and being flushed; try the conditional write again"))
                 }
                 shard.executor.schedule(after: Self.roomInterval) { [self] in run(indices, waited: waited + Self.roomInterval) }
+            case .success(.noClock):
+                proxy.node.clock.raise(to: proxy.node.clock.now()) { [self] cause in
+                    if let cause { fail(indices, .clock(cause)) } else { runLater(indices) }
+                }
             case .success(.noTimestamp):
                 proxy.node.writeClock.whenCovered { [self] cause in
                     guard let cause else { return runLater(indices) }
@@ -108,9 +130,9 @@ final class ShardUpdates<Update: PartitionUpdate>: Sendable {
     /// Decides updates until one fails, waits for the disk, or depends on an earlier one.
     ///
     /// Throws only if that is the first.
-    private func decide(_ indices: ArraySlice<Int>, timestamp: Int64) throws(Update.Failure) -> Chunk {
+    private func decide(_ indices: ArraySlice<Int>, timestamp: Int64, clock: Int64) throws(Update.Failure) -> Chunk {
         let sizeMax = min(Self.bytesPerTurn, proxy.node.options.writeSizeMax)
-        var chunk = Chunk()
+        var chunk = Chunk(clock: clock, timestamp: timestamp)
         chunk.results.reserveCapacity(indices.count)
         var written = indices.count > 1 ? TokenSet(capacity: indices.count) : nil
         for index in indices {
@@ -118,13 +140,23 @@ final class ShardUpdates<Update: PartitionUpdate>: Sendable {
             let token = update.partition.withView { Key.token(of: $0) }
             if written?.contains(token) == true { break }
             let decision: UpdateDecision<Update.Value>
+            let tracked: TrackedKeyspace? = clock == 0 ? nil : shard.tracking(of: update.table)
             do throws(Update.Failure) {
                 if options.fencesIndexes, shard.hasNewerIndexes(than: update.table) { throw update.failure(.staleSchema) }
                 // A table that is gone reads as empty, so the update would report that nothing matched.
                 if options.fencesIndexes, shard.store.table(storageID: update.table.storageID) == nil {
                     throw update.failure(.tableDropped)
                 }
-                decision = try update.decide(.shard(shard), timestamp: timestamp)
+                if let tracked {
+                    decision = try tracked.decide(
+                        update,
+                        .shard(shard),
+                        timestamp: clock + 1,
+                        planted: proxy.node.environment.planted
+                    )
+                } else {
+                    decision = try update.decide(.shard(shard), timestamp: timestamp)
+                }
             } catch {
                 guard chunk.results.isEmpty else { break }
                 prefetch(indices.dropFirst().prefix(KeyRead.prefetchCount))
@@ -132,6 +164,15 @@ final class ShardUpdates<Update: PartitionUpdate>: Sendable {
             }
             if !chunk.results.isEmpty, chunk.mutation.count + decision.mutation.count > sizeMax { break }
             chunk.results.append(UpdateResult(isApplied: !decision.mutation.isEmpty, value: decision.value))
+            if tracked != nil {
+                chunk.trackedTime = max(chunk.trackedTime, TrackedKeyspace.latestTimestamp(in: decision.mutation))
+                let partition: TablePartition = TablePartition(update.table.storageID, update.partition)
+                if decision.leavesLock, !proxy.node.environment.planted.contains(.releaseWithLock) {
+                    if !decision.mutation.isEmpty { chunk.locked.append(partition) }
+                } else if update.managesLocks {
+                    chunk.unlocked.append(partition)
+                }
+            }
             if chunk.mutation.isEmpty { chunk.mutation = decision.mutation } else { chunk.mutation += decision.mutation }
             if chunk.mutation.count >= sizeMax { break }
             if !decision.mutation.isEmpty { written?.insert(token) }
@@ -152,10 +193,15 @@ final class ShardUpdates<Update: PartitionUpdate>: Sendable {
     }
 
     private func write(_ chunk: Chunk, _ indices: ArraySlice<Int>) {
-        let report = { @Sendable [self, results = chunk.results] (error: ProxyError?) in
+        var finish: @Sendable (ProxyError?) -> Void = { [self, results = chunk.results] error in
             if let error { return fail(indices, error) }
             batch.finish(indices) { .success(results[$0]) }
         }
+        if chunk.clock != 0 {
+            guard let tracking = track(chunk, finish) else { return }
+            finish = tracking
+        }
+        let report: @Sendable (ProxyError?) -> Void = finish
         // What the updates read may not be durable yet, and nobody may hear of it before it is.
         guard !chunk.mutation.isEmpty else { return shard.store.whenDurable { report($0.map { .storage($0) }) } }
         shard.store.noteConditionalWrite()
@@ -167,6 +213,41 @@ final class ShardUpdates<Update: PartitionUpdate>: Sendable {
                     report(.write(.commitLog(cause)))
                 }
             }
+        }
+    }
+
+    /// Opens a write for each lock of a chunk, before the chunk is written in the same turn.
+    ///
+    /// Returns what to call when it is written: that releases the partitions without a lock. Nil if `report` has got a failure.
+    private func track(_ chunk: Chunk, _ report: @escaping @Sendable (ProxyError?) -> Void) -> (@Sendable (ProxyError?) -> Void)? {
+        let (node, keyspace): (Node, String) = (proxy.node, updates[0].table.keyspace)
+        node.clock.raise(to: chunk.trackedTime)
+        let earlier: Ballot = shard.openWrites.latestBallot
+        let ballot: Ballot = Ballot(micros: max(UInt64(max(chunk.timestamp, 0)), earlier.micros + 1), tag: 0)
+        let since: UInt64 = node.environment.clock.monotonicNanoseconds()
+        let write: OpenWrites.Write = OpenWrites.Write(
+            ballot: ballot,
+            clock: chunk.clock,
+            coordinator: NodeID(node.hostID),
+            since: since
+        )
+        var rows: [UInt8] = []
+        for partition in chunk.locked {
+            rows += OpenWriteStore.opening(write, in: partition)
+            shard.openWrites.open(write, in: partition, of: keyspace, shard, node)
+        }
+        let refusal: Collected<WriteError?> = Collected(nil)
+        if !rows.isEmpty { rows.withView { shard.store.write($0, atOnce: true) { error in refusal.change { $0 = error } } } }
+        if let error = refusal.value {
+            report(.write(error))
+            return nil
+        }
+        return { [self, unlocked = chunk.unlocked, time = chunk.trackedTime] error in
+            guard error == nil else { return report(error) }
+            if !unlocked.isEmpty {
+                shard.run { shard in for partition in unlocked { shard.openWrites.release(partition, upTo: earlier, shard, node) } }
+            }
+            node.clock.raise(to: time) { report($0.map { _ in .paxos(.unknown(received: 1, required: 1)) }) }
         }
     }
 

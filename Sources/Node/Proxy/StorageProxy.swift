@@ -130,13 +130,16 @@ extension StorageProxy {
     package typealias Boxed = any AnyObject & Sendable
 
     /// `compareAndSet` for hot paths in other modules, which would run the generic form unspecialized.
+    ///
+    /// Unlike that, it waits for locks.
     package func compareAndSet(
         boxed updates: [CompareAndSet<Boxed>],
         options: UpdateOptions
     ) async -> [Result<UpdateResult<Boxed>, ProxyError>] {
-        await withUnsafeContinuation { continuation in
+        let outcomes: [Result<UpdateResult<Boxed>, ProxyError>] = await withUnsafeContinuation { continuation in
             compareAndSet(updates, options: options) { continuation.resume(returning: $0) }
         }
+        return outcomes.contains(where: \.isLocked) ? await waitingForLocks(updates, outcomes, options: options) : outcomes
     }
 }
 

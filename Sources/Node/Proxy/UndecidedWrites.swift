@@ -12,6 +12,13 @@ extension StorageProxy {
     /// Call it after a schema change that added an index. When it returns, each fenced write that was planned without the index is
     /// visible at a quorum or will never be applied. It needs all nodes, since any one of them may hold such a write.
     package func settleWrites(to table: TableSchema) async throws(ProxyError) {
+        try await settlePaxosRounds(of: table)
+        // A group's lock is such a write too, and its part is applied later.
+        guard TrackedKeyspace(table.keyspace, in: node.schema) != nil else { return }
+        try await close(currentTime(in: table.keyspace), in: table.keyspace)
+    }
+
+    private func settlePaxosRounds(of table: TableSchema) async throws(ProxyError) {
         guard let coordinator = node.coordinator, !coordinator.view.isAlone else { return }
         let members = coordinator.view.nodes.filter { $0.state.ownsTokens || $0.state.isUnderWay }.map(\.id)
         let aliveCount = members.count { coordinator.isReachable($0) }

@@ -119,6 +119,7 @@ final class ReplicaService: Sendable {
                 let step = try PaxosMessage(decoding: message.body)
                 try ReplicaService.check(step)
                 paxos(step, terms(step.timeout)) { $0.tell(as: .paxosAnswer, answer) }
+            case .clock: serve(try ClockMessage(decoding: message.body), epoch: message.epoch, answer: answer)
             case .repair:
                 let step = try RepairMessage(decoding: message.body)
                 repair(step, terms(step.timeout)) { $0.tell(as: .repairAnswer, answer) }

@@ -1,0 +1,221 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Bytes
+internal import Cluster
+internal import Environment
+internal import Model
+internal import Storage
+
+/// One partition's share of a group: a condition and a mutation.
+package struct GroupPart: Sendable {
+    fileprivate let rows: [RowKey]
+    fileprivate let mutation: [UInt8]
+    fileprivate let holds: @Sendable ([[UInt8]?]) -> Bool
+
+    /// - Parameters:
+    ///   - rows: one or more, all in one partition. The first one's table is locked, and must be tracked.
+    ///   - mutation: rows in that partition. They get the timestamp of the commit.
+    ///   - holds: gets the fragments of `rows`. It may be called several times, on any shard.
+    package init(rows: [RowKey], mutation: [UInt8], holds: @escaping @Sendable ([[UInt8]?]) -> Bool) {
+        (self.rows, self.mutation, self.holds) = (rows, mutation, holds)
+    }
+
+    fileprivate var partition: TablePartition {
+        TablePartition(rows[0].table.storageID, rows[0].key.withView { Key.partition(of: $0).array })
+    }
+}
+
+package enum GroupOutcome: Sendable {
+    /// A majority has applied every part.
+    case committed(at: Int64)
+    /// Nothing was or will be applied. Without an error, it met another write.
+    case aborted(ProxyError?)
+    case unknown(ProxyError)
+}
+
+extension StorageProxy {
+    /// Writes different partitions atomically, if all their conditions hold.
+    ///
+    /// - Parameters:
+    ///   - id: must never be committed again, whatever the outcome.
+    ///   - home: the tracked keyspace in which the outcome is decided.
+    ///   - age: when its transaction began. An older group waits for the locks of a younger one.
+    package func commit(_ parts: [GroupPart], id: [UInt8], home: String, age: Int64, options: UpdateOptions) async -> GroupOutcome {
+        guard !parts.isEmpty else { return .committed(at: node.clock.now()) }
+        var driver: GroupDriver = GroupDriver(header(id: id, home: home, age: age), self)
+        driver.options = options
+        driver.parts = Dictionary(parts.map { ($0.partition, $0) }) { _, _ in invariantFailure("two parts of one partition") }
+        return await driver.run(GroupMachine(committing: parts.map(\.partition)))
+    }
+
+    /// The outcome of a group, through any node. It completes a committed group, and aborts one that is not decided.
+    package func outcome(of id: [UInt8], home: String) async -> GroupOutcome {
+        var driver: GroupDriver = GroupDriver(header(id: id, home: home, age: 0), self)
+        return await driver.run(GroupMachine(resolving: []))
+    }
+
+    private func header(id: [UInt8], home: String, age: Int64) -> GroupHeader {
+        let (start, epoch): (Int64, UInt64) = (node.environment.clock.microsecondsSinceEpoch(), node.coordinator?.view.epoch ?? 0)
+        return GroupHeader(id: id, home: home, coordinator: NodeID(node.hostID), start: start, age: age, epoch: epoch)
+    }
+
+    /// Waits for a random time that grows with the number of attempts, up to 50 ms.
+    func backOff(attempt: Int) async {
+        let delay: UInt64 = node.environment.random.next() % min(UInt64(500_000) << UInt64(min(attempt, 7)), 50_000_000)
+        await withUnsafeContinuation { continuation in node.shards[0].executor.schedule(after: delay) { continuation.resume() } }
+    }
+}
+
+/// Runs the steps of a `GroupMachine` as compare-and-sets.
+struct GroupDriver {
+    /// A group that has taken this many microseconds is not decided any more, since a receipt of its abort could expire.
+    private static let durationMax: Int64 = 600_000_000
+
+    /// Its value has the epoch of the group that a step in the home has found.
+    private typealias Update = CompareAndSet<(reply: GroupReply, epoch: UInt64)>
+
+    private let group: GroupHeader
+    private let proxy: StorageProxy
+    private let begun: UInt64
+    fileprivate var options: UpdateOptions = UpdateOptions()
+    fileprivate var parts: [TablePartition: GroupPart] = [:]
+    private var lastError: ProxyError?
+    /// Set if fewer replicas than the client asked for have confirmed a part.
+    private var unconfirmed: ProxyError?
+    /// The group's own epoch, once the home has told it.
+    private var epoch: UInt64
+
+    init(_ group: GroupHeader, _ proxy: StorageProxy) {
+        (self.group, self.proxy, epoch) = (group, proxy, group.epoch)
+        begun = proxy.node.environment.clock.monotonicNanoseconds()
+    }
+
+    private var node: Node { proxy.node }
+
+    mutating func run(_ machine: GroupMachine) async -> GroupOutcome {
+        var machine: GroupMachine = machine
+        let number: UInt64 = node.transactions.begin(at: node.environment.clock.microsecondsSinceEpoch())
+        defer { node.transactions.end(number) }
+        var conflict: ProxyError?
+        while let first = machine.steps.first {
+            if machine.repetitions > 0 { await proxy.backOff(attempt: machine.repetitions) }
+            if case .apply = first, proxy.isAlone {
+                node.transactions.beginApplying(number, in: Set(machine.steps.compactMap { table(of: $0)?.keyspace }))
+            }
+            let replies: [GroupReply] = await perform(machine.steps)
+            if case .lock = first { conflict = replies.contains(.failed) ? lastError : nil }
+            machine.take(replies)
+            if machine.repetitions == 0 || machine.steps.isEmpty { node.transactions.endApplying(number) }
+        }
+        switch machine.outcome {
+        case .committed(let time): return unconfirmed.map { .unknown($0) } ?? .committed(at: time)
+        case .aborted: return .aborted(conflict)
+        case .unknown: return .unknown(lastError ?? .paxos(.unknown(received: 0, required: 1)))
+        }
+    }
+
+    private func table(of step: GroupStep) -> TableSchema? {
+        guard let partition = step.partition else { return TrackedKeyspace(group.home, in: node.schema)?.locks }
+        return node.schema.table(storageID: partition.storageID)
+    }
+
+    private mutating func perform(_ steps: [GroupStep]) async -> [GroupReply] {
+        // Asked before the schema is read: a table that is missing then was dropped.
+        let knowsTables: Bool = node.coordinator?.serves(epoch) ?? true
+        let schema: Schema = node.schema
+        var replies: [GroupReply] = Array(repeating: .failed, count: steps.count)
+        var byKeyspace: [String: [(index: Int, update: Update)]] = [:]
+        for (index, step) in steps.enumerated() {
+            if let table = table(of: step), let tracked = TrackedKeyspace(table.keyspace, in: schema) {
+                byKeyspace[table.keyspace, default: []].append((index, update(step, of: table, in: tracked)))
+            } else if knowsTables {
+                replies[index] = Self.replyWithoutTable(to: step)
+            }
+        }
+        let (proxy, options): (StorageProxy, UpdateOptions) = terms(of: steps[0])
+        for (_, updates) in byKeyspace.sorted(by: { $0.key < $1.key }) {
+            for ((index, _), outcome) in zip(updates, await proxy.compareAndSet(updates.map(\.update), options: options)) {
+                switch outcome {
+                case .success(let result):
+                    epoch = max(epoch, result.value.epoch)
+                    guard let error = result.unconfirmed else {
+                        replies[index] = result.value.reply
+                        continue
+                    }
+                    lastError = error
+                    if options.commit == .all { (unconfirmed, self.options.commit) = (error, .quorum) }
+                case .failure(let error): lastError = error
+                }
+            }
+        }
+        return replies
+    }
+
+    private static func replyWithoutTable(to step: GroupStep) -> GroupReply {
+        switch step {
+        case .lock: .conflict
+        case .decide, .recover: .aborted
+        case .apply, .unlock, .finish: .done
+        }
+    }
+
+    /// Only locking obeys the client's deadline: whoever stops later leaves locks that others have to wait for.
+    private func terms(of step: GroupStep) -> (StorageProxy, UpdateOptions) {
+        var terms: UpdateOptions = UpdateOptions()
+        terms.durable = true
+        switch step {
+        case .lock:
+            terms.fencesIndexes = true
+            return (proxy, terms)
+        case .apply where options.commit == .all: (terms.commit, terms.commitTimeout) = (.all, options.commitTimeout)
+        default: break
+        }
+        return (node.proxy, terms)
+    }
+
+    private func update(_ step: GroupStep, of table: TableSchema, in tracked: TrackedKeyspace) -> Update {
+        let lock: RowKey = tracked.lockRow(of: step.partition ?? tracked.home(of: group.id))
+        let part: GroupPart? = if case .lock(let partition) = step { parts[partition] } else { nil }
+        let rule: @Sendable (LockRecord?, [[UInt8]?], Int64) -> GroupRules.Result = rule(of: step, part)
+        var update: Update = Update((part?.rows ?? []) + [lock]) { fragments, timestamp in
+            do throws(MalformedBytes) {
+                let found: LockRecord? = try TrackedKeyspace.record(in: fragments[fragments.count - 1])
+                let (effect, reply): GroupRules.Result = rule(found, fragments.dropLast(), timestamp)
+                let mutation: [UInt8] = try tracked.mutation(of: effect, at: lock.key, timestamp: timestamp)
+                let epoch: UInt64 = step.partition == nil ? found?.group?.epoch ?? 0 : 0
+                return UpdateDecision(mutation: mutation, value: (reply, epoch), leavesLock: effect.leavesLock(after: found))
+            } catch {
+                return UpdateDecision(mutation: [], value: (.failed, 0), leavesLock: true)
+            }
+        }
+        // A lock is planned with its part's schema, so that a new index stops it.
+        update.lockedTable = part?.rows[0].table ?? table
+        return update
+    }
+
+    private func rule(of step: GroupStep, _ part: GroupPart?) -> @Sendable (LockRecord?, [[UInt8]?], Int64) -> GroupRules.Result {
+        let (group, begun, clock): (GroupHeader, UInt64, any Clock) = (group, begun, node.environment.clock)
+        switch step {
+        case .lock:
+            let isBlind: Bool = node.environment.planted.contains(.commitWithoutVersion)
+            return { found, rows, timestamp in
+                let holds: Bool = isBlind || part?.holds(rows) == true
+                return GroupRules.lock(group, mutation: part?.mutation ?? [], holds: holds, found: found, timestamp: timestamp)
+            }
+        case .decide(let floor):
+            return { [all = parts.keys.sorted()] found, _, timestamp in
+                // The monotonic clock stands still while a machine is suspended.
+                let duration: Int64 = max(
+                    Int64((clock.monotonicNanoseconds() - begun) / 1000),
+                    clock.microsecondsSinceEpoch() - group.start
+                )
+                let isLate: Bool = duration > Self.durationMax
+                return GroupRules.decide(group, parts: all, above: floor, isLate: isLate, found: found, timestamp: timestamp)
+            }
+        case .recover: return { found, _, _ in GroupRules.recover(found: found) }
+        case .apply(_, let time): return { found, _, _ in GroupRules.apply(group.id, time: time, found: found) }
+        case .unlock: return { found, _, _ in GroupRules.unlock(group.id, found: found) }
+        case .finish: return { found, _, _ in GroupRules.finish(found: found) }
+        }
+    }
+}

@@ -1,0 +1,175 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Bytes
+internal import Cluster
+internal import Environment
+internal import Model
+internal import Storage
+
+/// A shard's open writes: mirrors `OpenWriteStore`, makes closes wait, and has abandoned writes settled.
+final class OpenWriteTracker: @unchecked Sendable {  // Owner: the shard's executor.
+    /// In nanoseconds: between two sweeps, and the age from which a write's coordinator is asked about it.
+    private static let sweepInterval: UInt64 = 100_000_000
+    private static let patience: UInt64 = 200_000_000
+
+    private struct Close {
+        let keyspace: String
+        let time: Int64
+        let deadline: UInt64
+        /// How many open writes it waits for. Later ones have a clock of at least `time`.
+        var blockers: Int
+        let done: @Sendable (Bool) -> Void
+    }
+
+    private var keyspaces: [String: OpenWrites] = [:]
+    private var closes: [Close] = []
+    private var isLoaded: Bool = false
+    /// Counts the reads of the table; only the latest completes the mirror.
+    private var loadCount: Int = 0
+    private var isLoading: Bool = false
+    private var isSweeping: Bool = false
+    private var isSettling: Bool = false
+    /// At least the ballot of every open write. A lone node makes up its ballots from it.
+    private(set) var latestBallot: Ballot = Ballot(micros: 0, tag: 0)
+
+    var count: Int { keyspaces.values.reduce(0) { $0 + $1.count(blocking: .max) } }
+
+    /// Mirrors a write whose row (`OpenWriteStore.opening`) is written in the same turn.
+    func open(_ write: OpenWrites.Write, in partition: TablePartition, of keyspace: String, _ shard: Shard, _ node: Node) {
+        guard keyspaces[keyspace, default: OpenWrites()].open(write, in: partition) else { return }
+        latestBallot = max(latestBallot, write.ballot)
+        for index in closes.indices where closes[index].keyspace == keyspace && write.clock < closes[index].time {
+            closes[index].blockers += 1
+        }
+        sweepLater(shard, node)
+    }
+
+    func release(_ partition: TablePartition, upTo ballot: Ballot, _ shard: Shard, _ node: Node) {
+        guard let keyspace = shard.store.table(storageID: partition.storageID)?.schema.keyspace else { return }
+        release(partition, upTo: ballot, in: keyspace, shard, node)
+    }
+
+    private func release(_ partition: TablePartition, upTo ballot: Ballot, in keyspace: String, _ shard: Shard, _ node: Node) {
+        guard let writes = keyspaces[keyspace]?.release(partition, upTo: ballot), !writes.isEmpty else { return }
+        erase(writes, in: partition, shard, node)
+        for index in closes.indices where closes[index].keyspace == keyspace {
+            closes[index].blockers -= writes.count { [time = closes[index].time] in $0.clock < time }
+        }
+        answerCloses(node)
+    }
+
+    /// A row that stays is only settled again after a restart, so nobody waits for this.
+    private func erase(_ writes: [OpenWrites.Write], in partition: TablePartition, _ shard: Shard, _ node: Node) {
+        OpenWriteStore.releasing(writes, in: partition, now: node.environment.clock.secondsSinceEpoch()).withView {
+            shard.store.write($0, atOnce: shard.store.hasRoom) { _ in }
+        }
+    }
+
+    /// Calls back with true when no open write can get a timestamp up to `time`, or with false after the deadline.
+    ///
+    /// The clock must be at `time` already.
+    func close(
+        _ time: Int64,
+        in keyspace: String,
+        deadline: UInt64,
+        _ shard: Shard,
+        _ node: Node,
+        done: @escaping @Sendable (Bool) -> Void
+    ) {
+        let blockers: Int = keyspaces[keyspace]?.count(blocking: time) ?? 0
+        guard blockers > 0 || !isLoaded else { return done(true) }
+        closes.append(Close(keyspace: keyspace, time: time, deadline: deadline, blockers: blockers, done: done))
+        if !isLoaded, !isLoading { load(shard, node) {} }
+        sweepLater(shard, node)
+    }
+
+    private func answerCloses(_ node: Node) {
+        guard !closes.isEmpty else { return }
+        let (now, isLoaded): (UInt64, Bool) = (node.environment.clock.monotonicNanoseconds(), isLoaded)
+        let isOver: (Close) -> Bool = { (isLoaded && $0.blockers == 0) || $0.deadline <= now }
+        let ended: [Close] = closes.filter(isOver)
+        closes.removeAll(where: isOver)
+        for close in ended { close.done(isLoaded && close.blockers == 0) }
+    }
+
+    // MARK: Loading
+
+    /// Reads the table, which a restart or streaming has filled. Closes wait until that has succeeded.
+    func load(_ shard: Shard, _ node: Node, done: @escaping @Sendable () -> Void) {
+        (isLoaded, isLoading, loadCount) = (false, true, loadCount + 1)
+        load(from: [], number: loadCount, shard, node, done)
+    }
+
+    private func load(from lower: [UInt8], number: Int, _ shard: Shard, _ node: Node, _ done: @escaping @Sendable () -> Void) {
+        let now: Int64 = node.environment.clock.secondsSinceEpoch()
+        shard.store.read { () throws(StorageError) -> (writes: [(TablePartition, OpenWrites.Write)], next: [UInt8]?) in
+            guard let table = shard.store.table(storageID: OpenWriteStore.table.storageID),
+                !node.environment.planted.contains(.forgetOpenWrite)
+            else { return ([], nil) }
+            let start: [UInt8] = lower.isEmpty ? KeyBounds(TokenRange.all).lower : lower
+            let cursor: MergeCursor = try table.cursor(lower: start, upper: [], now: now)
+            cursor.workMax = 4096
+            var writes: [(TablePartition, OpenWrites.Write)] = []
+            while try cursor.next() {
+                if let write = try? OpenWriteStore.write(key: cursor.key, fragment: cursor.value) { writes.append(write) }
+                if writes.count >= 1024 { return (writes, cursor.key.array + [0]) }
+            }
+            return (writes, cursor.isPaused ? cursor.resumeKey.map { $0 + [0] } : nil)
+        } done: { [self] result in
+            guard case .success(let (writes, next)) = result else {
+                // The next close tries again.
+                if number == loadCount { isLoading = false }
+                return done()
+            }
+            for (partition, write) in writes where node.shard(of: partition.key.withView { Key.token(of: $0) }) === shard {
+                if let table = shard.store.table(storageID: partition.storageID) {
+                    open(write, in: partition, of: table.schema.keyspace, shard, node)
+                } else {
+                    erase([write], in: partition, shard, node)
+                }
+            }
+            if let next { return shard.executor.execute { [self] in load(from: next, number: number, shard, node, done) } }
+            if number == loadCount { (isLoaded, isLoading) = (true, false) }
+            answerCloses(node)
+            done()
+        }
+    }
+
+    // MARK: Settling
+
+    /// The partitions whose first open write is at least `age` nanoseconds old, after those of dropped tables were released.
+    func overdue(age: UInt64, _ shard: Shard, _ node: Node) -> [Settlement.Candidate] {
+        let now: UInt64 = node.environment.clock.monotonicNanoseconds()
+        var found: [Settlement.Candidate] = []
+        for (keyspace, writes) in keyspaces.sorted(by: { $0.key < $1.key }) {
+            let old = writes.partitions.filter { $0.value[0].coordinator == nil || $0.value[0].since + age <= now }
+            for (partition, list) in old.sorted(by: { $0.key < $1.key }) {
+                guard let table = shard.store.table(storageID: partition.storageID)?.schema, shard.tracking(of: table) != nil else {
+                    release(partition, upTo: latestBallot, in: keyspace, shard, node)
+                    continue
+                }
+                found.append(Settlement.Candidate(table: table, partition: partition.key, write: list[0]))
+            }
+        }
+        return found
+    }
+
+    private func sweepLater(_ shard: Shard, _ node: Node) {
+        guard !isSweeping else { return }
+        isSweeping = true
+        // The replicas of a partition should not all settle it at once.
+        shard.executor.schedule(after: Self.sweepInterval + node.environment.random.next() % Self.sweepInterval) { [self] in
+            isSweeping = false
+            answerCloses(node)
+            keyspaces = keyspaces.filter { !$0.value.partitions.isEmpty }
+            guard !keyspaces.isEmpty || !closes.isEmpty, !node.transactions.isStopped else { return }
+            sweepLater(shard, node)
+            guard !isSettling, case let candidates = overdue(age: Self.patience, shard, node), !candidates.isEmpty else { return }
+            isSettling = true
+            Task(executorPreference: shard.executor) { [self] in
+                await Settlement(node.proxy).run(candidates)
+                shard.executor.execute { [self] in isSettling = false }
+            }
+        }
+    }
+}

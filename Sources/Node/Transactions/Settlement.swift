@@ -1,0 +1,121 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Bytes
+internal import Cluster
+internal import Environment
+internal import Model
+
+/// Ends what failed coordinators have left in tracked partitions: unfinished Paxos rounds and locks.
+///
+/// Its timers affect only progress. Settling a write that is still running makes that write try again, or aborts its group.
+final class Settlement {
+    struct Candidate: Sendable {
+        let table: TableSchema
+        let partition: [UInt8]
+        /// The first open write; nil if a writer has met a lock.
+        var write: OpenWrites.Write?
+    }
+
+    /// A coordinator that has taken this many microseconds is not asked any more.
+    private static let durationMax: Int64 = 60_000_000
+    private static let batchSize: Int = 256
+
+    private let proxy: StorageProxy
+    private var oldestStarts: [NodeID: Int64] = [:]
+
+    init(_ proxy: StorageProxy) { self.proxy = proxy }
+
+    /// Whatever fails keeps its open writes, and so is tried again.
+    func run(_ candidates: [Candidate]) async {
+        var abandoned: [String: [Candidate]] = [:]
+        for candidate in candidates {
+            if let write = candidate.write, let id = write.coordinator, await isRunning(Int64(write.ballot.micros), on: id) {
+                continue
+            }
+            abandoned[candidate.table.keyspace, default: []].append(candidate)
+        }
+        for (keyspace, candidates) in abandoned.sorted(by: { $0.key < $1.key }) {
+            guard let tracked = TrackedKeyspace(keyspace, in: proxy.node.schema) else { continue }
+            for start in stride(from: 0, to: candidates.count, by: Self.batchSize) where !proxy.node.transactions.isStopped {
+                await settle(candidates[start...].prefix(Self.batchSize), in: tracked)
+            }
+        }
+    }
+
+    /// A compare-and-set that writes nothing brings the last write to a majority, which a serial read need not do.
+    private func settle(_ candidates: ArraySlice<Candidate>, in tracked: TrackedKeyspace) async {
+        let partitions: [TablePartition] = candidates.map { TablePartition($0.table.storageID, $0.partition) }
+        let updates: [CompareAndSet<GroupHeader?>] = zip(candidates, partitions).map { candidate, partition in
+            var update: CompareAndSet<GroupHeader?> = CompareAndSet([tracked.lockRow(of: partition)], isDeletion: true) { rows, _ in
+                do throws(MalformedBytes) {
+                    let group: GroupHeader? = try TrackedKeyspace.record(in: rows[0])?.group
+                    return UpdateDecision(mutation: [], value: group, leavesLock: group != nil)
+                } catch {
+                    return UpdateDecision(mutation: [], value: nil, leavesLock: true)
+                }
+            }
+            update.lockedTable = candidate.table
+            return update
+        }
+        var groups: [(header: GroupHeader, locked: [TablePartition])] = []
+        for (partition, outcome) in zip(partitions, await proxy.compareAndSet(updates)) {
+            guard let header = (try? outcome.get())?.value else { continue }
+            let parts: [TablePartition] = partition.storageID == tracked.locks.storageID ? [] : [partition]
+            if let index = groups.firstIndex(where: { $0.header == header }) {
+                groups[index].locked += parts
+            } else {
+                groups.append((header, parts))
+            }
+        }
+        // An earlier answer may be from before these groups began.
+        oldestStarts = [:]
+        for (header, locked) in groups where !(await isRunning(header.start, on: header.coordinator)) {
+            var driver: GroupDriver = GroupDriver(header, proxy)
+            _ = await driver.run(GroupMachine(resolving: locked, failuresMax: 1))
+        }
+    }
+
+    /// Whether a node may still be at work on what it began at `start`, by its wall clock.
+    private func isRunning(_ start: Int64, on id: NodeID) async -> Bool {
+        if oldestStarts[id] == nil { oldestStarts[id] = await proxy.oldestStart(of: id) }
+        guard let oldest = oldestStarts[id], oldest <= start else { return false }
+        let now: Int64 = proxy.node.environment.clock.microsecondsSinceEpoch()
+        return abs(now - start) < Self.durationMax
+    }
+}
+
+extension StorageProxy {
+    /// How long a plain write waits for a lock, and after how long it has the lock resolved, in nanoseconds.
+    private static let lockTimeout: UInt64 = 10_000_000_000
+    private static let lockPatience: UInt64 = 1_000_000_000
+
+    /// Repeats the updates that have met a lock.
+    func waitingForLocks<Value>(
+        _ updates: [CompareAndSet<Value>],
+        _ first: [CompareAndSet<Value>.Outcome],
+        options: UpdateOptions
+    ) async -> [CompareAndSet<Value>.Outcome] {
+        var (outcomes, attempt): ([CompareAndSet<Value>.Outcome], Int) = (first, 0)
+        let clock: any Clock = node.environment.clock
+        let end: UInt64 = clock.monotonicNanoseconds() + limit(Self.lockTimeout)
+        var resolveAt: UInt64 = clock.monotonicNanoseconds() + Self.lockPatience
+        while case let open = outcomes.indices.filter({ outcomes[$0].isLocked }), !open.isEmpty, clock.monotonicNanoseconds() < end
+        {
+            attempt += 1
+            await backOff(attempt: attempt)
+            // After a forced removal, a lock may have no open write that would have it resolved.
+            if clock.monotonicNanoseconds() >= resolveAt {
+                await Settlement(self).run(open.map { .init(table: updates[$0].table, partition: updates[$0].partition) })
+                resolveAt = clock.monotonicNanoseconds() + Self.lockPatience
+            }
+            for (index, outcome) in zip(open, await compareAndSet(open.map { updates[$0] }, options: options)) {
+                outcomes[index] = outcome
+            }
+        }
+        return outcomes
+    }
+}
+
+extension Result where Failure == ProxyError {
+    var isLocked: Bool { if case .failure(.locked) = self { true } else { false } }
+}

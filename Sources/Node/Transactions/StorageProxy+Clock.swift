@@ -1,0 +1,169 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Bytes
+internal import Cluster
+internal import Environment
+internal import Model
+internal import Storage
+
+/// Picking and closing times in tracked keyspaces (docs/internals/transactions.md).
+extension StorageProxy {
+    /// How long a close waits for open writes, in nanoseconds.
+    static let closeTimeout: UInt64 = 10_000_000_000
+
+    /// A time that is at least the timestamp of every write that anybody can have seen in the keyspace. This node's clock is
+    /// durably at it afterwards.
+    package func currentTime(in keyspace: String) async throws(ProxyError) -> Int64 {
+        let time: Int64 = max(try await askMajorities(.read, in: keyspace), node.clock.now())
+        let failure: String? = await withUnsafeContinuation { continuation in
+            node.clock.raise(to: time) { continuation.resume(returning: $0) }
+        }
+        if let failure { throw .clock(failure) }
+        return time
+    }
+
+    /// Returns when a majority has applied every write up to `time`, and no other can appear.
+    ///
+    /// Every replica's clock rises to `time`, so it must be one that `currentTime` has reached.
+    package func close(_ time: Int64, in keyspace: String) async throws(ProxyError) {
+        guard let tracked = TrackedKeyspace(keyspace, in: node.schema) else { throw .tableDropped }
+        guard node.transactions.closedTime(of: tracked) < time else { return }
+        if node.placement(of: keyspace) == nil {
+            let deadline: UInt64 = node.environment.clock.monotonicNanoseconds() + limit(Self.closeTimeout)
+            let error: ProxyError? = await withUnsafeContinuation { continuation in
+                node.close(time, in: keyspace, deadline: deadline) { continuation.resume(returning: $0) }
+            }
+            if let error { throw error }
+        }
+        // A lone node may have been joined meanwhile, by a node that has not seen its raised clock.
+        _ = try await askMajorities(.close(time: time, keyspace: keyspace), in: keyspace)
+        node.transactions.noteClosed(time, of: tracked)
+    }
+
+    /// Waits for the groups that this node is applying in a keyspace, so that a lone node's plain reads see each whole.
+    package func awaitLocalCommits(in keyspace: String) async { await node.transactions.awaitCommits(in: keyspace) }
+
+    /// Asks the replicas until a majority of every range has answered, and returns their latest clock; 0 on a lone node.
+    private func askMajorities(_ message: ClockMessage, in keyspace: String) async throws(ProxyError) -> Int64 {
+        var restarts: Int = 0
+        while let coordinator = node.coordinator, case let view = coordinator.view, !view.isAlone {
+            guard let placement = view.placement(of: keyspace) else { break }
+            let result: ClockRound.Outcome = await withUnsafeContinuation { continuation in
+                ClockRound(placement.map, view, coordinator) { continuation.resume(returning: $0) }
+                    .ask(message, timeout: limit(Self.closeTimeout))
+            }
+            switch result {
+            case .answered(let clock): return clock
+            case .moved where restarts < Coordinator.restartsMax: restarts += 1
+            case .moved: throw .overloaded("the replicas of \(keyspace) keep changing; try again")
+            case .failed(let outcome): throw .replicaRead(.outcome(outcome))
+            }
+        }
+        return 0
+    }
+
+    /// `ClockAnswer.oldestStart` of a node; `.max` if it does not answer.
+    func oldestStart(of id: NodeID) async -> Int64 {
+        guard id.uuid != node.hostID else { return node.transactions.oldestStart }
+        guard let coordinator = node.coordinator, coordinator.isReachable(id) else { return .max }
+        return await withUnsafeContinuation { continuation in
+            let round: Round = Round(of: [id], coordinator.view, coordinator, owner: node.shards[0]) { answers in
+                let body: [UInt8] = answers[id].flatMap { $0.message.kind == .clockAnswer ? $0.message.body : nil } ?? []
+                continuation.resume(returning: (try? ClockAnswer(decoding: body))?.oldestStart ?? .max)
+            }
+            round.ask(.clock, ClockMessage.read.bytes, timeout: 500_000_000)
+        }
+    }
+}
+
+extension ProxyError {
+    static func clock(_ failure: String) -> ProxyError { .overloaded("the node's clock cannot be stored: \(failure)") }
+}
+
+extension Node {
+    /// This node's part in closing a time. `done` is called on any thread.
+    func close(_ time: Int64, in keyspace: String, deadline: UInt64, done: @escaping @Sendable (ProxyError?) -> Void) {
+        clock.raise(to: time) { [self] failure in
+            if let failure { return done(.clock(failure)) }
+            let gate: Countdown<ProxyError> = Countdown(shards.count, done: done)
+            for shard in shards {
+                shard.executor.execute { [self] in
+                    shard.openWrites.close(time, in: keyspace, deadline: deadline, shard, self) { [self] isClosed in
+                        guard isClosed else {
+                            return gate.finish(.replicaRead(.outcome(.timeout(received: 0, required: 1, hasData: false))))
+                        }
+                        // Paxos syncs before it confirms. A lone node's plain write has no open write, and is visible earlier.
+                        guard placement(of: keyspace) == nil else { return gate.finish() }
+                        shard.store.whenDurable { gate.finish($0.map { .storage($0) }) }
+                    }
+                }
+            }
+        }
+    }
+
+    /// Reads `system.open_writes` again, after rows were streamed into it. Closes that arrive after this call wait for that.
+    package func reloadOpenWrites() {
+        for shard in shards { shard.executor.execute { [self] in shard.openWrites.load(shard, self) {} } }
+    }
+
+    /// Reads the open writes at a start. A lone node also resolves its locks, so that it serves no half of a group.
+    package func recoverOpenWrites(done: @escaping @Sendable () -> Void) {
+        guard !TrackedKeyspace.all(in: schema).isEmpty else { return done() }
+        let gate: Countdown<Never> = Countdown(shards.count) { _ in done() }
+        for shard in shards {
+            shard.executor.execute { [self] in
+                shard.openWrites.load(shard, self) { [self] in
+                    guard proxy.isAlone else { return gate.finish() }
+                    let candidates: [Settlement.Candidate] = shard.openWrites.overdue(age: 0, shard, self)
+                    Task(executorPreference: shard.executor) { [self] in
+                        await Settlement(proxy).run(candidates)
+                        gate.finish()
+                    }
+                }
+            }
+        }
+    }
+
+    /// Stops settling writes in the background.
+    package func stopSettling() { transactions.stop() }
+
+    /// How many writes of tracked keyspaces this node has promised and not seen confirmed.
+    package func openWriteCount() async -> Int {
+        let total: Collected<Int> = Collected(0)
+        return await withUnsafeContinuation { continuation in
+            onEachShard { shard, finish in
+                total.change { $0 += shard.openWrites.count }
+                finish(nil)
+            } done: { _ in
+                continuation.resume(returning: total.value)
+            }
+        }
+    }
+}
+
+extension ReplicaService {
+    func serve(_ message: ClockMessage, epoch: UInt64, answer: @escaping Answer) {
+        let reply: @Sendable (ProxyError?) -> Void = { [self] error in
+            if let error { return answer(.failure, RequestFailure(.timeout, error.description).bytes) }
+            // After the clock was raised: a node that gains ranges reads it at the new epoch.
+            let clock: Int64 = node.clock.now()
+            if let failure = staleness(of: RequestTerms(epoch: epoch)) { return answer(.failure, failure.bytes) }
+            let current: UInt64 = node.coordinator?.view.epoch ?? 0
+            answer(.clockAnswer, ClockAnswer(clock: clock, oldestStart: node.transactions.oldestStart, epoch: current).bytes)
+        }
+        switch message {
+        case .read: reply(nil)
+        case .close(let time, let keyspace):
+            node.close(
+                time,
+                in: keyspace,
+                deadline: node.environment.clock.monotonicNanoseconds() + StorageProxy.closeTimeout,
+                done: reply
+            )
+        case .release(let partition, let ballot):
+            node.shard(of: partition.key.withView { Key.token(of: $0) }).run { [node] in
+                $0.openWrites.release(partition, upTo: ballot, $0, node)
+            }
+        }
+    }
+}

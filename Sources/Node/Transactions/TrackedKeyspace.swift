@@ -1,0 +1,181 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Bytes
+internal import Cluster
+package import Environment
+package import Model
+internal import Storage
+
+/// A keyspace whose writes of documents look for locks, take their timestamps from the `HybridClock`, and leave open writes.
+package struct TrackedKeyspace: Sendable {
+    package static let locksName: String = LockRecord.tableName
+    package static let historyName: String = "$history"
+    /// Where the value of a history row has its timestamp (8 bytes, big endian), which a group fills in when it is applied.
+    package static let historyTimeOffset: Int = 12
+    private static let column: UInt32 = 2
+    /// How long a group's receipt is kept, in seconds: far longer than a commit may take or be retried.
+    private static let receiptLifetime: UInt32 = 3 * 3600
+
+    package let locks: TableSchema
+    package let history: TableSchema
+
+    package init?(_ keyspace: String, in schema: Schema) {
+        guard let locks = schema.table(keyspace, Self.locksName), locks.collection != nil,
+            let history = schema.table(keyspace, Self.historyName)
+        else { return nil }
+        (self.locks, self.history) = (locks, history)
+    }
+
+    package static func all(in schema: Schema) -> [String: TrackedKeyspace] {
+        schema.keyspaces.compactMapValues { TrackedKeyspace($0.name, in: schema) }
+    }
+
+    /// The row of a partition's lock.
+    func lockRow(of partition: TablePartition) -> RowKey {
+        var key: ByteWriter = ByteWriter(capacity: partition.key.count + 32)
+        key.append(partition.key)
+        key.append(Key.clustered)
+        partition.storageID.bytes.withView { Key.appendComponent($0, type: .blob, descending: false, to: &key) }
+        key.append(Key.endRow)
+        return RowKey(locks, key.array)
+    }
+
+    /// The partition in which a group's outcome is decided.
+    func home(of id: [UInt8]) -> TablePartition {
+        var key: ByteWriter = ByteWriter(capacity: 2 * id.count + 16)
+        id.withView { Key.appendPartition($0, to: &key) }
+        return TablePartition(locks.storageID, key.array)
+    }
+
+    /// The value in a row of `$locks`; nil if it was deleted.
+    private static func value(in fragment: ByteView) throws(MalformedBytes) -> ByteView? {
+        var row: RowFragment = try RowFragment(fragment)
+        guard let cell = try row.nextCell(), cell.flags.hasValue, row.deletion?.covers(cell.timestamp) != true else { return nil }
+        return cell.value
+    }
+
+    static func record(in fragment: [UInt8]?) throws(MalformedBytes) -> LockRecord? {
+        let bytes: [UInt8]? = try fragment?.withView { (view) throws(MalformedBytes) in try value(in: view)?.array }
+        return try bytes.map { (bytes) throws(MalformedBytes) in try LockRecord(decoding: bytes) }
+    }
+
+    /// Runs the decision of an update, unless its partition is locked.
+    func decide<Update: PartitionUpdate>(
+        _ update: Update,
+        _ lookup: RowLookup,
+        timestamp: Int64,
+        planted: PlantedBugs
+    ) throws(Update.Failure) -> UpdateDecision<Update.Value> {
+        guard !update.managesLocks, !planted.contains(.writeThroughLock) else {
+            return try update.decide(lookup, timestamp: timestamp)
+        }
+        let row: RowKey = lockRow(of: TablePartition(update.table.storageID, update.partition))
+        let isLocked: Bool
+        do throws(StorageError) {
+            isLocked = try lookup.withRow(row.key, partitionLength: update.partition.count, of: locks) { fragment in
+                // A damaged lock stays a lock.
+                do throws(MalformedBytes) {
+                    guard let fragment else { return false }
+                    return try Self.value(in: fragment) != nil
+                } catch {
+                    return true
+                }
+            }
+        } catch {
+            throw update.failure(.storage(error))
+        }
+        guard !isLocked else { throw update.failure(.locked) }
+        return try update.decide(lookup, timestamp: timestamp)
+    }
+
+    /// The mutation of a group's step; empty if it writes nothing.
+    func mutation(of effect: GroupRules.Effect, at key: [UInt8], timestamp: Int64) throws(MalformedBytes) -> [UInt8] {
+        var writer: MutationWriter = MutationWriter()
+        var row: ByteWriter = ByteWriter(capacity: 256)
+        let now: Int64 = timestamp / 1_000_000
+        switch effect {
+        case .keep: return []
+        case .put(let record):
+            let ttl: UInt32 = record.group == nil ? Self.receiptLifetime : 0
+            // Every replica that accepts the commit must raise its clock to the commit's time.
+            let time: Int64 = if case .committed(_, let time, _) = record { time } else { timestamp }
+            RowEncoder.begin(liveness: nil, base: time, to: &row)
+            record.bytes.withView { value in
+                var cell: Cell = Cell(column: Self.column, flags: [], timestamp: time, value: value)
+                if ttl > 0 { (cell.flags, cell.ttl, cell.localTime) = (.expiring, ttl, now + Int64(ttl)) }
+                RowEncoder.append(cell, base: time, to: &row)
+            }
+        case .apply(let mutation, let time):
+            try restamp(mutation, time: time, to: &writer)
+            // The same for a part, whose replicas may not be those of the home.
+            RowEncoder.begin(liveness: nil, deletion: Deletion(timestamp: max(timestamp, time), localTime: now), to: &row)
+        case .remove: RowEncoder.begin(liveness: nil, deletion: Deletion(timestamp: timestamp, localTime: now), to: &row)
+        }
+        writer.begin(table: locks.storageID)
+        key.withView { writer.add(key: $0, value: row.view) }
+        return writer.bytes.array
+    }
+
+    /// Gives all rows of a mutation another timestamp.
+    private func restamp(_ mutation: [UInt8], time: Int64, to writer: inout MutationWriter) throws(MalformedBytes) {
+        var row: ByteWriter = ByteWriter(capacity: 256)
+        try MutationReader.forEachEntry(of: mutation) { (table, key, value) throws(MalformedBytes) in
+            var fragment: RowFragment = try RowFragment(value)
+            row.removeAll()
+            RowEncoder.begin(
+                liveness: fragment.liveness.map { Liveness(timestamp: time, ttl: $0.ttl, expiry: $0.expiry) },
+                deletion: fragment.deletion.map { _ in Deletion(timestamp: time, localTime: time / 1_000_000) },
+                base: fragment.liveness == nil && !fragment.hasNoCells ? time : nil,
+                to: &row
+            )
+            while var cell = try fragment.nextCell() {
+                cell.timestamp = time
+                guard table == history.storageID, cell.value.count >= Self.historyTimeOffset + 8 else {
+                    RowEncoder.append(cell, base: time, to: &row)
+                    continue
+                }
+                var stamped: ByteWriter = ByteWriter(capacity: cell.value.count)
+                stamped.append(cell.value.prefix(Self.historyTimeOffset))
+                stamped.appendBigEndian(time)
+                stamped.append(cell.value.dropFirst(Self.historyTimeOffset + 8))
+                cell.value = stamped.view
+                RowEncoder.append(cell, base: time, to: &row)
+                extendLifetime(stamped)
+            }
+            writer.begin(table: table)
+            writer.add(key: key, value: row.view)
+        }
+    }
+
+    /// The latest timestamp in a mutation of tracked tables, which holds only rows; 0 if it is empty.
+    static func latestTimestamp(in mutation: [UInt8]) -> Int64 {
+        var latest: Int64 = 0
+        // Storage refuses a malformed mutation.
+        try? MutationReader.forEachEntry(of: mutation) { (_, _, value) throws(MalformedBytes) in
+            let row: RowFragment = try RowFragment(value)
+            latest = max(latest, row.base, row.deletion?.timestamp ?? 0)
+        }
+        return latest
+    }
+}
+
+extension Shard {
+    /// The table's keyspace, if the table's writes are tracked. Call it on the executor.
+    func tracking(of table: TableSchema) -> TrackedKeyspace? {
+        guard !trackedKeyspaces.isEmpty, table.collection != nil, table.name != TableSchema.receiptsName else { return nil }
+        return trackedKeyspaces[table.keyspace]
+    }
+}
+
+extension PlantedBugs {
+    /// A tracked write takes its timestamp without the clocks of the promises.
+    package static let promiseWithoutClock: PlantedBugs = PlantedBugs(rawValue: 1 << 17)
+    /// A write that leaves a lock releases its open writes.
+    package static let releaseWithLock: PlantedBugs = PlantedBugs(rawValue: 1 << 18)
+    /// Plain writes ignore locks.
+    package static let writeThroughLock: PlantedBugs = PlantedBugs(rawValue: 1 << 19)
+    /// A node does not read its open writes at a start.
+    package static let forgetOpenWrite: PlantedBugs = PlantedBugs(rawValue: 1 << 20)
+    /// A group locks its parts whether or not their conditions hold.
+    package static let commitWithoutVersion: PlantedBugs = PlantedBugs(rawValue: 1 << 21)
+}

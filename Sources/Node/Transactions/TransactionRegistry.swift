@@ -1,0 +1,67 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Environment
+internal import Model
+import Synchronization
+
+/// What a node knows as the coordinator of tracked writes, groups and closes.
+final class TransactionRegistry: Sendable {
+    private struct Commit {
+        let keyspaces: Set<String>
+        var readers: [@Sendable () -> Void] = []
+    }
+
+    private struct State {
+        var lastNumber: UInt64 = 0
+        /// When each running write or group began, on the wall clock.
+        var starts: [UInt64: Int64] = [:]
+        /// The groups that may be partly applied.
+        var commits: [UInt64: Commit] = [:]
+        /// The latest closed time, by the id of a keyspace's `$locks`.
+        var closed: [UUID: Int64] = [:]
+    }
+
+    private let state: Mutex<State> = Mutex(State())
+    private let stopped: Atomic<Bool> = Atomic(false)
+
+    var isStopped: Bool { stopped.load(ordering: .relaxed) }
+
+    func stop() { stopped.store(true, ordering: .relaxed) }
+
+    /// Replicas leave alone what this node has promised or locked since then; `.max` if nothing runs.
+    var oldestStart: Int64 { state.withLock { $0.starts.values.min() ?? .max } }
+
+    /// Returns a number for `end`.
+    func begin(at start: Int64) -> UInt64 {
+        state.withLock { state in
+            state.lastNumber += 1
+            state.starts[state.lastNumber] = start
+            return state.lastNumber
+        }
+    }
+
+    func beginApplying(_ number: UInt64, in keyspaces: Set<String>) {
+        state.withLock { if $0.commits[number] == nil { $0.commits[number] = Commit(keyspaces: keyspaces) } }
+    }
+
+    func endApplying(_ number: UInt64) {
+        for reader in state.withLock({ $0.commits.removeValue(forKey: number)?.readers ?? [] }) { reader() }
+    }
+
+    func end(_ number: UInt64) { state.withLock { $0.starts[number] = nil } }
+
+    /// Returns when the groups that are being applied in a keyspace now have ended.
+    func awaitCommits(in keyspace: String) async {
+        for number in state.withLock({ $0.commits.filter { $0.value.keyspaces.contains(keyspace) }.keys.sorted() }) {
+            await withUnsafeContinuation { (continuation: UnsafeContinuation<Void, Never>) in
+                if state.withLock({ $0.commits[number]?.readers.append { continuation.resume() } }) == nil { continuation.resume() }
+            }
+        }
+    }
+
+    func closedTime(of keyspace: TrackedKeyspace) -> Int64 { state.withLock { $0.closed[keyspace.locks.id] ?? 0 } }
+
+    func noteClosed(_ time: Int64, of keyspace: TrackedKeyspace) {
+        state.withLock { $0.closed[keyspace.locks.id] = max($0.closed[keyspace.locks.id] ?? 0, time) }
+    }
+}
