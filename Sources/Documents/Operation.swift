@@ -46,6 +46,7 @@ final class Operation: MeteredRequest {
     let isSpeculative: Bool
     let memory: OperationMemory
     private let written: Atomic<Bool> = Atomic(false)
+    private let latestTime: Atomic<Int64> = Atomic(0)
     private let unconfirmed = Mutex<DocumentError?>(nil)
 
     /// - Parameter timeLimit: in nanoseconds.
@@ -115,6 +116,11 @@ final class Operation: MeteredRequest {
     var hasWritten: Bool { written.load(ordering: .relaxed) }
 
     func noteWrite() { written.store(true, ordering: .relaxed) }
+
+    /// The latest time of the hybrid clock at which it has written or read; 0 if there is none.
+    var operationTime: Int64 { latestTime.load(ordering: .relaxed) }
+
+    func noteTime(_ time: Int64) { latestTime.max(time, ordering: .relaxed) }
 
     /// Its waits for replicas end at the operation's deadline.
     var proxy: StorageProxy {

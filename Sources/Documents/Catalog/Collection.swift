@@ -3,6 +3,7 @@
 internal import BSON
 internal import DocumentQuery
 internal import Model
+internal import Node
 internal import Synchronization
 
 /// A collection in one state of the schema, with its definitions parsed.
@@ -42,6 +43,8 @@ final class Collection: Sendable {
     let table: TableSchema
     /// The database's table of receipts for retried writes.
     let receipts: TableSchema
+    /// The database's history, if it is tracked. Every write of a document adds a row to it.
+    let history: TableSchema?
     /// As `listCollections` shows them.
     let options: Document
     /// The default of commands and new indexes.
@@ -72,6 +75,7 @@ final class Collection: Sendable {
         self.namespace = namespace
         self.table = table
         self.receipts = receipts
+        history = table.id == receipts.id ? nil : TrackedKeyspace(table.keyspace, in: schema)?.history
         options = definition["options"]?.asDocument ?? Document()
         collation = try Collation.ofCollection(options: options)
         validator = try DocumentValidator(namespace, options: options)

@@ -5,6 +5,7 @@ internal import Bytes
 internal import DocumentQuery
 internal import Environment
 package import Model
+internal import Node
 internal import Storage
 
 /// The tables behind collections (docs/formats/documents.md).
@@ -24,6 +25,7 @@ package enum CollectionTables {
     ///
     /// An index with the sort keys of another ICU gets none, so that its postings never mix two versions.
     package static let extractors: TermExtractorFactory = { definition in
+        if definition == HistoryExtractor.definition { return HistoryExtractor() }
         if let vectors = VectorExtractor(definition) { return vectors }
         guard let index = IndexDefinition(stored: definition), !index.isOutdated else { return nil }
         return Extractor(index)
@@ -125,6 +127,29 @@ package enum CollectionTables {
         let statement = ColumnSchema(id: 3, name: "statement", type: .blob, kind: .clustering)
         // Receipts expire by themselves and are never deleted, so nothing can come back when they are purged.
         return table(database, receiptsName, id: id, definition(options: Document()), extra: [statement], grace: 3600)
+    }
+
+    static func locks(of database: String, id: UUID) -> TableSchema {
+        let locked: ColumnSchema = ColumnSchema(id: 3, name: "locked", type: .blob, kind: .clustering)
+        return table(database, TrackedKeyspace.locksName, id: id, definition(options: Document()), extra: [locked])
+    }
+
+    /// - Parameter horizon: nil while earlier writes may still be applied without a history row.
+    static func history(of database: String, id: UUID, horizon: Int64? = nil) -> TableSchema {
+        let write: ColumnSchema = ColumnSchema(id: 3, name: "write", type: .blob, kind: .clustering)
+        let order: IndexSchema = IndexSchema(
+            id: History.indexID,
+            name: "$\(History.indexID)",
+            column: documentColumn,
+            part: .whole,
+            definition: HistoryExtractor.definition
+        )
+        return table(database, TrackedKeyspace.historyName, id: id, historyDefinition(horizon: horizon), extra: [write])
+            .changing(indexes: [order], nextIndexID: History.indexID + 1)
+    }
+
+    static func historyDefinition(horizon: Int64?) -> [UInt8] {
+        (horizon.map { ["v": version, "horizon": .int64($0)] as Document } ?? ["v": version]).array
     }
 
     static func claims(of collection: TableSchema, index: UInt32, id: UUID, isComplete: Bool = false) -> TableSchema {

@@ -135,6 +135,15 @@ struct RowMutation: ~Copyable {
         if missing > 0 { omitted.append((mutation.bytes.count - tailSize, document)) }
     }
 
+    /// Adds a row that exists only as long as its document does.
+    mutating func putCell(_ document: Document, at key: ByteView, in table: TableSchema) {
+        RowEncoder.begin(liveness: nil, base: timestamp, to: &row)
+        let cell: Cell = Cell(column: CollectionTables.documentColumn, flags: [], timestamp: timestamp, value: document.bytes)
+        RowEncoder.append(cell, base: timestamp, to: &row)
+        extendLifetime(document)
+        add(key, table)
+    }
+
     mutating func delete(at key: [UInt8], in table: TableSchema) {
         RowEncoder.begin(liveness: nil, deletion: Deletion(timestamp: timestamp, localTime: now), to: &row)
         key.withView { add($0, table) }

@@ -83,17 +83,20 @@ struct ChangeUpdate: Sendable {
     var key: [UInt8] { target.rows[0].key }
     var needsClaims: Bool { !isClaimed && plan?.gained.isEmpty == false }
 
+    /// The version whose document need not be copied. A history row has it.
+    private var knownVersion: Int64? { target.collection.history == nil ? plan?.version : nil }
+
     var compareAndSet: CompareAndSet<StorageProxy.Boxed> {
         var update = CompareAndSet<StorageProxy.Boxed>(target.rows, isDeletion: target.change.isDeletion) { fragments, timestamp in
             do throws(DocumentError) {
                 let receipt: Document? = fragments.count == 1 ? nil : try DocumentRow(fragments[1]).document
-                return decide(try DocumentRow(fragments[0], knownVersion: plan?.version), receipt: receipt, timestamp)
+                return decide(try DocumentRow(fragments[0], knownVersion: knownVersion), receipt: receipt, timestamp)
             } catch {
                 return .keep(Box(.failed(error)))
             }
         }
         update.gate = plan == nil && failure == nil ? target : target.operation
-        update.knownTimestamp = plan?.version
+        update.knownTimestamp = knownVersion
         return update
     }
 
@@ -165,6 +168,12 @@ struct ChangeUpdate: Sendable {
                 mutation.put(receipt, at: receiptKey, in: collection.receipts, lifetime: Attempt.lifetime)
                 mutation.timestamp = timestamp
             }
+        }
+        if collection.history != nil {
+            let after: Document? = if case .put(let document) = plan.effect { document } else { nil }
+            let kind: HistoryRecord.Kind = change.kind(before: row.document, after: after)
+            mutation.record(kind, before: row.document, after: after, besides: key, in: collection)
+            target.operation.noteTime(timestamp)
         }
         if let attempt, !isInsert {
             let receipt: Document = Receipt(number: attempt.id.number, result: .success(plan.result)).document

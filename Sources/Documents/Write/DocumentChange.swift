@@ -35,12 +35,21 @@ struct DocumentChange: Sendable {
     var isInsert = false
     /// Whether it never stores a document, so that a full disk accepts it.
     var isDeletion: Bool = false
+    /// Whether it replaces the whole document, which change streams tell from an update.
+    var isReplacement: Bool = false
     /// Whether the statement goes on with another choice if this one fails or does not match.
     var isTentative: Bool = false
     /// Gets the current document.
     ///
     /// It may be called more than once, on any shard.
     var decide: @Sendable (Document?) throws(DocumentError) -> (Effect, WriteResult)
+}
+
+extension DocumentChange {
+    /// What its history row calls it.
+    func kind(before: Document?, after: Document?) -> HistoryRecord.Kind {
+        after == nil ? .delete : before == nil ? .insert : isReplacement ? .replace : .update
+    }
 }
 
 /// A change as it was decided for one version of its document.

@@ -105,7 +105,10 @@ extension Operation {
                     if obeysWriteConcern, let error = update.unconfirmed { note(unconfirmed: error) }
                     let decided: [Value] = try unsafeDowncast(update.value as AnyObject, to: RowUpdate<Value>.Box.self).result.get()
                     for (index, value) in zip(indices, decided) { values[index] = .some(value) }
-                case .failure(let error): guard error.isWorthRepeating(failures: failures) else { throw DocumentError(error) }
+                case .failure(let error):
+                    // Replicas may know before this node that the database is tracked.
+                    let isBehind: Bool = error.kind == .staleSchema && failures < 16
+                    guard isBehind || error.isWorthRepeating(failures: failures) else { throw DocumentError(error) }
                 }
             }
             open.removeAll { values[$0[0]] != nil }

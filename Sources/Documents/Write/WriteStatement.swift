@@ -42,6 +42,8 @@ final class WriteStatement: Sendable {
 
     var isDeletion: Bool { if case .delete = action { true } else { false } }
 
+    private var isReplacement: Bool { if case .update(let update, _) = action { update.isReplacement } else { false } }
+
     /// The change of the document `id`, which does nothing if the document does not match by then.
     ///
     /// - Parameter inserting: makes the document of an upsert; nil if this change inserts none.
@@ -50,7 +52,7 @@ final class WriteStatement: Sendable {
         in namespace: Namespace,
         inserting: (@Sendable () throws(DocumentError) -> Document)? = nil
     ) -> DocumentChange {
-        DocumentChange(id: id, isDeletion: isDeletion) { [self] (current) throws(DocumentError) in
+        DocumentChange(id: id, isDeletion: isDeletion, isReplacement: isReplacement) { [self] (current) throws(DocumentError) in
             if let current, try query.filter.matches(current) { return try apply(to: current) }
             guard let new = try inserting?() else { return (.keep, WriteResult()) }
             guard current == nil else { throw .duplicateID(of: new, in: namespace) }

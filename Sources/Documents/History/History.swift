@@ -1,0 +1,134 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import BSON
+internal import Bytes
+internal import Model
+internal import Node
+internal import Storage
+
+/// The writes of a tracked database in the order of their timestamps, for snapshots and change streams.
+struct History: Sendable {
+    static let indexID: UInt32 = 1
+
+    let database: String
+    let table: TableSchema
+    /// The history has every write after this time.
+    let horizon: Int64
+
+    /// Nil unless the database is tracked, and its history complete.
+    init?(_ database: String, in schema: Schema) {
+        guard let table = TrackedKeyspace(database, in: schema)?.history, table.keyspace.utf8.elementsEqual(database.utf8),
+            let horizon = CollectionTables.definition(of: table)["horizon"]?.asExactInt64
+        else { return nil }
+        (self.database, self.table, self.horizon) = (database, table, horizon)
+    }
+
+    /// The history of a database, which is started if there is none. That needs all nodes.
+    ///
+    /// Any number of nodes may do it at once, and again after a failure.
+    static func start(_ database: String, _ operation: Operation) async throws(DocumentError) -> History {
+        let (node, catalog): (Node, Catalog) = (operation.service.node, operation.service.catalog)
+        if let history = History(database, in: node.schema) { return history }
+        let tracked: Schema = try await catalog.change { (schema) throws(DocumentError) in
+            try catalog.tracking(database, in: schema)
+        }
+        // Writes that were planned without history rows are refused by now. Those that were accepted before get to a majority.
+        for table in tracked.tables where table.keyspace == database && table.collection != nil && !table.isDocumentView {
+            guard !CollectionTables.isHidden(table) else { continue }
+            do {
+                try await operation.settleWrites(to: table)
+            } catch {
+                guard node.schema.table(storageID: table.storageID) != nil else { continue }
+                throw DocumentError(
+                    error.code,
+                    "the first transaction or change stream of a database needs all nodes: \(error.message)"
+                )
+            }
+        }
+        let horizon: Int64 = try await DocumentError.translating { () throws(ProxyError) in
+            try await operation.proxy.currentTime(in: database)
+        }
+        // Then every node picks a later time.
+        try await DocumentError.translating { () throws(ProxyError) in try await operation.proxy.close(horizon, in: database) }
+        let started: UUID? = TrackedKeyspace(database, in: tracked)?.history.id
+        let schema: Schema = try await catalog.change { schema in
+            guard History(database, in: schema) == nil, let table = started.flatMap(schema.table(id:)) else { return [] }
+            return [.putTable(table.changing(collection: CollectionTables.historyDefinition(horizon: horizon)))]
+        }
+        guard let history = History(database, in: schema) else {
+            throw DocumentError(.temporarilyUnavailable, "the database \(ExtendedJSON.quoted(database)) was dropped; try again")
+        }
+        return history
+    }
+
+    /// A time that is at least that of every acknowledged write, and at least the horizon.
+    func currentTime(_ operation: Operation) async throws(DocumentError) -> Int64 {
+        operation.service.node.clock.raise(to: horizon)
+        return try await DocumentError.translating { () throws(ProxyError) in try await operation.proxy.currentTime(in: database) }
+    }
+
+    /// Returns once all writes up to `time` can be read, and no other can appear.
+    func close(_ time: Int64, _ operation: Operation) async throws(DocumentError) {
+        try await DocumentError.translating { () throws(ProxyError) in try await operation.proxy.close(time, in: database) }
+    }
+
+    /// A position between the records up to `time` and the later ones.
+    static func position(after time: Int64) -> [UInt8] {
+        var position: ByteWriter = ByteWriter(capacity: 8)
+        position.appendBigEndian(min(max(time, -1), .max - 1) + 1)
+        return position.array
+    }
+
+    /// Reads a page of the records behind a position, up to a time that is closed.
+    ///
+    /// - Returns: also the position of the next page; nil after the last.
+    func read(
+        after position: [UInt8],
+        upTo time: Int64,
+        _ operation: Operation
+    ) async throws(DocumentError) -> (records: [HistoryRecord], next: [UInt8]?) {
+        let end: [UInt8] = Self.position(after: time)
+        guard position.lexicographicallyPrecedes(end) else { return ([], nil) }
+        var scan: OrderedScan = OrderedScan(index: Self.indexID, ranges: [KeyBounds(lower: position + [0], upper: end)])
+        scan.bytesMax = operation.pageSize
+        let result: OrderedScanResult = try await operation.reading { (proxy) throws(ProxyError) in
+            try await proxy.scanIndex(scan, of: table, at: .quorum)
+        }
+        guard case .page(let page) = result else {
+            let name: String = ExtendedJSON.quoted(database)
+            throw DocumentError(.temporarilyUnavailable, "the index of the history of \(name) is being rebuilt; try again")
+        }
+        var records: [HistoryRecord] = []
+        for row in page.rows {
+            guard let stored = withExtendedLifetime(row, { ScanContext.document(in: row.fragment) }) else { continue }
+            records.append(try HistoryRecord(position: row.position.array, stored: stored))
+        }
+        if page.next != nil { operation.notePage(size: page.rows.reduce(0) { $0 + $1.byteCount }) }
+        return (records, page.next)
+    }
+}
+
+extension Catalog {
+    /// The edits that make a database tracked, and create its keyspace if need be.
+    ///
+    /// Each collection skips an index id, so that replicas refuse the writes that were planned before.
+    func tracking(_ database: String, in schema: Schema) throws(DocumentError) -> [SchemaEdit] {
+        // Only the keyspace and its receipts are wanted, and no collection can have that name.
+        let name: Namespace = try Namespace(database: database, collection: "tmp.\(newID().digits)")
+        let keyspace: [SchemaEdit] = try creating(name, in: schema).edits.dropLast()
+        guard TrackedKeyspace(database, in: schema) == nil, !keyspace.contains(where: \.putsLocks) else { return keyspace }
+        let collections: [TableSchema] = schema.tables.filter {
+            $0.keyspace == database && $0.collection != nil && !$0.isDocumentView && !CollectionTables.isHidden($0)
+        }
+        let tables: [TableSchema] =
+            [CollectionTables.history(of: database, id: newID()), CollectionTables.locks(of: database, id: newID())]
+            + collections.map { $0.changing(nextIndexID: $0.nextIndexID + 1) }
+        return keyspace + tables.map(SchemaEdit.putTable)
+    }
+}
+
+extension SchemaEdit {
+    fileprivate var putsLocks: Bool {
+        if case .putTable(let table) = self { table.name == TrackedKeyspace.locksName } else { false }
+    }
+}

@@ -1,0 +1,121 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import BSON
+internal import Bytes
+internal import Model
+internal import Node
+
+/// A row of `$history`: one write of one document, or a change of the catalog (docs/formats/documents.md).
+struct HistoryRecord: Sendable {
+    enum Kind: Int32, Sendable {
+        case insert, update, replace, delete
+        /// `details` has the fields of its event.
+        case other
+    }
+
+    /// Timestamp (8), group (16) and index in the group (4).
+    static let orderSize: Int = 28
+
+    /// Orders the records of a database: `orderSize` bytes, then `id`.
+    let position: [UInt8]
+    let kind: Kind
+    /// The collection's `TableSchema.id`, and its name at the time.
+    let table: UUID
+    let collection: String
+    let before: Document?
+    let after: Document?
+    /// For a write of a transaction, its `lsid` and `txnNumber`.
+    let details: Document?
+
+    init(position: [UInt8], stored: Document) throws(DocumentError) {
+        guard position.count >= Self.orderSize, case .int32(let number)? = stored["k"], let kind = Kind(rawValue: number),
+            case .binary(_, let bytes)? = stored["t"], let table = bytes.withView({ UUID($0) })
+        else { throw DocumentError(.internalError, "a row of the history is damaged; run 'tholos admin scrub'") }
+        (self.position, self.kind, self.table, collection) = (position, kind, table, stored["c"]?.asString ?? "")
+        (before, after, details) = (stored["b"]?.asDocument, stored["a"]?.asDocument, stored["d"]?.asDocument)
+    }
+
+    var time: Int64 { position.withView { $0.loadBigEndian(0, as: Int64.self) } }
+    /// The document's partition key.
+    var id: [UInt8] { Array(position.dropFirst(Self.orderSize)) }
+}
+
+/// Gives a history row its position as its only term.
+struct HistoryExtractor: TermExtractor {
+    static let definition: [UInt8] = [0x81]
+
+    func extract(cell: ByteView, partitionKey: ByteView, into terms: inout TermList) {
+        guard cell.count >= TrackedKeyspace.historyTimeOffset + HistoryRecord.orderSize else { return }
+        terms.bytes.append(cell.dropFirst(TrackedKeyspace.historyTimeOffset).prefix(HistoryRecord.orderSize))
+        terms.append(partitionKey)
+    }
+}
+
+extension RowMutation {
+    /// Adds the history row of a write, if the collection's database is tracked.
+    ///
+    /// - Parameters:
+    ///   - group: of a transaction's write. The commit replaces its timestamp.
+    ///   - key: the document's whole key.
+    mutating func record(
+        _ kind: HistoryRecord.Kind,
+        before: Document?,
+        after: Document?,
+        details: Document? = nil,
+        group: (id: [UInt8], index: Int)? = nil,
+        besides key: [UInt8],
+        in collection: Collection
+    ) {
+        guard let history = collection.history else { return }
+        record(kind, before: before, after: after, details: details, group: group, besides: key, of: collection.table, in: history)
+    }
+
+    /// The same for a table that may be gone.
+    mutating func record(
+        _ kind: HistoryRecord.Kind,
+        before: Document?,
+        after: Document?,
+        details: Document? = nil,
+        group: (id: [UInt8], index: Int)? = nil,
+        besides key: [UInt8],
+        of table: TableSchema,
+        in history: TableSchema
+    ) {
+        var order: ByteWriter = ByteWriter(capacity: HistoryRecord.orderSize)
+        order.appendBigEndian(timestamp)
+        if let group {
+            for seed in [0, 1] as [UInt64] { order.appendBigEndian(group.id.withView { Checksum.xxh3($0, seed: seed) }) }
+        } else {
+            // Two collections may have one `_id`, and write it at one time.
+            order.appendUUID(table.id)
+        }
+        order.appendBigEndian(UInt32(truncatingIfNeeded: group?.index ?? 0))
+        var stored: DocumentBuilder = DocumentBuilder(capacity: 160 + (before?.size ?? 0) + (after?.size ?? 0))
+        // The first field puts the timestamp at `historyTimeOffset`.
+        stored.append("p", .binary(subtype: 0, order.array))
+        stored.append("k", .int32(kind.rawValue))
+        stored.append("t", .binary(subtype: 4, table.id.bytes))
+        stored.append("c", .string(table.name))
+        if let before { stored.append("b", .document(before)) }
+        if let after { stored.append("a", .document(after)) }
+        if let details { stored.append("d", .document(details)) }
+        var rowKey: ByteWriter = ByteWriter(capacity: key.count + 64)
+        key.withView { rowKey.append($0.prefix($0.count - 1)) }
+        Key.appendComponent(order.view, type: .blob, descending: false, to: &rowKey)
+        rowKey.append(Key.endRow)
+        putCell(stored.finish(), at: rowKey.view, in: history)
+    }
+}
+
+extension Value {
+    /// A time of the hybrid clock as a BSON timestamp, whose increment counts microseconds.
+    init(clusterTime time: Int64) {
+        self = .timestamp(seconds: UInt32(clamping: time / 1_000_000), increment: UInt32(clamping: time % 1_000_000))
+    }
+
+    /// An increment that no time has counts as the end of its second.
+    var asClusterTime: Int64? {
+        guard case .timestamp(let seconds, let increment) = self else { return nil }
+        return Int64(seconds) * 1_000_000 + Int64(min(increment, 999_999))
+    }
+}
