@@ -41,6 +41,7 @@ package final class DocumentService: Sendable {
     let documentMemory: DocumentMemory
     let catalog: Catalog
     let cursors: CursorRegistry
+    let transactions: OpenTransactions
     let workspace: QueryWorkspace
     let slowQueries: SlowQueryLog
     let admission: CommandAdmission
@@ -60,6 +61,7 @@ package final class DocumentService: Sendable {
         temporaries = TemporaryCollections(node: node)
         self.admission = CommandAdmission(node, admission ?? AdmissionControl(clock: clock, executors: node.shards.map(\.executor)))
         cursors = CursorRegistry(node.environment, timeout: settings.cursorTimeout, budget: node.memory)
+        transactions = OpenTransactions(running: self.admission.control.running, cursors: cursors)
         workspace = QueryWorkspace(node, settings)
         slowQueries = SlowQueryLog(settings, clock: clock)
         let firstID: UInt64 = node.environment.random.next() >> 1
@@ -90,7 +92,9 @@ package final class DocumentService: Sendable {
             invocation = started
             if let session = started.session { cursors.refresh(session) }
             defer { started.operation.releaseMemory() }
-            let result = try await admission.run(started)
+            if let retry = started.operation.retry { try transactions.supersede(by: retry) }
+            let isPlain: Bool = started.step == nil && started.operation.snapshot == nil
+            let result = isPlain ? try await admission.run(started) : try await started.runIsolated()
             let hasOK: Bool = result.field("ok") != nil
             let concernError: DocumentError? = started.writeConcern.unsatisfiable ?? started.operation.writeConcernError
             if hasOK, concernError == nil { return result }
@@ -114,6 +118,8 @@ package final class DocumentService: Sendable {
     }
 
     package var hasOpenCursors: Bool { cursors.count > 0 }
+
+    package var transactionCounts: TransactionCounts { transactions.counts }
 
     package var admissionControl: AdmissionControl { admission.control }
 
@@ -145,7 +151,7 @@ extension DocumentError {
             if isRetryableWrite || isRead { labels.append("RetryableError") }
             if isRead { labels.append("NoWritesPerformed") }
         }
-        if !labels.isEmpty { reply.append("errorLabels", .array(labels)) }
+        if !labels.isEmpty, details.field("errorLabels") == nil { reply.append("errorLabels", .array(labels)) }
         return reply.finish()
     }
 
@@ -153,7 +159,7 @@ extension DocumentError {
         var fields = DocumentBuilder()
         fields.append("errmsg", .string(shortMessage))
         fields.append("code", .int32(code.number))
-        fields.append("codeName", .string(code.name))
+        fields.append("codeName", .string(code.replyName))
         fields.append(contentsOf: details)
         return fields.finish()
     }

@@ -45,6 +45,9 @@ final class Operation: MeteredRequest {
     /// Whether it is one of several reads ahead, which fail rather than take a turn for a large document.
     let isSpeculative: Bool
     let memory: OperationMemory
+    /// What it reads instead of the stored documents, and where it buffers its writes. Both are set before its command runs.
+    nonisolated(unsafe) var snapshot: Snapshot?
+    nonisolated(unsafe) var transaction: Transaction?
     private let written: Atomic<Bool> = Atomic(false)
     private let latestTime: Atomic<Int64> = Atomic(0)
     private let unconfirmed = Mutex<DocumentError?>(nil)

@@ -87,6 +87,27 @@ package final class QueryPlan: @unchecked Sendable {  // Owner: its query; nothi
     /// What the documents must still be sorted by.
     package var remainingSort: SortOrder? { isSorted ? nil : sort }
 
+    /// The order in which a sorted plan gives its documents; nil if no `SortOrder` describes it.
+    package var order: SortOrder? {
+        if let sort { return sort }
+        switch access {
+        case .collection: return SortOrder(by: .id)
+        case .index(let scan) where scan.index.isID:
+            return try? SortOrder(["_id": scan.isReversed ? -1 : 1], context: QueryContext())
+        case .index(let scan) where !scan.index.hasDerivedTerms && !scan.isReversed: return SortOrder(by: scan.index)
+        default: return nil
+        }
+    }
+
+    /// Whether its scan of an index would come to a document. A plan of another kind comes to every match.
+    package func reaches(_ document: Document) throws(DocumentError) -> Bool {
+        guard let scan = indexScan, nearest == nil else { return true }
+        return try scan.index.terms(of: document).map(\.bytes).contains { term in
+            let place: Int = scan.ranges.prefixCount { !term.lexicographicallyPrecedes($0.upper) }
+            return place < scan.ranges.count && !term.lexicographicallyPrecedes(scan.ranges[place].lower)
+        }
+    }
+
     package var indexScan: IndexScan? { if case .index(let scan) = access { scan } else { nil } }
 
     /// The scans of a union, by the first way of each branch; else the plan itself.

@@ -12,7 +12,7 @@ final class CommandAdmission: Sendable {
     /// Drivers need these to connect, to monitor the node and to clean up; operators, to end an overload.
     private static let unlimited: Set<String> = [
         "hello", "isMaster", "ismaster", "ping", "buildInfo", "buildinfo", "saslStart", "saslContinue", "logout", "endSessions",
-        "killCursors", "currentOp", "killOp",
+        "killCursors", "abortTransaction", "currentOp", "killOp",
     ]
     /// Their work depends on the stored data, so they have breakers.
     private static let queries: Set<String> = ["find", "aggregate", "count", "distinct", "update", "delete", "findAndModify"]

@@ -75,14 +75,24 @@ enum OperationCommands {
         showsValues: Bool
     ) -> Document {
         let microseconds: Int = Int((service.clock.monotonicNanoseconds() - entry.start) / 1000)
+        let transaction: Transaction? = entry.request as? Transaction
+        let isActive: Bool = transaction.map(service.transactions.isActive) ?? true
         var result: DocumentBuilder = DocumentBuilder()
         result.append(contentsOf: [
-            "type": "op", "host": .string(service.settings.process.host), "client": .string(summary.requester.client),
-            "active": true, "opid": .integer(entry.id), "ns": .string(summary.table),
+            "type": isActive ? "op" : "idleSession", "host": .string(service.settings.process.host),
+            "client": .string(summary.requester.client), "active": .bool(isActive), "opid": .integer(entry.id), "ns": .string(summary.table),
             "secs_running": .long(microseconds / 1_000_000), "microsecs_running": .long(microseconds), "waitingForLock": false,
         ])
         if let (database, user) = summary.requester.role.flatMap({ service.node.schema.roles[$0] })?.documentUser {
             result.append("effectiveUsers", [["user": .string(user), "db": .string(database)]])
+        }
+        if let transaction {
+            let parameters: Value = ["txnNumber": .int64(transaction.id.number), "autocommit": false]
+            result.append(contentsOf: [
+                "desc": isActive ? "active transaction" : "inactive transaction", "op": "none", "lsid": .document(transaction.lsid),
+                "transaction": ["parameters": parameters, "timeOpenMicros": .long(microseconds)],
+            ])
+            return result.finish()
         }
         guard let invocation = entry.request as? Invocation else {
             result.append(contentsOf: ["desc": "cql", "op": "command", "command": ["cql": .string(summary.shape)]])

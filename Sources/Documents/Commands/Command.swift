@@ -41,7 +41,7 @@ final class Command: Sendable {
 
         ReadCommands.all,
 
-        WriteCommands.all,
+        WriteCommands.all, TransactionCommands.all,
         IndexCommands.all, SearchIndexCommands.all,
     ]
 

@@ -57,14 +57,18 @@ struct WriteConcern: Sendable {
 
 /// A command's `readConcern` and `$readPreference` as a consistency level.
 enum ReadConcern {
-    static func level(_ generic: Arguments) throws(DocumentError) -> (level: Consistency, isDurable: Bool) {
+    /// - Returns: also the snapshot that the command asks for.
+    static func level(
+        _ generic: Arguments,
+        inTransaction: Bool
+    ) throws(DocumentError) -> (level: Consistency, isDurable: Bool, snapshot: Snapshot?) {
         let preferred: Consistency =
             switch try generic.document("$readPreference")?["mode"]?.asString {
             case nil, "primary", "primaryPreferred": .quorum
             case "secondary", "secondaryPreferred", "nearest": .one
             case let mode?: throw DocumentError(.failedToParse, "unknown read preference '\(mode)'")
             }
-        guard let document = try generic.document("readConcern") else { return (preferred, false) }
+        guard let document = try generic.document("readConcern") else { return (inTransaction ? .quorum : preferred, false, nil) }
         let concern = Arguments(document, of: "readConcern")
         try concern.allow(only: ["level", "afterClusterTime", "atClusterTime", "afterOpTime", "provenance"])
         try checkProvenance(concern)
@@ -73,18 +77,26 @@ enum ReadConcern {
                 throw concern.wrongType(name, time, expected: "timestamp")
             }
         }
-        guard concern.value("atClusterTime") == nil else {
-            throw DocumentError(.invalidOptions, "atClusterTime needs the read concern 'snapshot', which is not supported")
+        let (level, time): (String, Int64?) = (try concern.string("level") ?? "local", concern.value("atClusterTime")?.asClusterTime)
+        guard time == nil || level == "snapshot" && concern.value("afterClusterTime") == nil else {
+            throw DocumentError(.invalidOptions, "atClusterTime needs the read concern 'snapshot', and no afterClusterTime")
         }
-        switch try concern.string("level") ?? "local" {
+        switch level {
+        case "local" where inTransaction, "majority" where inTransaction: return (.quorum, false, nil)
         case "available" where isWrite(generic), "majority" where isWrite(generic), "linearizable" where isWrite(generic):
             throw DocumentError(.invalidOptions, "\(generic.owner) takes only the read concern 'local'; use a writeConcern")
-        case "local", "available": return (concern.value("afterClusterTime") == nil ? preferred : .quorum, false)
-        case "majority": return (.quorum, true)
-        case "linearizable": return (.serial, true)
-        case "snapshot": throw DocumentError(.invalidOptions, "read concern 'snapshot' is not supported; use 'majority'")
-        case let level:
-            throw DocumentError(.badValue, "unknown read concern '\(level)'; use local, available, majority or linearizable")
+        case "local", "available": return (concern.value("afterClusterTime") == nil ? preferred : .quorum, false, nil)
+        case "majority": return (.quorum, true, nil)
+        case "linearizable": return (.serial, true, nil)
+        case "snapshot":
+            let isRead: Bool = ["find", "aggregate", "distinct"].contains(generic.owner)
+            if !inTransaction, let refused = isRead ? try TransactionStep.refusedStage(generic) : generic.owner {
+                throw DocumentError(.invalidOptions, "\(refused) does not take the read concern 'snapshot'")
+            }
+            return (.quorum, false, Snapshot(at: time, isOfTransaction: false))
+        default:
+            let known: String = "local, available, majority, snapshot or linearizable"
+            throw DocumentError(.badValue, "unknown read concern '\(level)'; use \(known)")
         }
     }
 

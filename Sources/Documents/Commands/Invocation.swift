@@ -18,6 +18,8 @@ final class Invocation: Sendable {
     let database: String
     /// The id of the client's session, which differs between users who send the same `lsid`.
     let session: UUID?
+    /// Nil outside a transaction.
+    let step: TransactionStep?
     let writeConcern: WriteConcern
     let operation: Operation
     private let sequences: [(name: String, documents: [Document])]
@@ -58,8 +60,9 @@ final class Invocation: Sendable {
         sequences = request.sequences
         let user = permissions?.privileges.principal.login?.id
         session = try arguments.document("lsid").map { (lsid) throws(DocumentError) in try Self.sessionID(lsid, of: user) }
+        step = try TransactionStep(arguments, session: session)
         writeConcern = try WriteConcern(arguments, isWrite: command.isWrite, replicas: service.catalog.replicas(of: database))
-        let read = try ReadConcern.level(arguments)
+        let read = try ReadConcern.level(arguments, inTransaction: step != nil)
         operation = Operation(
             service,
             timeLimit: try Self.timeLimit(arguments),
@@ -67,13 +70,14 @@ final class Invocation: Sendable {
             commitLevel: writeConcern.level,
             commitTimeout: writeConcern.timeout,
             isDurable: writeConcern.isDurable || read.isDurable,
-            retry: try Self.retry(arguments, session: session),
+            retry: step == nil ? try Self.retry(arguments, session: session) : nil,
             isWrite: command.isWrite,
             bypassesValidation: try arguments.flag("bypassDocumentValidation") == true,
             connection: connection,
             permissions: permissions,
             outer: outer
         )
+        operation.snapshot = read.snapshot
         if let permissions { try command.needs.check(permissions, self) }
     }
 
@@ -82,7 +86,7 @@ final class Invocation: Sendable {
         (service, connection, command) = (operation.service, ConnectionState(), Aggregate.command)
         arguments = Arguments(Document(), of: command.names[0])
         writeConcern = try WriteConcern(arguments, isWrite: false, replicas: 1)
-        (self.database, session, self.operation, sequences) = (database, nil, operation, [])
+        (self.database, session, step, self.operation, sequences) = (database, nil, nil, operation, [])
     }
 
     /// Checks what the command needs beyond its `Requirement`; nil if nothing is checked.
@@ -105,12 +109,12 @@ final class Invocation: Sendable {
     ///
     /// That of a `getMore` closes its cursor, and that of a login ends it.
     var isRepeatableRead: Bool {
-        !command.isWrite && !["getMore", "saslContinue"].contains(arguments.owner)
+        step == nil && !command.isWrite && !["getMore", "saslContinue"].contains(arguments.owner)
             && PipelineReferences(arguments.body["pipeline"]?.asArray ?? []).outputs.isEmpty
     }
 
     /// Whether it is a write of documents that has changed none so far.
-    var isUnappliedWrite: Bool { Self.retryable.contains(arguments.owner) && !operation.hasWritten }
+    var isUnappliedWrite: Bool { step == nil && Self.retryable.contains(arguments.owner) && !operation.hasWritten }
 
     /// The value of the command's first field.
     var subject: Value { arguments.body.first?.value ?? .null }
@@ -193,12 +197,6 @@ final class Invocation: Sendable {
     }
 
     private static func retry(_ arguments: Arguments, session: UUID?) throws(DocumentError) -> RetryID? {
-        guard arguments.value("autocommit") == nil, arguments.value("startTransaction") == nil else {
-            throw DocumentError(
-                .illegalOperation,
-                "multi-document transactions are not supported; each document is written atomically"
-            )
-        }
         guard let number = try arguments.count("txnNumber") else { return nil }
         guard let session else { throw DocumentError(.invalidOptions, "txnNumber needs a session: add lsid") }
         guard retryable.contains(arguments.owner) else {

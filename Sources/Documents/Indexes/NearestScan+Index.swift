@@ -7,10 +7,17 @@ internal import Storage
 extension NearestScan {
     /// Reads the rings from an index.
     ///
-    /// `first` is the scan of the first one.
-    func stream(first: any DocumentStream, of index: Collection.Index, _ query: Query, _ scan: ScanContext) -> any DocumentStream {
-        stream(first: first, limit: query.end, context: query.context) { ranges in
-            IndexStream(index.request(for: ranges, of: query), scan)
+    /// `first` is the scan of the first one. `wrap` may add any matches to a scan, since a ring keeps only its own.
+    func stream(
+        first: any DocumentStream,
+        of index: Collection.Index,
+        _ query: Query,
+        _ scan: ScanContext,
+        wrap: ((any DocumentStream) -> any DocumentStream)?
+    ) -> any DocumentStream {
+        stream(first: wrap?(first) ?? first, limit: query.end, context: query.context) { ranges in
+            let ring: IndexStream = IndexStream(index.request(for: ranges, of: query), scan)
+            return wrap?(ring) ?? ring
         }
     }
 }

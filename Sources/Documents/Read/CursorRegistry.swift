@@ -130,6 +130,7 @@ final class CursorRegistry: Sendable {
         reply.end(batch)
         reply.append("id", .int64(try id()))
         reply.append("ns", .string(cursor.namespace))
+        if let time = cursor.operation.atClusterTime { reply.append("atClusterTime", time) }
         reply.end(outer)
         return reply.finishReply()
     }

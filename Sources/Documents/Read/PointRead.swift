@@ -13,7 +13,9 @@ struct PointRead {
 
     /// Nil for any other `find`, and for one that the general path would refuse.
     init?(_ invocation: Invocation, on source: Catalog.Source?) {
-        guard case .collection(let collection) = source, collection.collation == nil else { return nil }
+        guard case .collection(let collection) = source, collection.collation == nil, invocation.operation.snapshot == nil else {
+            return nil
+        }
         var id: Field?
         for field in invocation.arguments.body.dropFirst() {
             switch field.name {
@@ -39,6 +41,7 @@ struct PointRead {
 
     func run(_ operation: Operation) async throws(DocumentError) -> Document {
         collection.indexes[0].uses.wrappingAdd(1, ordering: .relaxed)
+        await operation.awaitCommits(to: collection)
         let fragment: [UInt8]? = try await operation.reading { (proxy) throws(ProxyError) in
             try await proxy.read([key], of: collection.table, at: operation.readLevel, durable: operation.isDurable)[0]
         }

@@ -31,10 +31,18 @@ final class QueryStream: FoldableStream {
     /// Whether a CQL table is read by its primary key.
     private(set) var isTableLookup = false
 
+    /// Set if the operation reads a snapshot.
+    private var view: CollectionSnapshot?
+    /// The name of the source, which a snapshot needs if there is none.
+    private let namespace: Namespace?
+
     /// - Parameter source: nil for a collection that does not exist, which is empty.
-    init(_ query: Query, on source: Catalog.Source?, _ operation: Operation) {
+    init(_ query: consuming Query, on source: Catalog.Source?, named namespace: Namespace? = nil, _ operation: Operation) {
+        // A snapshot may drop any stored match, so it needs them all.
+        if operation.snapshot != nil { (query.grouped, query.sampleSize) = (nil, nil) }
         self.query = query
         self.source = source
+        self.namespace = source == nil ? namespace : nil
         self.operation = operation
     }
 
@@ -69,7 +77,7 @@ final class QueryStream: FoldableStream {
 
     func start(folding fold: GroupFold) async throws(DocumentError) -> Bool {
         guard input == nil else { return isFolded }
-        if query.sort == nil, query.skip == 0, query.limit == nil { self.fold = fold }
+        if query.sort == nil, query.skip == 0, query.limit == nil, operation.snapshot == nil { self.fold = fold }
         try await open(wanted: query.end ?? .max)
         if !(input is TokenScan || input is IndexCount) { self.fold = nil }
         return isFolded
@@ -122,7 +130,16 @@ final class QueryStream: FoldableStream {
         }
         defer { if time != nil { time?.last = operation.activeTime } }
         switch source {
-        case .collection(let collection): input = try await open(collection, wanted: wanted)
+        case .collection(let collection):
+            if let snapshot = operation.snapshot {
+                view = try await snapshot.view(of: collection, operation)
+            } else {
+                await operation.awaitCommits(to: collection)
+            }
+            input = try await open(collection, wanted: wanted)
+        case .table(let table) where operation.snapshot != nil:
+            let name: String = "\(table.keyspace).\(table.name)"
+            throw DocumentError(.notSupportedInTransaction, "\(name) is a CQL table, which no transaction or snapshot can read")
         case .table(let table): input = try await operation.run { () throws(DocumentError) in try open(table) }
         case .view(let view):
             let expanded = try await operation.run { () throws(DocumentError) in try ViewQuery(query, on: view, operation) }
@@ -130,6 +147,7 @@ final class QueryStream: FoldableStream {
             (input, plan, scan) = (expanded.output, expanded.input.plan, expanded.input.scan)
             rejected = expanded.input.rejected
         case nil:
+            if let namespace { try await operation.snapshot?.noteMissing(namespace, operation) }
             try query.filter.checkMissingCollection()
             input = ArrayStream([])
         }
@@ -192,10 +210,12 @@ final class QueryStream: FoldableStream {
         in collection: Collection,
         _ scan: ScanContext
     ) -> any DocumentStream {
+        let stream: any DocumentStream = plan.nearest == nil ? inSnapshot(stream, isSorted: plan.isSorted) : stream
         guard case .union = plan.access else {
             let index: Collection.Index = plan.indexScan.flatMap { collection.index(named: $0.index.name) } ?? collection.indexes[0]
             index.uses.wrappingAdd(1, ordering: .relaxed)
-            return plan.nearest?.stream(first: stream, of: index, query, scan) ?? sorted(stream, by: plan.remainingSort)
+            return plan.nearest?.stream(first: stream, of: index, query, scan, wrap: snapshotWrapper(order: nil))
+                ?? sorted(stream, by: plan.remainingSort)
         }
         let names: Set<String> = Set(plan.scans.map { $0.indexScan?.index.name ?? IndexDefinition.id.name })
         for index in collection.indexes where names.contains(index.definition.name) {
@@ -211,20 +231,37 @@ final class QueryStream: FoldableStream {
         wanted: Int
     ) async throws(DocumentError) -> any DocumentStream {
         if let fold { return TokenScan(scan, fold: fold) }
-        guard plan.isSorted, query.needsOrder else { return sorted(TokenScan(scan), by: plan.remainingSort) }
+        guard plan.isSorted, query.needsOrder else {
+            return sorted(inSnapshot(TokenScan(scan), isSorted: false), by: plan.remainingSort)
+        }
         let shardCount = operation.service.node.shards.count
         let stream = IndexStream(IDOrderScan.request(for: query, on: collection, shardCount: shardCount), scan)
         // Without a filter, every term stands for a match.
-        if query.filter.isEmpty, query.skip >= PlanOpener.unreadSkipMin { stream.skipCount = query.skip }
+        if query.filter.isEmpty, query.skip >= PlanOpener.unreadSkipMin, view == nil { stream.skipCount = query.skip }
         guard try await stream.start(wanted: wanted) == nil else { return try sortedByID(scan) }
-        return query.filter.isEmpty ? stream : IDOrderScan(stream, scan, query.context)
+        return inSnapshot(query.filter.isEmpty ? stream : IDOrderScan(stream, scan, query.context), isSorted: true)
     }
 
     /// Stands in for the index `_id_` while it is being rebuilt.
     private func sortedByID(_ scan: ScanContext) throws(DocumentError) -> any DocumentStream {
         isFallback = true
         let byID = try SortOrder(["_id": .integer(query.sort?.natural ?? 1)], context: query.context)
-        return sorted(TokenScan(scan), by: query.sort?.natural == nil ? query.sort ?? byID : byID)
+        return sorted(inSnapshot(TokenScan(scan), isSorted: false), by: query.sort?.natural == nil ? query.sort ?? byID : byID)
+    }
+
+    /// The matches of the plan in the operation's snapshot, given the stored ones.
+    ///
+    /// - Parameter isSorted: whether no sort follows.
+    private func inSnapshot(_ stored: any DocumentStream, isSorted: Bool) -> any DocumentStream {
+        guard let view, let plan, let scan else { return stored }
+        if case .ids(let ids) = plan.access { return SnapshotLookup(ids, view, scan) }
+        return snapshotWrapper(order: isSorted && (query.needsOrder || query.sort != nil) ? plan.order : nil)?(stored) ?? stored
+    }
+
+    /// It does not refer to the query's stream, which keeps it.
+    private func snapshotWrapper(order: SortOrder?) -> ((any DocumentStream) -> any DocumentStream)? {
+        guard let view, let plan, case .collection(let collection) = source else { return nil }
+        return { [query, operation] in SnapshotStream($0, of: plan, order: order, query, in: collection, view, operation) }
     }
 
     private func sorted(_ input: any DocumentStream, by order: SortOrder?) -> any DocumentStream {

@@ -45,7 +45,8 @@ extension QueryStream {
     /// - Parameter isExact: if false, the count of a large collection that is being written may be off by 2 %.
     func countWithoutScan(isExact: Bool, _ operation: Operation) async throws(DocumentError) -> Int? {
         // A short scan is exact, and may be cheaper than a recount.
-        guard let collection = wholeCollection, query.end ?? .max > 1024 else { return nil }
+        guard let collection = wholeCollection, query.end ?? .max > 1024, operation.snapshot == nil else { return nil }
+        await operation.awaitCommits(to: collection)
         let count: RowCount = try await collection.storedCount(isExact ? .exact : [], operation)
         // The query's own scan counts on the replicas, while `completing` fetches the documents.
         guard count.tally.isExact || !isExact, count.unknown.isEmpty || !isExact && count.tally.rows > 0 else { return nil }

@@ -21,7 +21,7 @@ struct ViewQuery {
             // Scores and distances come only from the filter that was parsed.
             var whole: Query = query
             (whole.skip, whole.limit) = (0, query.end)
-            input = QueryStream(whole, on: try operation.service.catalog.source(view.source), operation)
+            input = QueryStream(whole, on: try operation.service.catalog.source(view.source), named: view.source, operation)
             output = input
             return
         }
@@ -45,7 +45,8 @@ struct ViewQuery {
         let definer: Invocation = try Invocation(unrestrictedIn: view.namespace.database, operation)
         let access: DatabaseAccess = DatabaseAccess(invocation: definer, context: query.context)
         let ownInput: (any DocumentStream)? = try pipeline.ownInput(of: view.source.collection, access: access)
-        input = QueryStream(leading, on: ownInput == nil ? try operation.service.catalog.source(view.source) : nil, operation)
+        let source: Catalog.Source? = ownInput == nil ? try operation.service.catalog.source(view.source) : nil
+        input = QueryStream(leading, on: source, named: view.source, operation)
         let results: any DocumentStream = pipeline.stream(over: ownInput ?? input, access: access)
         output = isComplete ? results : results.compactMap(in: query.context) { try query.filter.matches($0) ? $0 : nil }
     }

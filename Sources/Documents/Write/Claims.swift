@@ -21,7 +21,7 @@ struct Claim: Hashable, Sendable {
     func hash(into hasher: inout Hasher) { hasher.combine(term) }
 
     /// A long term is replaced by its hash, behind a byte that no term starts with.
-    fileprivate var row: RowKey? {
+    var row: RowKey? {
         index.claims.map { RowKey($0, DocumentRow.key(term.count <= 256 ? term : [0] + SecureHash.sha256.hash(term))) }
     }
 }
@@ -43,7 +43,7 @@ struct Claims {
     }
 
     /// A claim as it is stored.
-    private struct Holder: Sendable {
+    struct Holder: Sendable {
         let owner: [UInt8]
         let version: Int64
         /// The version of the claim's own row.
@@ -54,6 +54,10 @@ struct Claims {
             self.owner = owner
             version = stored["version"]?.asExactInt64 ?? 0
             renewed = row.version
+        }
+
+        static func document(owner: [UInt8], version: Int64) -> Document {
+            ["owner": .binary(subtype: 0, owner), "version": .int64(version)]
         }
     }
 
@@ -199,13 +203,13 @@ struct Claims {
                         return (.keep, holder)
                     }
                 }
-                return (.put(["owner": .binary(subtype: 0, request.owner), "version": .int64(version)]), nil)
+                return (.put(Holder.document(owner: request.owner, version: version)), nil)
             }
         }
     }
 
     /// Raises a document's version unless it has moved on, which stops a pending write and makes its claims stale.
-    private func stopping(_ owner: [UInt8], at version: Int64) -> RowUpdate<Void> {
+    func stopping(_ owner: [UInt8], at version: Int64) -> RowUpdate<Void> {
         RowUpdate(row: RowKey(collection.table, DocumentRow.key(owner))) { row, _ in
             (row.version > version ? .keep : row.document.map(DocumentChange.Effect.put) ?? .delete, ())
         }

@@ -20,6 +20,9 @@ struct StatementRunner {
     private var catalog: Catalog { operation.service.catalog }
 
     func insert(_ documents: [Document], keepsEmptyTimestamps: Bool = false) async throws(DocumentError) -> [Outcome] {
+        if let transaction = operation.transaction {
+            return try await insert(documents, now: keepsEmptyTimestamps ? nil : operation.now, in: transaction)
+        }
         let collection: Collection
         do { collection = try await catalog.ensure(namespace, for: operation) } catch {
             return try refusing(documents.count, statementsWith: error)
@@ -70,6 +73,7 @@ struct StatementRunner {
 
     /// - Parameter statements: each with its error if it could not be parsed.
     func run(_ statements: [Result<WriteStatement, DocumentError>]) async throws(DocumentError) -> [Outcome] {
+        if let transaction = operation.transaction { return try await run(statements, in: transaction) }
         if statements.count == 1, case .success(let statement) = statements[0], var change = direct(statement),
             let collection = try? catalog.collection(namespace)
         {
@@ -86,7 +90,7 @@ struct StatementRunner {
         return outcomes
     }
 
-    private func withholdingValues(_ outcome: Outcome) -> Outcome {
+    func withholdingValues(_ outcome: Outcome) -> Outcome {
         outcome.mapError { operation.withholdingValues($0, of: namespace) }
     }
 
@@ -172,7 +176,7 @@ struct StatementRunner {
     }
 
     /// The change of a statement whose filter names one `_id`.
-    private func direct(_ statement: WriteStatement) -> DocumentChange? {
+    func direct(_ statement: WriteStatement) -> DocumentChange? {
         guard statement.query.hint == nil, let id = statement.query.filter.idKey, id.count <= DocumentRow.idSizeMax else {
             return nil
         }

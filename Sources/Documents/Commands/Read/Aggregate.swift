@@ -45,7 +45,7 @@ struct Aggregate {
         query.needsOrder = pipeline.needsOrder
         query.grouped = pipeline.leading.firstOfEach.map(GroupedPath.init(firstOfEach:))
         query.sampleSize = query.hint == nil ? pipeline.sampleSize : nil
-        input = QueryStream(query, on: source, invocation.operation)
+        input = QueryStream(query, on: source, named: ownInput == nil ? namespace : nil, invocation.operation)
     }
 
     /// The first of the later stages, if the shards can run it.

@@ -35,7 +35,8 @@ struct DatabaseAccess: CollectionAccess {
 
     private func stream(of query: Query, in collection: String) throws(DocumentError) -> any DocumentStream {
         try invocation.permissions?.require(.read, on: collection, in: database)
-        let stream = QueryStream(query, on: try source(collection), invocation.operation)
+        let namespace: Namespace = try Namespace(database: database, collection: collection)
+        let stream = QueryStream(query, on: try invocation.service.catalog.source(namespace), named: namespace, invocation.operation)
         stream.observer = observer
         return stream
     }
@@ -85,6 +86,9 @@ struct DatabaseAccess: CollectionAccess {
         in name: String
     ) async throws(DocumentError) -> [(document: Document, score: Double)] {
         try invocation.permissions?.require(.read, on: name, in: database)
+        guard invocation.operation.snapshot == nil else {
+            throw DocumentError(.notSupportedInTransaction, "$vectorSearch cannot run in a transaction or read a snapshot")
+        }
         switch try source(name) {
         case .collection(let collection): return try await NearestDocuments(stage, in: collection).find(invocation.operation)
         case .view, .table:

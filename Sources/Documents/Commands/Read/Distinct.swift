@@ -15,10 +15,12 @@ enum Distinct {
     }
 
     static func run(_ invocation: Invocation) async throws(DocumentError) -> Document {
-        let source = try invocation.service.catalog.source(try invocation.namespace())
+        let namespace: Namespace = try invocation.namespace()
+        let source = try invocation.service.catalog.source(namespace)
         let key = try invocation.arguments.require("key", invocation.arguments.string("key"))
         guard !key.utf8.contains(0) else { throw DocumentError(31032, "distinct.key cannot contain NUL") }
         let query: Query = try await invocation.parse { () throws(DocumentError) in try Self.query(invocation) }
-        return try await QueryStream(query, on: source, invocation.operation).distinctValues(at: key, context: query.context)
+        let stream: QueryStream = QueryStream(query, on: source, named: namespace, invocation.operation)
+        return try await stream.distinctValues(at: key, context: query.context)
     }
 }

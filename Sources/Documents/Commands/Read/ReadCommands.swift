@@ -69,7 +69,7 @@ enum ReadCommands {
         let arguments = invocation.arguments
         let cursor: Cursor = try await invocation.parse { () throws(DocumentError) in
             let query = try findQuery(invocation)
-            let found = QueryStream(query, on: source, invocation.operation)
+            let found = QueryStream(query, on: source, named: namespace, invocation.operation)
             var stream: any DocumentStream = found
             if let projection = try query.projection(arguments.document("projection"), plan: { found.plan }) {
                 stream = found.compactMap(in: query.context, projection.apply)
@@ -96,6 +96,7 @@ enum ReadCommands {
         )
         let batchSize = try arguments.count("batchSize").flatMap { $0 == 0 ? nil : $0 }
         try invocation.permissions?.requireReading(cursor: id, in: invocation.service.cursors)
+        try invocation.checkTransaction(ofCursor: id)
         return try await invocation.service.cursors.next(
             id,
             namespace: namespace.description,

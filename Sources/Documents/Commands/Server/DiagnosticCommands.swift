@@ -35,6 +35,7 @@ enum DiagnosticCommands {
             )
         }
         sections.append("storageEngine", ["name": "tholos", "persistent": true, "readOnly": false])
+        sections.append("transactions", .document(service.transactionCounts.status))
         sections.append("metrics", ["cursor": ["open": ["total": .long(service.cursors.count)]]])
         var reply = DocumentBuilder()
         reply.append(contentsOf: [

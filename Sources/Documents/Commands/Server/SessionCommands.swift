@@ -8,7 +8,7 @@ internal import Node
 
 /// Sessions exist on sight.
 ///
-/// A node keeps nothing for one but its cursors; receipts of retryable writes expire by themselves.
+/// A node keeps nothing for one but its cursors and its transaction; receipts of retryable writes expire by themselves.
 enum SessionCommands {
     static let timeoutMinutes: Value = 30
 
@@ -65,9 +65,10 @@ enum SessionCommands {
         return Set(try subjects(invocation).map { (lsid) throws(DocumentError) in try Invocation.sessionID(lsid, of: user) })
     }
 
-    /// Closes the cursors that the chosen sessions have on this node.
+    /// Ends the cursors and transactions that the chosen sessions have on this node.
     private static func kill(_ invocation: Invocation, where isChosen: (_ session: UUID, _ user: UUID?) -> Bool) -> Document {
         invocation.service.cursors.close { cursor in cursor.session.map { isChosen($0, cursor.operation.user) } ?? false }
+        invocation.service.transactions.abort(because: "its session was ended", where: isChosen)
         return Document()
     }
 }

@@ -8,10 +8,6 @@ internal import BSON
 enum UnsupportedCommands {
     private static let refusals: [(names: [String], error: DocumentError)] = [
         (
-            ["commitTransaction", "abortTransaction"],
-            DocumentError(.illegalOperation, "multi-document transactions are not supported; each document is written atomically")
-        ),
-        (
             ["convertToCapped", "cloneCollectionAsCapped"],
             DocumentError(.commandNotSupported, "capped collections are not supported; use a TTL index")
         ),

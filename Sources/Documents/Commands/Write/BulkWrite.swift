@@ -42,7 +42,7 @@ struct BulkWrite {
     private init(_ invocation: Invocation) throws(DocumentError) {
         self.invocation = invocation
         parser = try StatementParser(invocation)
-        isOrdered = try invocation.arguments.bool("ordered") ?? true
+        isOrdered = try invocation.arguments.bool("ordered") != false || invocation.step != nil
         for document in try invocation.arguments.require("nsInfo", invocation.documents("nsInfo")) {
             try charge(64)
             let entry = Arguments(document, of: "bulkWrite.nsInfo")
@@ -124,6 +124,7 @@ struct BulkWrite {
         let (namespace, id) = targets[group.target]
         if let id, try invocation.service.catalog.collection(namespace).map({ .binary(subtype: 4, $0.table.id.bytes) }) != id {
             let error = DocumentError(361, "the collection \(namespace) does not have the UUID \(ExtendedJSON.excerpt(id))")
+            invocation.operation.transaction?.failure = error
             return Array(repeating: .failure(error), count: isOrdered ? 1 : group.documents.count + group.statements.count)
         }
         let runner = StatementRunner(

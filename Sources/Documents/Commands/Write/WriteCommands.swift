@@ -74,7 +74,8 @@ enum WriteCommands {
     }
 
     private static func runner(_ invocation: Invocation) throws(DocumentError) -> StatementRunner {
-        let isOrdered = try invocation.arguments.bool("ordered") ?? true
+        // A failure ends a transaction.
+        let isOrdered = try invocation.arguments.bool("ordered") != false || invocation.step != nil
         return StatementRunner(namespace: try invocation.namespace(), operation: invocation.operation, isOrdered: isOrdered)
     }
 

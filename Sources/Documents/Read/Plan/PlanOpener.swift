@@ -48,7 +48,8 @@ struct PlanOpener {
             whole.grouped = nil
             return GroupScan(request, groups, scan, whole: QueryStream(whole, on: .collection(collection), operation))
         }
-        let (isCount, skips): (Bool, Bool) = (counts(plan), query.skip >= Self.unreadSkipMin && plan.isSorted)
+        let isCount: Bool = counts(plan)
+        let skips: Bool = query.skip >= Self.unreadSkipMin && plan.isSorted && operation.snapshot == nil
         if isCount || skips { request.singleKeyFields |= access.provingFields ?? 0 }
         if isCount, let fold { return IndexCount(request, scan, fold: fold) }
         let stream: IndexStream = IndexStream(request, scan, appliesFilter: !access.provesFilter)

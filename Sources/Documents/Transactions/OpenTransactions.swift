@@ -1,0 +1,218 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Admission
+internal import BSON
+internal import Environment
+internal import Model
+internal import Synchronization
+
+/// How many transactions a node has, and has had since its start.
+package struct TransactionCounts: Sendable {
+    package var open: Int = 0
+    /// The open ones that are running a command.
+    package var active: Int = 0
+    package var started: Int = 0
+    package var committed: Int = 0
+    /// With those that have conflicted or expired.
+    package var aborted: Int = 0
+    package var conflicted: Int = 0
+    package var expired: Int = 0
+
+    /// The section of `serverStatus`.
+    var status: Document {
+        [
+            "currentOpen": .long(open), "currentActive": .long(active), "currentInactive": .long(open - active),
+            "totalStarted": .long(started), "totalCommitted": .long(committed), "totalAborted": .long(aborted),
+        ]
+    }
+}
+
+/// The open transactions of a node, at most one for each session, and how recent ones have ended.
+///
+/// The commands of a transaction take turns. Safe to use from any thread.
+final class OpenTransactions: Sendable {
+    enum Ending: Sendable {
+        /// The time is nil if it has read and written nothing.
+        case committed(at: Int64?)
+        case aborted(String)
+        /// Its commit has failed, and only its home knows the outcome. The time is in milliseconds since 1970.
+        case inDoubt(home: String, started: Int64)
+
+        /// The error of a command that needs the transaction to be open.
+        func refusal(of id: RetryID) -> DocumentError {
+            switch self {
+            case .committed: DocumentError(.transactionCommitted, "transaction \(id.number) has been committed")
+            case .inDoubt: DocumentError(.transactionCommitted, "transaction \(id.number) may have been committed; commit it again")
+            case .aborted(let reason):
+                DocumentError(.noSuchTransaction, "transaction \(id.number) has been aborted: \(reason)").inTransaction
+            }
+        }
+    }
+
+    enum Found {
+        /// The caller has its turn, and must call `endTurn` or `end`.
+        case open(Transaction)
+        case ended(Ending)
+        case unknown
+    }
+
+    private struct Entry {
+        let transaction: Transaction
+        let ticket: RunningRequests.Ticket
+        /// The command that has the turn.
+        var holder: Invocation?
+        /// Why it is aborted as soon as that command ends.
+        var abortReason: String?
+        /// Its part of `State.written`.
+        var keys: [[UInt8]] = []
+    }
+
+    private struct State {
+        var open: [UUID: Entry] = [:]
+        /// The last ended transaction of each session, in two generations.
+        var ended: (new: [UUID: (number: Int64, ending: Ending)], old: [UUID: (number: Int64, ending: Ending)]) = ([:], [:])
+        /// The session that has written each document and unique value.
+        var written: [[UInt8]: UUID] = [:]
+        var counts: TransactionCounts = TransactionCounts()
+
+        mutating func remember(_ ending: Ending, of id: RetryID) {
+            if ended.new.count >= OpenTransactions.endedCountMax { ended = ([:], ended.new) }
+            ended.new[id.session] = (id.number, ending)
+        }
+    }
+
+    /// The outcome of a transaction that is forgotten is looked up in its home.
+    private static let endedCountMax: Int = 10_000
+
+    private let running: RunningRequests
+    private let cursors: CursorRegistry
+    private let state: Mutex<State> = Mutex(State())
+    /// Lets retryable writes pass without the lock.
+    private let openCount: Atomic<Int> = Atomic(0)
+
+    init(running: RunningRequests, cursors: CursorRegistry) { (self.running, self.cursors) = (running, cursors) }
+
+    var counts: TransactionCounts {
+        state.withLock { state in
+            var counts: TransactionCounts = state.counts
+            (counts.open, counts.active) = (state.open.count, state.open.values.count { $0.holder != nil })
+            return counts
+        }
+    }
+
+    func isActive(_ transaction: Transaction) -> Bool { state.withLock { $0.open[transaction.id.session]?.holder != nil } }
+
+    /// Finds or starts the transaction of a command, and waits while another of its commands runs.
+    func takeTurn(_ step: TransactionStep, _ invocation: Invocation) async throws(DocumentError) -> Found {
+        var attempt: Int = 0
+        while true {
+            try supersede(by: step.id)
+            if let found = try state.withLock({ (state) throws(DocumentError) in try find(step, invocation, in: &state) }) {
+                return found
+            }
+            try await invocation.operation.backOff(attempt: attempt)
+            attempt += 1
+        }
+    }
+
+    /// Nil if the command has to wait.
+    private func find(_ step: TransactionStep, _ invocation: Invocation, in state: inout State) throws(DocumentError) -> Found? {
+        let (id, session): (RetryID, UUID) = (step.id, step.id.session)
+        let (entry, last) = (state.open[session], state.ended.new[session] ?? state.ended.old[session])
+        let latest: Int64 = entry?.transaction.id.number ?? last?.number ?? -1
+        guard id.number >= latest else { throw Self.tooOld(id, latest: latest) }
+        guard id.number > latest || !step.isStart else {
+            throw DocumentError(.conflictingOperationInProgress, "this session has started transaction \(id.number) already")
+        }
+        if let entry {
+            guard id.number == latest, entry.holder == nil, entry.abortReason == nil else { return nil }
+            state.open[session]?.holder = invocation
+            return .open(entry.transaction)
+        }
+        if let last, last.number == id.number { return .ended(last.ending) }
+        guard step.isStart else { return .unknown }
+        let transaction: Transaction = Transaction(id, startedBy: invocation, in: self)
+        let now: UInt64 = invocation.service.clock.monotonicNanoseconds()
+        let ticket = running.add(transaction, shard: invocation.connection.id, now: now, timeLimit: Transaction.lifetime)
+        state.open[session] = Entry(transaction: transaction, ticket: ticket, holder: invocation)
+        state.counts.started += 1
+        openCount.add(1, ordering: .relaxed)
+        return .open(transaction)
+    }
+
+    /// Aborts the open transaction of a session that goes on to a higher `txnNumber`, and refuses a lower one.
+    func supersede(by id: RetryID) throws(DocumentError) {
+        guard openCount.load(ordering: .relaxed) > 0, let open = state.withLock({ $0.open[id.session]?.transaction.id }) else {
+            return
+        }
+        guard open.number <= id.number else { throw Self.tooOld(id, latest: open.number) }
+        if open.number < id.number { abort(open, because: "its session went on to txnNumber \(id.number)") }
+    }
+
+    /// Ends a statement's turn. A failure aborts the transaction.
+    ///
+    /// - Returns: why the transaction was aborted while the statement ran, if it was.
+    @discardableResult
+    func endTurn(of transaction: Transaction, failure: DocumentError?) -> String? {
+        let failed: String? = failure.map { "a statement failed with error \($0.code.number) (\($0.code.replyName))" }
+        let interruption: String? = state.withLock { state in
+            let reason: String? = state.open[transaction.id.session]?.abortReason
+            if reason == nil, failed == nil { state.open[transaction.id.session]?.holder = nil }
+            return reason
+        }
+        if let reason = interruption ?? failed { end(transaction, .aborted(reason), isConflict: failure?.code == .writeConflict) }
+        return interruption
+    }
+
+    /// Forgets all of a transaction but its ending. The caller has its turn.
+    func end(_ transaction: Transaction, _ ending: Ending, isConflict: Bool = false) {
+        let entry: Entry? = state.withLock { state in
+            guard let entry = state.open.removeValue(forKey: transaction.id.session) else { return nil }
+            for key in entry.keys { state.written[key] = nil }
+            if state.written.isEmpty, state.written.capacity > 1024 { state.written = [:] }
+            state.remember(ending, of: transaction.id)
+            if case .committed = ending { state.counts.committed += 1 }
+            if case .aborted = ending { state.counts.aborted += 1 }
+            if isConflict { state.counts.conflicted += 1 }
+            return entry
+        }
+        guard let entry else { return }
+        openCount.subtract(1, ordering: .relaxed)
+        running.remove(entry.ticket)
+        for id in transaction.cursors { _ = cursors.close(id) }
+    }
+
+    /// Aborts a transaction, after its running statement if there is one. A commit that has begun goes on.
+    func abort(_ id: RetryID, because reason: String, isExpiry: Bool = false) {
+        let found: (transaction: Transaction, holder: Invocation?)? = state.withLock { state in
+            guard let entry = state.open[id.session], entry.transaction.id == id, entry.abortReason == nil,
+                entry.holder?.step?.isEnd != true
+            else { return nil }
+            state.open[id.session]?.abortReason = reason
+            if isExpiry { state.counts.expired += 1 }
+            return (entry.transaction, entry.holder)
+        }
+        guard let found else { return }
+        if let holder = found.holder { holder.stop(.cancelled) } else { end(found.transaction, .aborted(reason)) }
+    }
+
+    func abort(because reason: String, where isChosen: (_ session: UUID, _ user: UUID?) -> Bool) {
+        for transaction in state.withLock({ $0.open.values.map(\.transaction) })
+        where isChosen(transaction.id.session, transaction.user) { abort(transaction.id, because: reason) }
+    }
+
+    /// Notes that a transaction writes a row; false if another open one on this node has.
+    func claim(_ key: [UInt8], in table: TableSchema, for transaction: Transaction) -> Bool {
+        let (key, session): ([UInt8], UUID) = (table.id.bytes + key, transaction.id.session)
+        return state.withLock { state in
+            if let writer = state.written[key] { return writer == session }
+            state.written[key] = session
+            state.open[session]?.keys.append(key)
+            return true
+        }
+    }
+
+    private static func tooOld(_ id: RetryID, latest: Int64) -> DocumentError {
+        DocumentError(.transactionTooOld, "txnNumber \(id.number) is too old: this session has gone on to \(latest)")
+    }
+}

@@ -1,0 +1,178 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import BSON
+internal import DocumentQuery
+internal import Model
+internal import Node
+
+/// The documents of all databases as they were at one time.
+final class Snapshot: @unchecked Sendable {  // Owner: the command that reads it; those of a transaction take turns.
+    /// A read waits for a time that is up to so many microseconds ahead, since another node may have named it.
+    private static let skewMax: Int64 = 2_000_000
+
+    /// In microseconds; nil until the first read of a database.
+    private(set) var time: Int64?
+    /// If false, it belongs to one read, whose reply names the time.
+    let isOfTransaction: Bool
+    /// Whether the client has chosen the time.
+    private let isFixed: Bool
+    /// Those in which `time` is closed.
+    private var databases: [String] = []
+    private var collections: [Namespace: CollectionSnapshot] = [:]
+    /// The collections that were read while they did not exist.
+    private var missing: Set<Namespace> = []
+
+    init(at time: Int64? = nil, isOfTransaction: Bool) {
+        (self.time, self.isOfTransaction, isFixed) = (time, isOfTransaction, time != nil)
+    }
+
+    /// Makes a database readable, which starts its history if need be. The first call picks the time.
+    func include(_ database: String, _ operation: Operation) async throws(DocumentError) {
+        guard !databases.contains(database) else { return }
+        let history: History = try await History.start(database, operation)
+        if let time, isFixed || time >= history.horizon {
+            guard time >= history.horizon else { throw Self.tooOld(time, history) }
+            // Closing raises the nodes' clocks, which a client must not be able to do.
+            while isFixed, case let ahead = try await time - history.currentTime(operation), ahead > 0 {
+                guard ahead <= Self.skewMax else {
+                    throw DocumentError(.invalidOptions, "atClusterTime \(Self.text(time)) is later than the cluster's time")
+                }
+                await operation.pause(UInt64(ahead) * 1000)
+                try operation.checkDeadline()
+            }
+            try await history.close(time, operation)
+        } else {
+            try await move(toPresentOf: history, operation)
+        }
+        databases.append(database)
+        if let time { operation.noteTime(time) }
+    }
+
+    /// Picks the time of a command's own database before the command runs, since it may answer before it reads.
+    func begin(in database: String, _ operation: Operation) async throws(DocumentError) {
+        // A read creates no database.
+        if operation.service.node.schema.table(database, CollectionTables.receiptsName) != nil {
+            try await include(database, operation)
+        } else if !isOfTransaction, time == nil {
+            time = operation.service.node.clock.now()
+        }
+    }
+
+    /// Call it for a collection that does not exist. Throws if it did at the snapshot's time.
+    func noteMissing(_ namespace: Namespace, _ operation: Operation) async throws(DocumentError) {
+        guard collections[namespace] == nil else { throw Self.replaced(namespace) }
+        guard !missing.contains(namespace) else { return }
+        try await begin(in: namespace.database, operation)
+        if let time, databases.contains(namespace.database) {
+            _ = try await History.read(namespace, after: time, operation) { (records) throws(DocumentError) in
+                if records.contains(where: { $0.replaces(namespace) }) { throw Self.replaced(namespace) }
+            }
+        }
+        missing.insert(namespace)
+    }
+
+    func view(of collection: Collection, _ operation: Operation) async throws(DocumentError) -> CollectionSnapshot {
+        let namespace: Namespace = collection.namespace
+        if let known = collections[namespace] {
+            guard known.table.id == collection.table.id else { throw Self.replaced(namespace) }
+            return known
+        }
+        try await include(namespace.database, operation)
+        let view: CollectionSnapshot = CollectionSnapshot(collection, at: time ?? 0, operation)
+        collections[namespace] = view
+        missing.remove(namespace)
+        return view
+    }
+
+    /// Takes a later time, which nobody can notice as long as nothing that was read has changed.
+    ///
+    /// So a transaction can go on in a database whose history starts after its first statement.
+    private func move(toPresentOf history: History, _ operation: Operation) async throws(DocumentError) {
+        let present: Int64 = max(try await history.currentTime(operation), history.horizon)
+        try await history.close(present, operation)
+        let unavailable: DocumentError = DocumentError(
+            .snapshotUnavailable,
+            "the history of the database \(ExtendedJSON.quoted(history.database)) starts after the transaction's snapshot; "
+                + "run the transaction again"
+        )
+        for database in databases { try await History.start(database, operation).close(present, operation) }
+        for view in collections.values.sorted(by: { $0.namespace.description < $1.namespace.description }) {
+            try await view.catchUp(atLeastTo: present, operation)
+            guard view.changes.entries.isEmpty else { throw unavailable }
+        }
+        guard missing.allSatisfy({ Catalog.table($0, in: operation.service.node.schema) == nil }) else { throw unavailable }
+        time = present
+    }
+
+    static func tooOld(_ time: Int64, _ history: History) -> DocumentError {
+        DocumentError(
+            .snapshotTooOld,
+            "the snapshot at \(text(time)) is older than the history of the database \(ExtendedJSON.quoted(history.database)), "
+                + "which starts at \(text(history.horizon)); read at a later time"
+        )
+    }
+
+    static func replaced(_ namespace: Namespace) -> DocumentError {
+        DocumentError(.snapshotUnavailable, "\(namespace) was dropped or renamed after the snapshot; start again")
+    }
+
+    private static func text(_ time: Int64) -> String { ExtendedJSON.text(Value(clusterTime: time)) }
+}
+
+extension History {
+    /// Passes the pages of a database's history from a snapshot's time to the present, and returns the time that it has reached.
+    static func read(
+        _ namespace: Namespace,
+        after time: Int64,
+        _ operation: Operation,
+        _ body: ([HistoryRecord]) throws(DocumentError) -> Void
+    ) async throws(DocumentError) -> Int64 {
+        func current() throws(DocumentError) -> History {
+            guard let history = History(namespace.database, in: operation.service.node.schema) else {
+                throw Snapshot.replaced(namespace)
+            }
+            guard history.horizon <= time else { throw Snapshot.tooOld(time, history) }
+            return history
+        }
+        let history: History = try current()
+        let present: Int64 = try await history.currentTime(operation)
+        guard present > time else { return time }
+        try await history.close(present, operation)
+        var position: [UInt8]? = Self.position(after: time)
+        while let start = position {
+            try operation.checkDeadline()
+            let page: (records: [HistoryRecord], next: [UInt8]?)
+            do {
+                page = try await history.read(after: start, upTo: present, operation)
+            } catch {
+                _ = try current()
+                throw error
+            }
+            // It may have been trimmed during the read.
+            _ = try current()
+            try body(page.records)
+            position = page.next
+        }
+        return present
+    }
+}
+
+extension HistoryRecord {
+    /// Whether it drops a collection of its database, or renames one from or to that name.
+    func replaces(_ namespace: Namespace) -> Bool {
+        guard kind == .other else { return false }
+        let name: Value = ["db": .string(namespace.database), "coll": .string(namespace.collection)]
+        return details?["ns"] == name || details?["to"] == name
+    }
+}
+
+extension Operation {
+    /// The `atClusterTime` of its replies, if it is a snapshot read outside a transaction.
+    var atClusterTime: Value? { snapshot.flatMap { $0.isOfTransaction ? nil : $0.time }.map { Value(clusterTime: $0) } }
+
+    /// Call it before a plain read, so that on a lone node it does not start in the midst of a commit.
+    @inline(__always)
+    func awaitCommits(to collection: Collection) async {
+        if collection.history != nil { await proxy.awaitLocalCommits(in: collection.table.keyspace) }
+    }
+}

@@ -1,0 +1,134 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import BSON
+internal import Bytes
+internal import DocumentQuery
+internal import Environment
+
+/// Turns the matches of an ordinary plan into those of a snapshot.
+///
+/// After each page it learns which documents have changed. It drops those from the page, and merges in their states in the
+/// snapshot. Of the transaction's own writes it has those that were made before its first page.
+final class SnapshotStream: DocumentStream {
+    private typealias Match = (key: [UInt8], document: Document)
+
+    private var input: (any DocumentStream)?
+    private let view: CollectionSnapshot
+    private let plan: QueryPlan
+    private let order: SortOrder?
+    private let query: Query
+    private let collection: Collection
+    private let operation: Operation
+    /// The matches from the overlays that have not been given yet, the next one last.
+    private var pending: [Match] = []
+    /// How much of the overlays' logs it has taken; nil before the first page.
+    private var taken: (writes: Int, changes: Int)?
+    /// The hashed `_id` of the stored documents that were given, since they may yet change and turn up in the overlay.
+    private var given: Set<UInt128> = []
+    private var droppedCount: Int = 0
+    private let seed: UInt64
+    private let lease: MemoryLease
+
+    /// - Parameter order: that of `input`; nil if it has none that matters.
+    init(
+        _ input: any DocumentStream,
+        of plan: QueryPlan,
+        order: SortOrder?,
+        _ query: Query,
+        in collection: Collection,
+        _ view: CollectionSnapshot,
+        _ operation: Operation
+    ) {
+        (self.input, self.plan, self.order, self.query) = (input, plan, order, query)
+        (self.collection, self.view, self.operation) = (collection, view, operation)
+        (seed, lease) = (operation.service.random.next(), MemoryLease("the snapshot read", query.context))
+    }
+
+    func next(wanted: Int) async throws(DocumentError) -> [Document]? {
+        guard let input else { return pending.isEmpty ? nil : takePending(count: wanted) }
+        // Pages grow while their documents are dropped.
+        let page: [Document]? = try await input.next(wanted: max(wanted, droppedCount))
+        let isLast: Bool = page == nil || (input as? any PlanStream)?.isAtEnd == true
+        try await view.catchUp(operation)
+        try await takeOverlays()
+        let stored: [(match: Match, hash: UInt128)] = try await query.context.compactMap(page ?? []) { document in
+            let id: [UInt8] = DocumentRow.id(of: document)
+            guard view.changes.entries[id] == nil, !isWritten(id) else { return nil }
+            return ((pending.isEmpty ? [] : try key(of: document, id), document), hash(id))
+        }
+        droppedCount += (page?.count ?? 0) - stored.count
+        var documents: [Document] = []
+        for (match, hash) in stored where isLast || given.insert(hash).inserted {
+            while order != nil, let next = pending.last, next.key.lexicographicallyPrecedes(match.key) {
+                documents.append(pending.removeLast().document)
+            }
+            documents.append(match.document)
+        }
+        if isLast { (self.input, given) = (nil, []) }
+        try await lease.wait(for: 48 * given.count + 128 * pending.count)
+        return documents
+    }
+
+    private func takePending(count: Int) -> [Document] {
+        (0..<min(max(count, 1), pending.count, 1024)).map { _ in pending.removeLast().document }
+    }
+
+    private func isWritten(_ id: [UInt8]) -> Bool { view.writes.entries[id].map { $0.sequence < taken?.writes ?? .max } ?? false }
+
+    /// Adds the matches among the overlays' new documents to `pending`.
+    private func takeOverlays() async throws(DocumentError) {
+        let (known, now): (Int?, Int) = (taken?.changes, view.changes.log.count)
+        taken = (taken?.writes ?? view.writes.log.count, now)
+        guard known.map({ $0 < now }) ?? (now + view.writes.log.count > 0) else { return }
+        let documents: [Document] = try await operation.run { () throws(DocumentError) in
+            let own: [[UInt8]] = known == nil ? try view.writes.candidates(for: plan, in: collection) : []
+            let others: [[UInt8]] =
+                if let known { Array(view.changes.log[known...]) } else { try view.changes.candidates(for: plan, in: collection) }
+            try charge(16 * others.count)
+            return own.compactMap { view.writes.entries[$0]?.document }
+                + others.compactMap { isWritten($0) || given.contains(hash($0)) ? nil : view.changes.entries[$0]?.document }
+        }
+        try view.reserve()
+        let matches: [Match] = try await query.context.compactMap(documents) { document in
+            // A hinted index decides too, since it may lack matches.
+            guard try query.filter.matches(document), try query.hint == nil || plan.reaches(document) else { return nil }
+            return (try key(of: document, DocumentRow.id(of: document)), document)
+        }
+        guard !matches.isEmpty else { return }
+        pending = try await operation.run { () throws(DocumentError) in
+            try charge(32 * (pending.count + matches.count))
+            return (pending + matches).sorted { $1.key.lexicographicallyPrecedes($0.key) }
+        }
+    }
+
+    /// Ties come in the order of `_id`, as they do from an index.
+    private func key(of document: Document, _ id: [UInt8]) throws(DocumentError) -> [UInt8] {
+        guard let order else { return id }
+        return try order.key(of: document) + (plan.scans.first?.indexScan?.isReversed == true ? id.map { ~$0 } : id)
+    }
+
+    private func hash(_ id: [UInt8]) -> UInt128 {
+        id.withView { UInt128(Checksum.xxh3($0, seed: seed)) << 64 | UInt128(Checksum.xxh3($0, seed: ~seed)) }
+    }
+}
+
+/// Reads documents of a snapshot by `_id`. Their versions tell whether the history is needed.
+final class SnapshotLookup: DocumentStream {
+    private var ids: ArraySlice<[UInt8]>
+    private let view: CollectionSnapshot
+    private let scan: ScanContext
+
+    init(_ ids: [[UInt8]], _ view: CollectionSnapshot, _ scan: ScanContext) {
+        (self.ids, self.view, self.scan) = (ids[...], view, scan)
+    }
+
+    func next(wanted: Int) async throws(DocumentError) -> [Document]? {
+        guard !ids.isEmpty else { return nil }
+        let rows: [CollectionSnapshot.Row] = try await view.read(leading: ids, scan.operation)
+        ids = ids.dropFirst(rows.count)
+        let documents: [Document] = rows.compactMap(\.document)
+        let matches: [Document] = try await scan.matches(among: documents)
+        try scan.note(keys: documents.count, documents: documents.count, matches: matches.count)
+        return matches
+    }
+}

@@ -1,0 +1,130 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import BSON
+internal import Environment
+internal import Model
+internal import Node
+
+/// `commitTransaction` and `abortTransaction`, on the node that has the transaction or on any other.
+enum TransactionCommands {
+    private typealias Ending = OpenTransactions.Ending
+
+    static let all: [Command] = [
+        Command("commitTransaction", needs: .login, fields: ["recoveryToken"], isAdminOnly: true, isWrite: true, run: commit),
+        Command("abortTransaction", needs: .login, fields: ["recoveryToken"], isAdminOnly: true, isWrite: true, run: abort),
+    ]
+
+    /// For so many milliseconds after its start, a transaction without a receipt is known not to have committed.
+    private static let recoveryTime: Int64 = 3_600_000
+
+    private static func commit(_ invocation: Invocation) async throws(DocumentError) -> Document {
+        let (step, token): (TransactionStep, Arguments) = try arguments(invocation)
+        let ending: Ending
+        switch try await invocation.service.transactions.takeTurn(step, invocation) {
+        case .open(let transaction): ending = try await commit(transaction, invocation.operation)
+        case .ended(let known): ending = try await resolve(known, of: step.id, invocation.operation)
+        case .unknown: ending = try await recover(step.id, token: token, invocation.operation)
+        }
+        guard case .committed(let time) = ending else { throw ending.refusal(of: step.id) }
+        if let time { invocation.operation.noteTime(time) }
+        return Document()
+    }
+
+    private static func abort(_ invocation: Invocation) async throws(DocumentError) -> Document {
+        let (step, token): (TransactionStep, Arguments) = try arguments(invocation)
+        switch try await invocation.service.transactions.takeTurn(step, invocation) {
+        case .open(let transaction): invocation.service.transactions.end(transaction, .aborted("its client aborted it"))
+        case .ended(let known): throw try await resolve(known, of: step.id, invocation.operation).refusal(of: step.id)
+        case .unknown: throw try await recover(step.id, token: token, invocation.operation).refusal(of: step.id)
+        }
+        return Document()
+    }
+
+    private static func arguments(_ invocation: Invocation) throws(DocumentError) -> (TransactionStep, token: Arguments) {
+        guard let step = invocation.step else {
+            throw DocumentError(125, "\(invocation.arguments.owner) needs a transaction: lsid, txnNumber and autocommit: false")
+        }
+        return (step, Arguments(try invocation.arguments.document("recoveryToken") ?? Document(), of: "recoveryToken"))
+    }
+
+    private static func commit(_ transaction: Transaction, _ operation: Operation) async throws(DocumentError) -> Ending {
+        let registry: OpenTransactions = operation.service.transactions
+        guard let home = transaction.home else {
+            registry.end(transaction, .committed(at: transaction.snapshot.time))
+            return .committed(at: transaction.snapshot.time)
+        }
+        let failure: DocumentError
+        do throws(DocumentError) {
+            switch try await TransactionCommit(transaction, operation).run(in: home) {
+            case .committed(let time):
+                registry.end(transaction, .committed(at: time))
+                return .committed(at: time)
+            case .aborted(let error?) where !error.isOfOldSchema: throw DocumentError(error)
+            case .aborted: throw .writeConflict("a document, unique value or index has changed since the transaction's snapshot")
+            case .unknown(let error):
+                registry.end(transaction, .inDoubt(home: home, started: transaction.startTime / 1000))
+                failure = unknown(error)
+            }
+        } catch {
+            registry.end(
+                transaction,
+                .aborted("its commit failed: \(error.shortMessage)"),
+                isConflict: error.code == .writeConflict
+            )
+            failure = error.inTransaction
+        }
+        throw failure
+    }
+
+    private static func resolve(_ ending: Ending, of id: RetryID, _ operation: Operation) async throws(DocumentError) -> Ending {
+        guard case .inDoubt(let home, let started) = ending else { return ending }
+        return try await outcome(of: id, in: home, started: started, operation)
+    }
+
+    /// Finds the outcome of a transaction that another node has run, or this one before a restart.
+    private static func recover(_ id: RetryID, token: Arguments, _ operation: Operation) async throws(DocumentError) -> Ending {
+        if let home = try token.string("database") {
+            let started: Int64? = if case .date(let time) = token.value("started") { time } else { nil }
+            return try await outcome(of: id, in: home, started: started, operation)
+        }
+        let schema: Schema = operation.service.node.schema
+        var doubt: ProxyError?
+        for home in schema.keyspaceNames where TrackedKeyspace(home, in: schema) != nil {
+            switch await operation.proxy.outcome(of: id.groupID, home: home) {
+            case .committed(let time): return .committed(at: time)
+            case .unknown(let error): doubt = error
+            case .aborted: break
+            }
+        }
+        if let doubt { throw unknown(doubt) }
+        return .aborted("no node has committed it")
+    }
+
+    /// Asks the transaction's home, which aborts it unless it is decided.
+    ///
+    /// - Parameter started: in milliseconds since 1970.
+    private static func outcome(
+        of id: RetryID,
+        in home: String,
+        started: Int64?,
+        _ operation: Operation
+    ) async throws(DocumentError) -> Ending {
+        switch await operation.proxy.outcome(of: id.groupID, home: home) {
+        case .committed(let time): return .committed(at: time)
+        case .unknown(let error): throw unknown(error)
+        case .aborted: break
+        }
+        let isGone: Bool = TrackedKeyspace(home, in: operation.service.node.schema) == nil
+        guard isGone || started ?? .max < operation.now - recoveryTime else { return .aborted("no node has committed it") }
+        // Without a label, so that no driver runs it again.
+        let reason: String = isGone ? "the database \(ExtendedJSON.quoted(home)) is gone" : "outcomes are kept for an hour"
+        throw DocumentError(.noSuchTransaction, "it is not known whether transaction \(id.number) has committed: \(reason)")
+    }
+
+    /// On these labels drivers send the commit again.
+    private static func unknown(_ error: ProxyError) -> DocumentError {
+        let code: ErrorCode = error.kind == .timeout ? .exceededTimeLimit : .hostUnreachable
+        return DocumentError(code, "the transaction may have committed; commit it again to find out: \(error.description)")
+            .labeled(["RetryableWriteError", "UnknownTransactionCommitResult"])
+    }
+}

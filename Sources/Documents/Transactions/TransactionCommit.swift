@@ -1,0 +1,152 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import BSON
+internal import DocumentQuery
+internal import Environment
+internal import Model
+internal import Node
+
+/// Turns a transaction's buffers into one group: a part for each document, and one for each unique value that is gained.
+struct TransactionCommit {
+    private let transaction: Transaction
+    private let operation: Operation
+    /// The parts get the commit's timestamp. This one decides only when their receipts and tombstones expire.
+    private let now: Int64
+
+    init(_ transaction: Transaction, _ operation: Operation) {
+        (self.transaction, self.operation, now) = (transaction, operation, operation.service.clock.microsecondsSinceEpoch())
+    }
+
+    /// Throws only if nothing was or will be written.
+    func run(in home: String) async throws(DocumentError) -> GroupOutcome {
+        // A mutation has the new document, and the history row with the old and the new.
+        try transaction.reserve(extra: 3 * transaction.size)
+        var parts: [GroupPart] = []
+        for buffer in transaction.buffers where !buffer.stored.isEmpty {
+            try buffer.update(to: try? operation.service.catalog.collection(buffer.view.namespace))
+            parts += try await claimParts(of: buffer)
+        }
+        var position: Int = 0
+        try await operation.context.compute {
+            while position < transaction.written.count {
+                let (buffer, id): (WriteBuffer, [UInt8]) = transaction.written[position]
+                try charge(
+                    64 + ((buffer.stored[id]?.document?.size ?? 0) + (buffer.view.writes.entries[id]?.document?.size ?? 0)) / 16
+                )
+                if let part = part(of: id, at: position, in: buffer) { parts.append(part) }
+                position += 1
+            }
+        }
+        let outcome: GroupOutcome = await operation.proxy.commit(
+            parts,
+            id: transaction.id.groupID,
+            home: home,
+            age: transaction.startTime,
+            options: operation.updateOptions
+        )
+        guard case .committed = outcome else { return outcome }
+        for buffer in transaction.buffers where !buffer.lost.isEmpty {
+            let lost: [Claims.Request] = buffer.requests(buffer.lost.filter { buffer.gained[$0.key] == nil })
+            Claims(collection: buffer.collection, operation: operation).release(lost)
+        }
+        return outcome
+    }
+
+    /// Nil for a document that the transaction has inserted and deleted.
+    private func part(of id: [UInt8], at position: Int, in buffer: WriteBuffer) -> GroupPart? {
+        let (collection, key): (Collection, [UInt8]) = (buffer.collection, DocumentRow.key(id))
+        let after: Document? = buffer.view.writes.entries[id]?.document
+        guard let row = buffer.stored[id], row.document != nil || after != nil else { return nil }
+        var mutation: RowMutation = RowMutation(timestamp: now, capacity: (row.document?.size ?? 0) + 2 * (after?.size ?? 0))
+        if let after {
+            mutation.put(after, at: key, in: collection.table)
+        } else {
+            mutation.delete(at: key, in: collection.table)
+            // The insert may still be retried, and must not bring the document back.
+            if let origin = row.origin, let insert = Attempt(origin: origin.attempt),
+                now - origin.timestamp < Int64(Attempt.lifetime) * 1_000_000
+            {
+                let receipt: Document = Receipt(number: insert.id.number, result: .success(WriteResult(count: 1))).document
+                let receiptKey: [UInt8] = insert.receiptKey(besides: key, isInsert: true)
+                mutation.put(receipt, at: receiptKey, in: collection.receipts, lifetime: Attempt.lifetime)
+            }
+        }
+        mutation.record(
+            after == nil ? .delete : row.document == nil ? .insert : buffer.replaced.contains(id) ? .replace : .update,
+            before: row.document,
+            after: after,
+            details: ["lsid": .document(transaction.lsid), "txnNumber": .int64(transaction.id.number)],
+            group: (transaction.id.groupID, position),
+            besides: key,
+            in: collection
+        )
+        return Self.part(RowKey(collection.table, key), at: row.version, mutation.bytes)
+    }
+
+    private static func part(_ row: RowKey, at version: Int64, _ mutation: [UInt8]) -> GroupPart {
+        GroupPart(rows: [row], mutation: mutation) { (try? DocumentRow($0[0], knownVersion: version))?.version == version }
+    }
+
+    /// Judges the claims that others hold, and takes each on the condition that it has not changed since.
+    private func claimParts(of buffer: WriteBuffer) async throws(DocumentError) -> [GroupPart] {
+        guard !buffer.gained.isEmpty else { return [] }
+        let requests: [Claims.Request] = try await operation.run { () throws(DocumentError) in
+            try charge(64 * buffer.gained.count)
+            return buffer.requests(buffer.gained)
+        }
+        let rows: [DocumentRow] = try await Claims(collection: buffer.collection, operation: operation).read(requests.map(\.claim))
+        var contested: [(claim: Claim, holder: Claims.Holder)] = []
+        for (request, row) in zip(requests, rows) {
+            guard let holder = Claims.Holder(row), holder.owner != request.owner else { continue }
+            // The group raises the version of a document that it writes, which stops any pending write of that.
+            if let own = buffer.view.writes.entries[holder.owner],
+                own.document != nil || buffer.stored[holder.owner]?.document != nil
+            {
+                if let document = own.document, try await request.claim.isHeld(by: document, operation) { throw taken(in: buffer) }
+            } else {
+                contested.append((request.claim, holder))
+            }
+        }
+        try await requireStale(contested, in: buffer)
+        var parts: [GroupPart] = []
+        var position: Int = 0
+        try await operation.context.compute {
+            while position < requests.count {
+                try charge(64)
+                let request: Claims.Request = requests[position]
+                if let row = request.claim.row {
+                    var mutation: RowMutation = RowMutation(timestamp: now)
+                    mutation.put(Claims.Holder.document(owner: request.owner, version: request.version), at: row.key, in: row.table)
+                    parts.append(Self.part(row, at: rows[position].version, mutation.bytes))
+                }
+                position += 1
+            }
+        }
+        return parts
+    }
+
+    /// Returns once no write on which the claims depend can happen any more.
+    private func requireStale(
+        _ contested: [(claim: Claim, holder: Claims.Holder)],
+        in buffer: WriteBuffer
+    ) async throws(DocumentError) {
+        let claims: Claims = Claims(collection: buffer.collection, operation: operation)
+        var (open, waits): ([(claim: Claim, holder: Claims.Holder)], Int) = (contested, 0)
+        while !open.isEmpty {
+            let findings: [[UInt8]: Claims.Finding] = try await claims.find(open.map { ($0.claim, $0.holder.owner) })
+            if open.contains(where: { findings[$0.holder.owner]?.held[$0.claim] != nil }) { throw taken(in: buffer) }
+            open.removeAll { findings[$0.holder.owner]?.version ?? 0 > $0.holder.version }
+            guard !open.isEmpty else { return }
+            waits += 1
+            try await operation.backOff(attempt: waits + 1)
+            guard waits > 2 else { continue }
+            var seen: Set<[UInt8]> = []
+            let owners: [[UInt8]] = open.map(\.holder.owner).filter { seen.insert($0).inserted }
+            _ = try await operation.perform(owners.map { claims.stopping($0, at: findings[$0]?.version ?? 0) })
+        }
+    }
+
+    private func taken(in buffer: WriteBuffer) -> DocumentError {
+        .writeConflict("another document of \(buffer.view.namespace) has taken a unique value since the transaction's snapshot")
+    }
+}

@@ -1,0 +1,141 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import BSON
+internal import DocumentQuery
+internal import Model
+
+/// What makes a command part of a transaction: `lsid`, `txnNumber`, `autocommit` and `startTransaction`.
+struct TransactionStep: Sendable {
+    /// They run at once, and an abort does not undo them.
+    static let definitions: Set<String> = ["create", "createIndexes"]
+    static let statements: Set<String> = definitions.union([
+        "find", "aggregate", "distinct", "insert", "update", "delete", "findAndModify", "bulkWrite",
+    ])
+    private static let endings: Set<String> = ["commitTransaction", "abortTransaction"]
+    /// They may be sent in a transaction, but cannot start one.
+    private static let others: Set<String> = ["getMore", "killCursors", "hello", "isMaster", "buildInfo", "connectionStatus"]
+    /// They write, or read something other than documents.
+    private static let refusedStages: Set<String> = [
+        "$out", "$merge", "$changeStream", "$collStats", "$indexStats", "$currentOp", "$listSearchIndexes", "$listSessions",
+        "$listLocalSessions", "$planCacheStats", "$vectorSearch",
+    ]
+
+    let id: RetryID
+    let isStart: Bool
+    /// Whether it commits or aborts.
+    let isEnd: Bool
+
+    /// Nil for a command outside a transaction.
+    init?(_ arguments: Arguments, session: UUID?) throws(DocumentError) {
+        let (autocommit, start): (Bool?, Bool?) = try (arguments.bool("autocommit"), arguments.bool("startTransaction"))
+        guard autocommit != nil || start != nil else { return nil }
+        func invalid(_ message: String) -> DocumentError { DocumentError(.invalidOptions, message) }
+        guard autocommit == false else { throw invalid("the commands of a transaction need autocommit: false") }
+        guard start != false else { throw invalid("startTransaction can only be true; leave it out after the first command") }
+        guard let number = try arguments.count("txnNumber"), let session else {
+            throw invalid("autocommit needs lsid and txnNumber")
+        }
+        let name: String = arguments.owner
+        (id, isStart, isEnd) = (RetryID(session: session, number: Int64(number)), start == true, Self.endings.contains(name))
+        guard Self.statements.contains(name) || !isStart && (isEnd || Self.others.contains(name)) else {
+            let verb: String = isEnd || Self.others.contains(name) ? "start" : "run in"
+            let advice: String = name == "count" ? "; use countDocuments or the stage $count" : ""
+            throw DocumentError(.notSupportedInTransaction, "\(name) cannot \(verb) a transaction\(advice)")
+        }
+        if let stage = try Self.refusedStage(arguments) {
+            throw DocumentError(.notSupportedInTransaction, "\(stage) cannot run in a transaction")
+        }
+        guard isEnd || arguments.value("writeConcern") == nil else {
+            throw invalid("writeConcern is not allowed within a transaction; give it to commitTransaction")
+        }
+        guard let concern = try arguments.document("readConcern"), !concern.isEmpty else { return }
+        guard isStart else { throw invalid("only the first command of a transaction may have a readConcern") }
+        if let level = concern["level"]?.asString, level == "available" || level == "linearizable" {
+            throw invalid("the read concern of a transaction is 'local', 'majority' or 'snapshot', got '\(level)'")
+        }
+    }
+
+    /// The part of an `aggregate` that cannot read a snapshot, if there is one.
+    static func refusedStage(_ arguments: Arguments) throws(DocumentError) -> String? {
+        guard arguments.owner == "aggregate" else { return nil }
+        if arguments.value("explain") == true { return "explain" }
+        return try arguments.array("pipeline")?.compactMap { $0.asDocument?.first?.name }.first(where: refusedStages.contains)
+    }
+}
+
+extension Invocation {
+    /// Runs a command that reads a snapshot or belongs to a transaction.
+    func runIsolated() async throws(DocumentError) -> Document {
+        guard let step else { return try await readSnapshot() }
+        guard !step.isEnd else { return try await service.admission.run(self) }
+        let registry: OpenTransactions = service.transactions
+        let transaction: Transaction
+        switch try await registry.takeTurn(step, self) {
+        case .open(let open): transaction = open
+        case .ended(let ending): throw ending.refusal(of: step.id)
+        case .unknown: throw OpenTransactions.Ending.aborted("this node does not know it").refusal(of: step.id)
+        }
+        let result: Document
+        do throws(DocumentError) {
+            result = try await runStatement(of: transaction, isFirst: step.isStart)
+        } catch {
+            guard let reason = registry.endTurn(of: transaction, failure: error) else { throw error.inTransaction }
+            throw DocumentError(.transactionAborted, "transaction \(step.id.number) was aborted: \(reason)").inTransaction
+        }
+        if let id = result["cursor"]?.asDocument?["id"]?.asExactInt64, id != 0 { transaction.cursors.insert(id) }
+        var reply: DocumentBuilder = DocumentBuilder(capacity: result.size + 128)
+        reply.append(contentsOf: result)
+        reply.append("recoveryToken", .document(transaction.recoveryToken))
+        registry.endTurn(of: transaction, failure: transaction.failure)
+        return reply.finish()
+    }
+
+    private func runStatement(of transaction: Transaction, isFirst: Bool) async throws(DocumentError) -> Document {
+        if isFirst { try transaction.reserve() }
+        operation.snapshot = nil
+        if TransactionStep.definitions.contains(arguments.owner) {
+            try checkDefinition(in: transaction)
+        } else {
+            (operation.transaction, operation.snapshot) = (transaction, transaction.snapshot)
+            if !command.isWrite, TransactionStep.statements.contains(arguments.owner) {
+                try await transaction.snapshot.begin(in: database, operation)
+            }
+        }
+        if let time = transaction.snapshot.time { operation.noteTime(time) }
+        return try await service.admission.run(self)
+    }
+
+    /// As in MongoDB, a transaction may add indexes only to a collection that it has created.
+    private func checkDefinition(in transaction: Transaction) throws(DocumentError) {
+        let namespace: Namespace = try namespace()
+        guard arguments.value("viewOn") == nil else {
+            throw DocumentError(.notSupportedInTransaction, "a view cannot be created in a transaction")
+        }
+        guard let table = Catalog.table(namespace, in: service.node.schema) else {
+            transaction.created.insert(namespace)
+            return
+        }
+        guard arguments.owner == "createIndexes", !transaction.created.contains(namespace),
+            try !IndexRequest(self).missing(from: table).isEmpty
+        else { return }
+        throw DocumentError(.notSupportedInTransaction, "a transaction cannot add an index to the existing collection \(namespace)")
+    }
+
+    private func readSnapshot() async throws(DocumentError) -> Document {
+        guard let snapshot = operation.snapshot else { return try await service.admission.run(self) }
+        try await snapshot.begin(in: database, operation)
+        let result: Document = try await service.admission.run(self)
+        guard result.field("cursor") == nil, let time = operation.atClusterTime else { return result }
+        var reply: DocumentBuilder = DocumentBuilder(capacity: result.size + 32)
+        reply.append(contentsOf: result)
+        reply.append("atClusterTime", time)
+        return reply.finish()
+    }
+
+    /// A cursor shares its transaction's snapshot, so only a command that has the transaction's turn may read it.
+    func checkTransaction(ofCursor id: Int64) throws(DocumentError) {
+        guard let opener = service.cursors.cursor(id)?.operation, opener.transaction !== operation.transaction else { return }
+        guard opener.transaction != nil else { throw DocumentError(50739, "cursor \(id) was opened outside a transaction") }
+        throw DocumentError(step == nil ? 50740 : 50741, "cursor \(id) must be read in the transaction that opened it")
+    }
+}

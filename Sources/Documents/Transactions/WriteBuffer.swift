@@ -1,0 +1,55 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import BSON
+internal import DocumentQuery
+internal import Model
+
+/// What the commit needs to know about a transaction's writes to one collection. The new documents are in `view.writes`.
+final class WriteBuffer {
+    /// A `Claim` that stays equal when the collection's definition is parsed again.
+    struct Term: Hashable {
+        let index: UInt32
+        let bytes: [UInt8]
+
+        init(_ claim: Claim) { (index, bytes) = (claim.index.schema.id, claim.term) }
+    }
+
+    private(set) var collection: Collection
+    let view: CollectionSnapshot
+    /// The stored rows of the written documents, by partition key. The commit requires their versions.
+    var stored: [[UInt8]: DocumentRow] = [:]
+    /// The documents that were replaced as a whole.
+    var replaced: Set<[UInt8]> = []
+    /// The unique values that documents have and their stored rows have not, and the reverse, each with its document.
+    var gained: [Term: [UInt8]] = [:]
+    var lost: [Term: [UInt8]] = [:]
+
+    init(_ collection: Collection, _ view: CollectionSnapshot) { (self.collection, self.view) = (collection, view) }
+
+    /// Takes the collection's current definition, unless the buffered writes were not checked against it.
+    func update(to current: Collection?) throws(DocumentError) {
+        if current === collection { return }
+        func claims(_ collection: Collection) -> [UUID?] { collection.uniqueIndexes.map { $0.claims?.id } }
+        guard let current, current.table.id == collection.table.id, current.movingTo == nil else {
+            throw .writeConflict("\(view.namespace) was dropped or renamed")
+        }
+        guard
+            stored.isEmpty
+                || current.table.nextIndexID == collection.table.nextIndexID && claims(current) == claims(collection)
+                    && current.options == collection.options
+        else { throw .writeConflict("the indexes or options of \(view.namespace) have changed") }
+        collection = current
+    }
+
+    /// The claims of some terms, in an order that does not depend on hashing.
+    func requests(_ terms: [Term: [UInt8]]) -> [Claims.Request] {
+        let sorted = terms.sorted {
+            $0.key.index == $1.key.index ? $0.key.bytes.lexicographicallyPrecedes($1.key.bytes) : $0.key.index < $1.key.index
+        }
+        return sorted.compactMap { term, owner in
+            collection.uniqueIndexes.first { $0.schema.id == term.index }.map {
+                Claims.Request(claim: Claim(index: $0, term: term.bytes), owner: owner, version: stored[owner]?.version ?? 0)
+            }
+        }
+    }
+}
