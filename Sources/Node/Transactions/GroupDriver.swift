@@ -94,7 +94,9 @@ struct GroupDriver {
 
     mutating func run(_ machine: GroupMachine) async -> GroupOutcome {
         var machine: GroupMachine = machine
-        let number: UInt64 = node.transactions.begin(at: node.environment.clock.microsecondsSinceEpoch())
+        // Replicas compare the coordinator's registration with the start in its locks.
+        let start: Int64 = parts.isEmpty ? node.environment.clock.microsecondsSinceEpoch() : group.start
+        let number: UInt64 = node.transactions.begin(at: start)
         defer { node.transactions.end(number) }
         var conflict: ProxyError?
         while let first = machine.steps.first {
