@@ -257,6 +257,9 @@ package struct PaxosProposer: Sendable {
 
     // MARK: Inputs
 
+    /// Makes all further ballots later than one that a replica has promised.
+    package mutating func outbid(_ ballot: Ballot) { latestSeen = max(latestSeen, ballot) }
+
     /// Begins.
     package mutating func start(at moment: PaxosMoment) -> [PaxosAction] {
         guard isMajority(request.alive.contains) else { return finish(unavailable) }

@@ -78,7 +78,8 @@ package enum GroupRules {
         found: LockRecord?,
         timestamp: Int64
     ) -> Result {
-        if let found { return (.keep, outcome(found)) }
+        // A resolver may have written "aborted" after the receipt of this group's commit expired.
+        if let found, found != .aborted || !isLate { return (.keep, outcome(found)) }
         guard !isLate else { return (.keep, .failed) }
         let time: Int64 = max(timestamp, floor + 1)
         return (.put(.committed(group, time: time, parts: parts)), .committed(time: time, parts: parts))

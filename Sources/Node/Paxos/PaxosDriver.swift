@@ -34,6 +34,8 @@ package struct PaxosOperation: Sendable {
     var isDeletion: Bool = false
     /// Set in a tracked keyspace. Called before each `decide` with the attempt's ballot and the latest clock of its promises.
     var onPromises: (@Sendable (Ballot, Int64) -> Void)?
+    /// Its ballots are later than this one.
+    var knownBallot: Ballot?
     /// Called with the time that `decide` was given for a value, when that value is committed.
     var onCommit: (@Sendable (Int64) -> Void)?
 
@@ -149,6 +151,7 @@ final class PaxosDriver: @unchecked Sendable {  // Owner: the shard's executor.
         settings.expectsLargeValues = operation.table.collection != nil || operation.reads.count > 256
         proposer = PaxosProposer(request, seed: environment.random.next(), settings: settings)
         proposer.silent = coordinator.silentNodes
+        if let ballot = operation.knownBallot { proposer.outbid(ballot) }
     }
 
     private static func participants(among replicas: [Replica], _ operation: PaxosOperation, _ view: ClusterView) -> [Replica] {

@@ -145,6 +145,8 @@ final class PaxosUpdate<Update: PartitionUpdate>: @unchecked Sendable {  // Owne
         operation.onCommit = { [self] in committedTime = $0 }
         if tracked != nil {
             operation.onPromises = { [self] in attempt = ($0, $1) }
+            // Otherwise the release would miss a write that only this replica has promised to a node whose clock is ahead.
+            operation.knownBallot = shard.openWrites.latestBallot(in: partition, of: update.table.keyspace)
             registration = proxy.node.transactions.begin(at: clock.microsecondsSinceEpoch())
         }
         coordinator.perform(operation, in: update.table.keyspace, owner: shard) { [self] result in

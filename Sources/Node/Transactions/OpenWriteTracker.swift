@@ -34,6 +34,10 @@ final class OpenWriteTracker: @unchecked Sendable {  // Owner: the shard's execu
 
     var count: Int { keyspaces.values.reduce(0) { $0 + $1.count(blocking: .max) } }
 
+    func latestBallot(in partition: TablePartition, of keyspace: String) -> Ballot? {
+        keyspaces[keyspace]?.partitions[partition]?.lazy.map(\.ballot).max()
+    }
+
     /// Mirrors a write whose row (`OpenWriteStore.opening`) is written in the same turn.
     func open(_ write: OpenWrites.Write, in partition: TablePartition, of keyspace: String, _ shard: Shard, _ node: Node) {
         guard keyspaces[keyspace, default: OpenWrites()].open(write, in: partition) else { return }

@@ -14,7 +14,7 @@ extension StorageProxy {
     /// A time that is at least the timestamp of every write that anybody can have seen in the keyspace. This node's clock is
     /// durably at it afterwards.
     package func currentTime(in keyspace: String) async throws(ProxyError) -> Int64 {
-        let time: Int64 = max(try await askMajorities(.read, in: keyspace), node.clock.now())
+        let time: Int64 = max(try await askMajorities(.read, in: keyspace) ?? 0, node.clock.now())
         let failure: String? = await withUnsafeContinuation { continuation in
             node.clock.raise(to: time) { continuation.resume(returning: $0) }
         }
@@ -28,23 +28,23 @@ extension StorageProxy {
     package func close(_ time: Int64, in keyspace: String) async throws(ProxyError) {
         guard let tracked = TrackedKeyspace(keyspace, in: node.schema) else { throw .tableDropped }
         guard node.transactions.closedTime(of: tracked) < time else { return }
-        if node.placement(of: keyspace) == nil {
+        if try await askMajorities(.close(time: time, keyspace: keyspace), in: keyspace) == nil {
             let deadline: UInt64 = node.environment.clock.monotonicNanoseconds() + limit(Self.closeTimeout)
             let error: ProxyError? = await withUnsafeContinuation { continuation in
                 node.close(time, in: keyspace, deadline: deadline) { continuation.resume(returning: $0) }
             }
             if let error { throw error }
+            // A lone node may have been joined meanwhile, by a node that has not seen its raised clock.
+            _ = try await askMajorities(.close(time: time, keyspace: keyspace), in: keyspace)
         }
-        // A lone node may have been joined meanwhile, by a node that has not seen its raised clock.
-        _ = try await askMajorities(.close(time: time, keyspace: keyspace), in: keyspace)
         node.transactions.noteClosed(time, of: tracked)
     }
 
     /// Waits for the groups that this node is applying in a keyspace, so that a lone node's plain reads see each whole.
     package func awaitLocalCommits(in keyspace: String) async { await node.transactions.awaitCommits(in: keyspace) }
 
-    /// Asks the replicas until a majority of every range has answered, and returns their latest clock; 0 on a lone node.
-    private func askMajorities(_ message: ClockMessage, in keyspace: String) async throws(ProxyError) -> Int64 {
+    /// Asks the replicas until a majority of every range has answered, and returns their latest clock; nil on a lone node.
+    private func askMajorities(_ message: ClockMessage, in keyspace: String) async throws(ProxyError) -> Int64? {
         var restarts: Int = 0
         while let coordinator = node.coordinator, case let view = coordinator.view, !view.isAlone {
             guard let placement = view.placement(of: keyspace) else { break }
@@ -59,7 +59,7 @@ extension StorageProxy {
             case .failed(let outcome): throw .replicaRead(.outcome(outcome))
             }
         }
-        return 0
+        return nil
     }
 
     /// `ClockAnswer.oldestStart` of a node; `.max` if it does not answer.
