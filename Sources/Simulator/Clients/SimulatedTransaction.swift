@@ -35,7 +35,7 @@ final class SimulatedTransaction {
 
     /// Describes the fault if one node reported a commit and another an abort.
     var contradiction: String? {
-        guard hasWritten, isAborted, returned != nil, context.keepsReceipts else { return nil }
+        guard hasWritten, isAborted, returned != nil else { return nil }
         return "the transaction of session \(session) was reported as committed and as aborted"
     }
 
@@ -85,7 +85,7 @@ final class SimulatedTransaction {
                 returned = returned ?? context.now
             } else if reply?["errorLabels"]?.asArray?.contains("TransientTransactionError") == true {
                 // Without receipts a node cannot tell an old commit from none.
-                if context.keepsReceipts { isAborted = true }
+                if context.keepsOutcomes { isAborted = true }
             } else if attemptsLeft > 1 {
                 return commit(through: context.coordinator(), attemptsLeft: attemptsLeft - 1, done)
             }

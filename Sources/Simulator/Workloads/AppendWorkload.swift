@@ -17,7 +17,7 @@ final class AppendWorkload: Workload {
     let preparation: [String] = []
     private(set) var violations: [Violation] = []
     /// A run in which no transaction committed has checked nothing.
-    var undecided: Int { transactions.contains { $0.session.returned != nil } ? 0 : 1 }
+    var undecided: Int { context.keepsReceipts && transactions.contains { $0.session.returned != nil } ? 0 : 1 }
     private let context: WorkloadContext
     private let client: CollectionClient
     private var random: SplitMix64
@@ -94,7 +94,7 @@ final class AppendWorkload: Workload {
                 }
                 let faults =
                     transactions.compactMap(\.session.contradiction) + SnapshotIsolation.faults(history + plainWrites, final: lists)
-                violations = faults.map(violation)
+                if context.keepsReceipts { violations = faults.map(violation) }
                 done()
             }
         }

@@ -19,9 +19,9 @@ final class BankWorkload: Workload {
     let sessionCount: Int = 4
     let pauseFactor: Int = 3
     let preparation: [String] = []
-    var violations: [Violation] { (faults + transfers.compactMap(\.contradiction)).map(violation) }
+    var violations: [Violation] { context.keepsReceipts ? (faults + transfers.compactMap(\.contradiction)).map(violation) : [] }
     /// A run in which no transfer committed has checked nothing.
-    var undecided: Int { transfers.contains { $0.returned != nil } ? 0 : 1 }
+    var undecided: Int { context.keepsReceipts && transfers.contains { $0.returned != nil } ? 0 : 1 }
     private var faults: [String] = []
     private var transfers: [SimulatedTransaction] = []
     private let context: WorkloadContext

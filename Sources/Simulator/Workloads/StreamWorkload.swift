@@ -47,7 +47,7 @@ final class StreamWorkload: Workload {
     let preparation: [String] = []
     private(set) var violations: [Violation] = []
     /// A stream may end with an error after a node was lost, but must not skip events.
-    var undecided: Int { isHistoryLost || writes.isEmpty ? 1 : 0 }
+    var undecided: Int { isHistoryLost || writes.isEmpty || !context.keepsReceipts ? 1 : 0 }
     private let context: WorkloadContext
     private let client: CollectionClient
     private var random: SplitMix64
@@ -140,7 +140,7 @@ final class StreamWorkload: Workload {
                 read(index, through: mark, next)
             } done: { [self] in
                 context.insist(client.request("find")) { [self] answer in
-                    violations += faults(final: answer.reply?.found ?? []).map(violation)
+                    if context.keepsReceipts { violations += faults(final: answer.reply?.found ?? []).map(violation) }
                     done()
                 }
             }

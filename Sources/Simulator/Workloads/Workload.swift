@@ -109,6 +109,9 @@ final class WorkloadContext {
     /// Whether clocks differ by less than the three hours for which receipts of document writes are kept.
     var keepsReceipts: Bool { !isCluster || clockError < 9_000_000 }
 
+    /// Whether no clock jumps so far that the outcome of a commit expires while it is retried.
+    var keepsOutcomes: Bool { clockError < 9_000_000 }
+
     /// Whether there are several nodes, and so replicas.
     var isCluster: Bool { nodeCount > 1 }
 
