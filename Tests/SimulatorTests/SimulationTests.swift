@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import Environment
+import Node
 import Simulator
 import TestEffort
 import Testing
@@ -133,7 +134,7 @@ private let manyStarts = FaultSchedule((1...45).map { Fault(time: $0 * 200, kind
         #expect(isFound)
     }
 
-    @Test func eachPlantedBugHasItsOwnBit() { #expect(Set(PlantedBugs.named.map(\.bug.rawValue)).count == PlantedBugs.named.count) }
+    @Test func eachPlantedBugHasItsOwnBit() { #expect(Set(PlantedBugs.all.map(\.bug.rawValue)).count == PlantedBugs.all.count) }
 
     /// A node that hasn't heard of the second half of another's join reads from one that has given its ranges away by it.
     @Test func servedStaleEpochIsFound() {

@@ -178,4 +178,14 @@ extension PlantedBugs {
     package static let forgetOpenWrite: PlantedBugs = PlantedBugs(rawValue: 1 << 20)
     /// A group locks its parts whether or not their conditions hold.
     package static let commitWithoutVersion: PlantedBugs = PlantedBugs(rawValue: 1 << 21)
+
+    /// `named`, and those of tracked keyspaces.
+    package static let all: [(name: String, bug: PlantedBugs)] =
+        named + [
+            ("promise-without-clock", .promiseWithoutClock),
+            ("release-with-lock", .releaseWithLock),
+            ("write-through-lock", .writeThroughLock),
+            ("forget-open-write", .forgetOpenWrite),
+            ("commit-without-version", .commitWithoutVersion),
+        ]
 }

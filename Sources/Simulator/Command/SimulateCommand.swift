@@ -4,6 +4,7 @@ package import ArgumentParser
 internal import Bytes
 internal import Environment
 internal import Glibc
+internal import Node
 
 /// `tholos simulate`: a whole cluster in one thread under virtual time, with faults and checkers.
 package struct SimulateCommand: ParsableCommand {
@@ -29,7 +30,7 @@ package struct SimulateCommand: ParsableCommand {
             \(SimulateCommand.faultList)
 
             PLANTED BUGS
-            \(SimulateCommand.folded(PlantedBugs.named.map(\.name).joined(separator: ", "), behind: "  "))
+            \(SimulateCommand.folded(PlantedBugs.all.map(\.name).joined(separator: ", "), behind: "  "))
 
             EXAMPLES
               tholos simulate --seed 1
@@ -162,8 +163,8 @@ package struct SimulateCommand: ParsableCommand {
         default: options.workloads = try SimulateCommand.names(workload, "workload")
         }
         if let planted {
-            guard let bug = PlantedBugs.named.first(where: { $0.name == planted }) else {
-                let known = PlantedBugs.named.map(\.name).joined(separator: ", ")
+            guard let bug = PlantedBugs.all.first(where: { $0.name == planted }) else {
+                let known = PlantedBugs.all.map(\.name).joined(separator: ", ")
                 throw ValidationError("no planted bug is called '\(planted)'; there are \(known)")
             }
             options.planted = bug.bug
