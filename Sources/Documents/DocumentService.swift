@@ -42,6 +42,7 @@ package final class DocumentService: Sendable {
     let catalog: Catalog
     let cursors: CursorRegistry
     let transactions: OpenTransactions
+    let changeFeeds: ChangeFeeds = ChangeFeeds()
     let workspace: QueryWorkspace
     let slowQueries: SlowQueryLog
     let admission: CommandAdmission
@@ -117,7 +118,8 @@ package final class DocumentService: Sendable {
         }
     }
 
-    package var hasOpenCursors: Bool { cursors.count > 0 }
+    /// Change streams do not count, since they never end and resume on any node.
+    package var hasOpenCursors: Bool { cursors.count > changeFeeds.streamCount }
 
     package var transactionCounts: TransactionCounts { transactions.counts }
 

@@ -170,6 +170,12 @@ final class Operation: MeteredRequest {
         if deadline.load(ordering: .relaxed) == .max { defaultDeadline.store(time, ordering: .relaxed) }
     }
 
+    /// Replaces its limits by a default one, on the monotonic clock: a change stream has no limit for all its batches together.
+    func renewDeadline(_ time: UInt64?) {
+        deadline.store(.max, ordering: .relaxed)
+        defaultDeadline.store(time ?? .max, ordering: .relaxed)
+    }
+
     func checkDeadline() throws(DocumentError) {
         try outer?.checkDeadline()
         if isKilled { throw DocumentError(.interrupted, "the operation was interrupted by killOp or an operator") }

@@ -424,3 +424,16 @@ def test_dump_and_restore_as_a_user(node, db, user, tmp_path):
     db.client.drop_database(db)
     subprocess.run(["mongorestore", *login, "--stopOnError"], input=PASSWORD + "\n", text=True, check=True)
     assert (db.c.count_documents({}), db.v.count_documents({}), len(db.c.index_information())) == (200, 2, 2)
+
+
+def test_a_change_stream_needs_and_keeps_needing_the_right_to_read(db, user):
+    reader = user("read")
+    everything = {"$changeStream": {"allChangesForCluster": True}}
+    assert aggregate(reader.client.admin, everything, on=1) == 13
+    assert aggregate(reader.client.elsewhere, {"$changeStream": {}}, on=1) == 13
+    with reader.watch() as stream:
+        db.c.insert_one({"_id": 1})
+        assert stream.next()["documentKey"] == {"_id": 1}
+        db.command("revokeRolesFromUser", user.name, roles=["read"])
+        with pytest.raises(OperationFailure, match="not authorized"):
+            stream.try_next()

@@ -46,7 +46,6 @@ def test_create_is_repeatable_with_the_same_options(db):
         ({"capped": True, "size": 1000}, "capped"),
         ({"timeseries": {"timeField": "t"}}, "time series"),
         ({"clusteredIndex": {"key": {"_id": 1}, "unique": True}}, "clustered"),
-        ({"changeStreamPreAndPostImages": {"enabled": True}}, "change streams"),
     ],
 )
 def test_unsupported_options_are_refused_by_name(db, options, words):

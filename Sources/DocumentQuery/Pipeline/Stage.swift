@@ -74,7 +74,7 @@ enum StageTable {
     /// Stages of MongoDB that Tholos does not have.
     private static let unsupported: [String: ErrorCode] = [
         "$listClusterCatalog": 115, "$listSampledQueries": 115, "$rankFusion": 115, "$scoreFusion": 115,
-        "$changeStream": 40573, "$changeStreamSplitLargeEvent": 40573, "$search": 31082, "$searchMeta": 31082,
+        "$changeStreamSplitLargeEvent": 115, "$search": 31082, "$searchMeta": 31082,
         "$listSessions": 115, "$listLocalSessions": 115,
         "$planCacheStats": 115, "$querySettings": 115, "$queryStats": 115,
     ]
@@ -97,6 +97,9 @@ enum StageTable {
     static func parse(_ field: Field, _ context: QueryContext) throws -> [any Stage] {
         try charge(256 + field.bytes.count / 4)
         if let code = unsupported[field.name] { throw DocumentError(code, "the stage \(field.name) is not supported") }
+        guard field.name != "$changeStream" else {
+            throw DocumentError(40602, "$changeStream must be the first stage of an aggregate command's own pipeline")
+        }
         if SourceStage.parsers[field.name] != nil { throw DocumentError(40602, "\(field.name) must be the first stage") }
         guard let parse = parsers[field.name] else { throw DocumentError(40324, "unknown pipeline stage \(field.name.excerpt)") }
         return try parse(field.value, context)

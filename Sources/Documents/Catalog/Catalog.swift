@@ -19,7 +19,7 @@ final class Catalog: Sendable {
         case view(View)
     }
 
-    private let node: Node
+    let node: Node
     /// In each data center, for a new database.
     private static let replicasMax = 3
     /// The collections and views that were parsed in one state of the schema, by name.
@@ -102,7 +102,7 @@ final class Catalog: Sendable {
 
     func isView(_ namespace: Namespace) -> Bool { Self.table(namespace, in: node.schema)?.isDocumentView == true }
 
-    private static func isReserved(_ database: String) -> Bool {
+    static func isReserved(_ database: String) -> Bool {
         database.hasPrefix("system")
             && ["", "_schema", "_auth", "_distributed", "_traces", "_views", "_virtual_schema"].contains(database.dropFirst(6))
     }
@@ -129,9 +129,36 @@ final class Catalog: Sendable {
 
     /// Changes the schema.
     ///
-    /// `plan` sees the schema as it is then, and may run more than once.
+    /// `plan` sees the schema as it is then, and may run more than once. Change streams get the events of its drops and renames, and
+    /// the first writes of a database that it creates.
     @discardableResult
     func change(_ plan: @escaping @Sendable (Schema) throws(DocumentError) -> [SchemaEdit]) async throws(DocumentError) -> Schema {
+        var prepared: Set<String> = []
+        while true {
+            let (unprepared, listed): (Collected<String?>, Collected<[String]>) = (Collected(nil), Collected([]))
+            let schema: Schema = try await commit { [self, prepared] (schema) throws(DocumentError) in
+                let edits: [SchemaEdit] = CatalogEvents.adding(to: try plan(schema), in: schema, newID: newID)
+                let tables: [TableSchema] = edits.compactMap { if case .putTable(let table) = $0 { table } else { nil } }
+                let new: String? = tables.filter(\.isVisibleCollection).map(\.keyspace).first {
+                    Self.needsTrackingFromCreation($0, in: schema) && (!prepared.contains($0) || History($0, in: schema) == nil)
+                }
+                unprepared.change { $0 = new }
+                listed.change { $0 = tables.filter { $0.name == TrackedKeyspace.locksName }.map(\.keyspace) }
+                return new == nil ? edits : []
+            }
+            guard let database = unprepared.value else {
+                // The change is made. If its events cannot be written now, the next writer or `CatalogMaintenance` does it.
+                for database in listed.value { try? await CatalogEvents.finish(in: database, self) }
+                return schema
+            }
+            try await trackFromCreation(database)
+            prepared.insert(database)
+        }
+    }
+
+    /// Makes exactly the edits of a plan.
+    @discardableResult
+    func commit(_ plan: @escaping @Sendable (Schema) throws(DocumentError) -> [SchemaEdit]) async throws(DocumentError) -> Schema {
         let result: Result<Schema, SchemaChangeError<DocumentError>> = await withUnsafeContinuation { continuation in
             node.changeSchema(plan) { continuation.resume(returning: $0) }
         }
@@ -175,10 +202,24 @@ final class Catalog: Sendable {
         return try parsed(table, in: schema)
     }
 
+    /// Ends what keeps a write from going on, and returns the collection as it is then.
+    func makeWritable(_ collection: Collection) async throws(DocumentError) -> Collection {
+        var collection: Collection = collection
+        while !collection.isWritable {
+            if collection.movingTo != nil { collection = try await cancelMove(of: collection) }
+            try await CatalogEvents.finish(in: collection.namespace.database, self)
+            guard let current = try self.collection(collection.namespace) else {
+                throw DocumentError(.queryPlanKilled, "\(collection.namespace) was dropped or renamed during the write")
+            }
+            collection = current
+        }
+        return collection
+    }
+
     /// Lets a write go on in a collection that a rename is copying.
     ///
     /// The rename then fails, if it is still running.
-    func cancelMove(of collection: Collection) async throws(DocumentError) -> Collection {
+    private func cancelMove(of collection: Collection) async throws(DocumentError) -> Collection {
         let id = collection.table.id
         let schema = try await change { (schema) throws(DocumentError) in
             guard let table = schema.table(id: id), case let current = try Collection(table, in: schema), current.movingTo != nil
@@ -204,13 +245,13 @@ final class Catalog: Sendable {
         }
         var edits: [SchemaEdit] = []
         let exists: Bool = schema.keyspaces[database]?.name.utf8.elementsEqual(database.utf8) == true
-        // A keyspace that has only receipts is no database to clients, so it reserves no other spelling.
-        func hasOnlyReceipts(_ name: String) -> Bool {
-            schema.keyspaces[name]?.tables.keys.elementsEqual([CollectionTables.receiptsName]) == true
+        // A keyspace that has only hidden tables is no database to clients, so it reserves no other spelling.
+        func isHidden(_ name: String) -> Bool {
+            schema.keyspaces[name].map { !$0.tables.isEmpty && $0.tables.values.allSatisfy(CollectionTables.isHidden) } == true
         }
-        if !exists || hasOnlyReceipts(database) {
+        if !exists || isHidden(database) {
             let folded = database.lowercased()
-            let twin = schema.keyspaceNames.first { $0.lowercased() == folded && ($0 == database ? !exists : !hasOnlyReceipts($0)) }
+            let twin = schema.keyspaceNames.first { $0.lowercased() == folded && ($0 == database ? !exists : !isHidden($0)) }
             if let twin {
                 throw DocumentError(.databaseDifferCase, "database '\(twin)' exists; '\(database)' differs only in case or accents")
             }

@@ -54,6 +54,8 @@ final class Collection: Sendable {
     ///
     /// A write cancels that rename.
     let movingTo: String?
+    /// False if a write must call `Catalog.makeWritable` first.
+    let isWritable: Bool
     /// `_id_` is the first.
     let indexes: [Index]
     /// Those with claims.
@@ -80,6 +82,7 @@ final class Collection: Sendable {
         collation = try Collation.ofCollection(options: options)
         validator = try DocumentValidator(namespace, options: options)
         movingTo = definition["movingTo"]?.asString
+        isWritable = movingTo == nil && (history == nil || !CatalogEvents.precede(table, in: schema))
         searchIndexes = try SearchIndex.all(of: table).map { ($0, $0.parts(in: table)) }
         indexes = try table.indexes.filter { !table.isVectorIndex($0) }.map { (index) throws(DocumentError) in
             guard let definition = index.definition.flatMap(IndexDefinition.init(stored:)) else { throw unreadable }

@@ -102,6 +102,10 @@ final class Invocation: Sendable {
         if let roles = arguments.value("roles") { action += " \(ExtendedJSON.text(roles))" }
         var resource = subject.asString.map { "\(database).\($0)" } ?? database
         if let source = subject.asString, let target = arguments.value("to")?.asString { resource = "\(source) to \(target)" }
+        defer {
+            service.changeFeeds.noteWrite(in: (try? arguments.namespace("to"))?.database ?? database)
+            if !CatalogEvents.unfinished(in: service.node.schema).isEmpty { service.indexMaintenance.wakeCatalog() }
+        }
         return try await service.catalog.change(recording: connection.event(kind, action: action, resource: resource), plan)
     }
 

@@ -28,6 +28,9 @@ struct History: Sendable {
     /// Any number of nodes may do it at once, and again after a failure.
     static func start(_ database: String, _ operation: Operation) async throws(DocumentError) -> History {
         let (node, catalog): (Node, Catalog) = (operation.service.node, operation.service.catalog)
+        if History(database, in: node.schema) == nil, Catalog.needsTrackingFromCreation(database, in: node.schema) {
+            try await catalog.trackFromCreation(database)
+        }
         if let history = History(database, in: node.schema) { return history }
         let tracked: Schema = try await catalog.change { (schema) throws(DocumentError) in
             try catalog.tracking(database, in: schema)

@@ -6,7 +6,7 @@ internal import Model
 internal import Node
 internal import Synchronization
 
-/// Drops abandoned temporary collections, and rebuilds indexes after a change of ICU.
+/// Drops abandoned temporary collections, writes the events of interrupted drops and renames, and rebuilds indexes after a change of ICU.
 ///
 /// It runs only while there is such work.
 final class CatalogMaintenance: Sendable {
@@ -52,6 +52,7 @@ final class CatalogMaintenance: Sendable {
 
     private static func hasWork(_ service: DocumentService) -> Bool {
         !service.temporaries.abandoned(in: service.node.schema).isEmpty || !CollationRebuild.pending(service).isEmpty
+            || !CatalogEvents.unfinished(in: service.node.schema).isEmpty
     }
 
     private func runRound(_ service: DocumentService) async {
@@ -79,6 +80,11 @@ final class CatalogMaintenance: Sendable {
                     schema.table(table.keyspace, table.name).map { Catalog.dropping($0, in: schema) } ?? []
                 }
                 log("Dropped \(name), the temporary collection of an interrupted command")
+            }
+        }
+        for database in CatalogEvents.unfinished(in: service.node.schema) {
+            await attempt("finish a drop or rename in \(ExtendedJSON.quoted(database))") { () async throws(DocumentError) in
+                try await CatalogEvents.finish(in: database, service.catalog)
             }
         }
         let rebuilds: [CollationRebuild] = CollationRebuild.pending(service)

@@ -43,6 +43,11 @@ package final class IndexMaintenance: Sendable {
         catalog.stop()
     }
 
+    /// Has unfinished work on the catalog done before the next pass, unless it is stopped.
+    func wakeCatalog() {
+        if let host = state.withLock({ $0.host }) { catalog.wake(host.service) }
+    }
+
     /// The time between two passes: MongoDB's parameter `ttlMonitorSleepSecs`.
     var intervalSeconds: Int {
         get { state.withLock { $0.intervalSeconds } }

@@ -22,6 +22,8 @@ final class Cursor: @unchecked Sendable {  // Owner: the task that took it from 
     /// The read whose permissions each `getMore` checks again; nil if there is nothing to check.
     let opener: Invocation?
     var timesOut: Bool = true
+    /// Set if it follows a change stream, whose batches end where the known events do.
+    let changes: ChangeStream?
     private var stream: (any DocumentStream)?
     private var buffer: ArraySlice<Document> = []
     /// How many more documents a limit allows.
@@ -29,9 +31,12 @@ final class Cursor: @unchecked Sendable {  // Owner: the task that took it from 
     private let commandSize: Int
     /// The bytes of the batch that `buffer` is a part of, once it has been idle.
     private var bufferSize: Int?
+    /// Of a change stream: the token of the last event that was returned.
+    private var lastToken: Value?
 
     init(_ stream: any DocumentStream, namespace: String, limit: Int = .max, _ invocation: Invocation) {
         self.stream = stream
+        changes = type(of: stream) == ChangeStream.self ? unsafeDowncast(stream, to: ChangeStream.self) : nil
         self.namespace = namespace
         remaining = limit
         session = invocation.session
@@ -40,7 +45,10 @@ final class Cursor: @unchecked Sendable {  // Owner: the task that took it from 
         commandSize = invocation.arguments.body.size
     }
 
-    var isExhausted: Bool { remaining == 0 || (stream == nil && buffer.isEmpty) }
+    var isExhausted: Bool { remaining == 0 || ((stream == nil || changes?.isFinished == true) && buffer.isEmpty) }
+
+    /// The `postBatchResumeToken` of a change stream.
+    var resumeToken: Value? { buffer.isEmpty ? changes?.token : lastToken }
 
     /// Drops the documents that were returned, and tells about how many bytes it holds beside its stages and plans.
     func park() -> Int {
@@ -50,7 +58,7 @@ final class Cursor: @unchecked Sendable {  // Owner: the task that took it from 
             buffer = buffer.map { $0 }[...]
             bufferSize = buffer.reduce(0) { $0 + $1.size + 64 }
         }
-        let size: Int = (bufferSize ?? 0) + operation.memory.pendingSize.load(ordering: .relaxed)
+        let size: Int = (bufferSize ?? 0) + operation.memory.pendingSize.load(ordering: .relaxed) + (changes?.heldSize ?? 0)
         return Self.overhead + commandSize + 8 * min(commandSize, Self.uncountedCommandSize) + size
             + min(size, Self.uncountedStageSize)
     }
@@ -82,7 +90,7 @@ final class Cursor: @unchecked Sendable {  // Owner: the task that took it from 
                 // What is read and does not fit would wait in memory for a `getMore` that may never come.
                 let room: Int = sizeMax - reply.size
                 let isFrugal: Bool = mayShrink && added > 0 && sizeMax < Document.sizeMax
-                guard stream != nil, !isFrugal || room >= max(sizeMax / 4, 4 * lastSize) else { return }
+                guard stream != nil, changes == nil, !isFrugal || room >= max(sizeMax / 4, 4 * lastSize) else { return }
                 try await read(count: count - added, room: room)
                 continue
             }
@@ -105,6 +113,7 @@ final class Cursor: @unchecked Sendable {  // Owner: the task that took it from 
             }
             reply.append(String(added), .document(document))
             buffer.removeFirst()
+            if changes != nil { lastToken = document["_id"] }
             (added, remaining, lastSize) = (added + 1, remaining - 1, document.size)
         }
     }

@@ -74,8 +74,9 @@ final class CursorRegistry: Sendable {
     }
 
     /// The reply with the next batch.
-    func next(_ id: Int64, namespace: String, session: UUID?, batchSize: Int?) async throws(DocumentError) -> Document {
-        let cursor = try take(id, namespace: namespace, session: session)
+    func next(_ id: Int64, namespace: String, batchSize: Int?, _ getMore: Invocation) async throws(DocumentError) -> Document {
+        let cursor = try take(id, namespace: namespace, session: getMore.session)
+        cursor.changes?.begin(getMore, cursor: id)
         defer { cursor.operation.releaseMemory() }
         do throws(DocumentError) {
             return try await reply(cursor, "nextBatch", count: batchSize ?? .max) { () throws(DocumentError) in
@@ -84,7 +85,7 @@ final class CursorRegistry: Sendable {
             }
         } catch {
             state.withLock { $0.entries[id] = nil }
-            throw error
+            throw cursor.changes == nil ? error : error.labelledForResuming
         }
     }
 
@@ -128,6 +129,7 @@ final class CursorRegistry: Sendable {
         try await cursor.fill(&reply, count: count, sizeMax: sizeMax, mayShrink: !isLast)
         try cursor.operation.checkDeadline()
         reply.end(batch)
+        if let token = cursor.resumeToken { reply.append("postBatchResumeToken", token) }
         reply.append("id", .int64(try id()))
         reply.append("ns", .string(cursor.namespace))
         if let time = cursor.operation.atClusterTime { reply.append("atClusterTime", time) }

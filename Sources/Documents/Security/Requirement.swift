@@ -90,6 +90,8 @@ struct Requirement: Sendable {
         case ("$collStats", let name?), ("$indexStats", let name?), ("$listSearchIndexes", let name?):
             try check.require(.inspect, on: name, in: database)
         case ("$documents", nil): break
+        case ("$changeStream", nil) where first?.container?["allChangesForCluster"] == true:
+            try check.require(check.privileges.allows(.select, on: .allKeyspaces), to: "read all databases", resource: nil)
         case ("$currentOp", nil): if first?.value.asDocument?["allUsers"]?.isTruthy == true { try check.requireOnNode(.select) }
         case (_, let name): try check.require(.read, on: name, in: database)
         }

@@ -45,6 +45,7 @@ struct TransactionCommit {
             options: operation.updateOptions
         )
         guard case .committed = outcome else { return outcome }
+        for buffer in transaction.buffers { operation.service.changeFeeds.noteWrite(in: buffer.collection.namespace.database) }
         for buffer in transaction.buffers where !buffer.lost.isEmpty {
             let lost: [Claims.Request] = buffer.requests(buffer.lost.filter { buffer.gained[$0.key] == nil })
             Claims(collection: buffer.collection, operation: operation).release(lost)

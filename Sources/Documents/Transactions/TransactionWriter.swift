@@ -38,7 +38,7 @@ struct TransactionWriter {
         else {
             throw Snapshot.replaced(namespace)
         }
-        if collection.movingTo != nil { collection = try await catalog.cancelMove(of: collection) }
+        if !collection.isWritable { collection = try await catalog.makeWritable(collection) }
         (self.transaction, self.operation) = (transaction, operation)
         buffer = try await transaction.buffer(for: collection, operation)
     }

@@ -92,14 +92,14 @@ final class DocumentWriter {
     /// The usual case takes one compare-and-set and none of the bookkeeping of a batch.
     func apply(_ change: DocumentChange) async throws(DocumentError) -> Outcome {
         let planted: PlantedBugs = operation.service.planted
-        if collection.uniqueIndexes.isEmpty, collection.validator == nil, collection.movingTo == nil, planted.isEmpty,
+        if collection.uniqueIndexes.isEmpty, collection.validator == nil, collection.isWritable, planted.isEmpty,
             operation.service.node.proxy.isAlone
         {
             try operation.checkDeadline()
             let update: CompareAndSet<StorageProxy.Boxed> = ChangeUpdate(change, in: collection, operation).compareAndSet
             switch await operation.proxy.compareAndSet(boxed: [update], options: operation.updateOptions)[0] {
             case .success(let update):
-                if update.isApplied { operation.noteWrite() }
+                if update.isApplied { noteWrite() }
                 if let outcome = outcome(of: update) { return outcome }
                 needsPlan = true
             case .failure(.largeRow(let size)):
@@ -129,8 +129,9 @@ final class DocumentWriter {
 
     /// Applies at least the first change, and returns the outcomes of those that it took.
     private func applyBatch(_ changes: ArraySlice<DocumentChange>, isOrdered: Bool) async throws(DocumentError) -> [Outcome] {
-        if collection.movingTo != nil { collection = try await operation.service.catalog.cancelMove(of: collection) }
-        var updates = independentUpdates(of: changes)
+        if !collection.isWritable { collection = try await operation.service.catalog.makeWritable(collection) }
+        // Changes that are sent together get their timestamps, and so their events, in any order.
+        var updates = independentUpdates(of: isOrdered && collection.history != nil ? changes.prefix(1) : changes)
         updates[0].needsPlan = exchange(&self.needsPlan, with: false)
         let (isUnique, isInsert) = (!collection.uniqueIndexes.isEmpty, changes[changes.startIndex].isInsert)
         let planted = operation.service.planted
@@ -288,7 +289,7 @@ final class DocumentWriter {
             boxed: open.map { updates[$0].compareAndSet },
             options: operation.updateOptions
         )
-        if results.contains(where: \.mayHaveWritten) { operation.noteWrite() }
+        if results.contains(where: \.mayHaveWritten) { noteWrite() }
         var refusedSize: Int = 0
         for (index, result) in zip(open, results) {
             updates[index].wasSent = true
@@ -317,6 +318,11 @@ final class DocumentWriter {
         if refusedSize > 0 { try await operation.waitForTurn(size: refusedSize) }
     }
 
+    private func noteWrite() {
+        operation.noteWrite()
+        if collection.history != nil { operation.service.changeFeeds.noteWrite(in: collection.namespace.database) }
+    }
+
     /// Nil if the change needs claims or a plan first.
     private func outcome(of update: UpdateResult<StorageProxy.Boxed>) -> Outcome? {
         if let error = update.unconfirmed { operation.note(unconfirmed: error) }
@@ -336,7 +342,7 @@ final class DocumentWriter {
         guard let current = try operation.service.catalog.collection(collection.namespace) else {
             throw DocumentError(.queryPlanKilled, "\(collection.namespace) was dropped or renamed during the write")
         }
-        collection = current.movingTo == nil ? current : try await operation.service.catalog.cancelMove(of: current)
+        collection = try await operation.service.catalog.makeWritable(current)
     }
 }
 

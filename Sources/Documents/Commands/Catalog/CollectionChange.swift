@@ -66,7 +66,7 @@ struct CollectionChange: Sendable {
         let all: [Field] = Array(old) + Array(changes) + Array(defaults)
         var seen: Set<String> = []
         let merged: [(String, Value)] = all.filter { seen.insert($0.name).inserted }.map { ($0.name, changes[$0.name] ?? $0.value) }
-        return Document(merged.filter { $0.0 != "validator" || $0.1 != [:] })
+        return Document(merged.filter { $0 != ("validator", [:]) && $0 != (CollectionOptions.imagesName, ["enabled": false]) })
     }
 
     /// If an index is to become unique, throws unless its documents are.

@@ -7,9 +7,10 @@ internal import DocumentQuery
 ///
 /// An option whose effect Tholos doesn't have is refused, never ignored.
 enum CollectionOptions {
+    static let imagesName: String = "changeStreamPreAndPostImages"
     private static let sharedFields: Set<String> = [
         "validator", "validationLevel", "validationAction", "viewOn", "pipeline", "timeseries", "expireAfterSeconds",
-        "changeStreamPreAndPostImages",
+        imagesName,
     ]
     static let createFields = sharedFields.union([
         "capped", "size", "max", "idIndex", "storageEngine", "indexOptionDefaults", "collation", "clusteredIndex",
@@ -77,6 +78,12 @@ enum CollectionOptions {
             }
             kept.append(name, .string(choice))
         }
+        if let images = try arguments.document(imagesName).map({ Arguments($0, of: imagesName) }) {
+            try images.allow(only: ["enabled"])
+            let isEnabled: Bool = try images.require("enabled", images.bool("enabled"))
+            // `collMod` removes the option when it is disabled.
+            if isEnabled || arguments.owner == "collMod" { kept.append(imagesName, ["enabled": .bool(isEnabled)]) }
+        }
         return kept.finish()
     }
 
@@ -88,16 +95,11 @@ enum CollectionOptions {
         if arguments.owner == "collMod", try arguments.document("timeseries") != nil {
             throw DocumentError(.invalidOptions, "timeseries is for time series collections, which are not supported")
         }
-        let images = try arguments.document("changeStreamPreAndPostImages").map {
-            Arguments($0, of: "changeStreamPreAndPostImages")
-        }
-        try images?.allow(only: ["enabled"])
         let isClustered = arguments.value("clusteredIndex")?.isTruthy == true
         let asked: [(isAsked: Bool, feature: String)] = [
             (try arguments.flag("capped") == true, "capped collections"),
             (try member("timeField", of: "timeseries") != nil, "time series collections"),
             (isClustered, "clustered collections"),
-            (try images?.require("enabled", images?.bool("enabled")) == true, "change streams"),
             (try arguments.document("encryptedFields") != nil, "encrypted fields"),
         ]
         if let feature = asked.first(where: \.isAsked)?.feature {

@@ -26,6 +26,9 @@ struct Aggregate {
         let arguments = invocation.arguments
         var context = try invocation.context()
         try Self.checkTypes(invocation)
+        guard ChangeStreamRequest.operand(in: arguments) == nil else {
+            throw DocumentError(.notImplemented, "explain of a change stream is not supported; it reads its history in order")
+        }
         context.allowsDiskUse = try arguments.bool("allowDiskUse") ?? true
         let hasCollection = invocation.subject.asExactInt64 != 1
         namespace =
@@ -76,16 +79,24 @@ struct Aggregate {
         }
     }
 
-    private static func run(_ invocation: Invocation) async throws(DocumentError) -> Document {
-        let aggregate = try await invocation.parse { () throws(DocumentError) in try Aggregate(invocation) }
-        if try invocation.arguments.bool("explain") == true {
-            return try await Explain.describe(invocation, verbosity: "queryPlanner")
-        }
+    private static func batchSize(_ invocation: Invocation) throws(DocumentError) -> Int? {
         guard let options = try invocation.arguments.document("cursor").map({ Arguments($0, of: "aggregate.cursor") }) else {
             throw DocumentError(.failedToParse, "aggregate needs the option 'cursor', unless it is explained")
         }
         try options.allow(only: ["batchSize"])
-        let batchSize = try options.count("batchSize")
+        return try options.count("batchSize")
+    }
+
+    private static func run(_ invocation: Invocation) async throws(DocumentError) -> Document {
+        if ChangeStreamRequest.operand(in: invocation.arguments) != nil, try invocation.arguments.bool("explain") != true {
+            try checkTypes(invocation)
+            return try await ChangeStream.open(invocation, batchSize: batchSize(invocation))
+        }
+        let aggregate = try await invocation.parse { () throws(DocumentError) in try Aggregate(invocation) }
+        if try invocation.arguments.bool("explain") == true {
+            return try await Explain.describe(invocation, verbosity: "queryPlanner")
+        }
+        let batchSize = try batchSize(invocation)
         // The writes are done before the reply, whatever the batch size.
         let (pipeline, writes) = (aggregate.pipeline, aggregate.pipeline.writes)
         let count: Int? =

@@ -97,12 +97,7 @@ enum ReadCommands {
         let batchSize = try arguments.count("batchSize").flatMap { $0 == 0 ? nil : $0 }
         try invocation.permissions?.requireReading(cursor: id, in: invocation.service.cursors)
         try invocation.checkTransaction(ofCursor: id)
-        return try await invocation.service.cursors.next(
-            id,
-            namespace: namespace.description,
-            session: invocation.session,
-            batchSize: batchSize
-        )
+        return try await invocation.service.cursors.next(id, namespace: namespace.description, batchSize: batchSize, invocation)
     }
 
     private static func killCursors(_ invocation: Invocation) throws(DocumentError) -> Document {

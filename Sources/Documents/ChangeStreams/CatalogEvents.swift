@@ -1,0 +1,196 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import BSON
+internal import Bytes
+internal import Model
+internal import Node
+internal import Storage
+
+/// The events of one drop or rename in a tracked database, from the schema change until they are in the history.
+///
+/// The change itself lists them in the definition of `$locks`, so a crash cannot lose them. It refuses the writes that were planned
+/// before, and a dropped collection stays under a hidden name until those that were accepted have ended. Any node can then `finish`
+/// it, and whoever writes under one of the names does that first.
+struct CatalogEvents: Sendable {
+    /// How long the mark of written events is kept, in seconds.
+    private static let receiptLifetime: UInt32 = 7 * 86_400
+    private static let droppedPrefix: String = "$dropped."
+
+    /// `{id, events, tables}`: the fields of each event, and the hidden names of the dropped collections.
+    private let stored: Document
+
+    private var id: String { stored["id"]?.asString ?? "" }
+    private var events: [Document] { stored["events"]?.asArray?.compactMap(\.asDocument) ?? [] }
+    private var tables: [String] { stored["tables"]?.asArray?.compactMap(\.asString) ?? [] }
+
+    /// In the order of their changes.
+    static func pending(in database: String, _ schema: Schema) -> [CatalogEvents] {
+        let locks: TableSchema? = TrackedKeyspace(database, in: schema)?.locks
+        return locks.flatMap { CollectionTables.definition(of: $0)["pending"]?.asArray }?.compactMap(\.asDocument).map(Self.init)
+            ?? []
+    }
+
+    /// The databases that have any.
+    static func unfinished(in schema: Schema) -> [String] { schema.keyspaceNames.filter { !pending(in: $0, schema).isEmpty } }
+
+    /// Whether the writes of a collection must come after events that are not written yet.
+    static func precede(_ table: TableSchema, in schema: Schema) -> Bool {
+        pending(in: table.keyspace, schema).flatMap(\.events).contains {
+            $0["operationType"] == "dropDatabase" || names($0, table.name)
+        }
+    }
+
+    /// Whether an event names a collection.
+    static func names(_ event: Document?, _ collection: String) -> Bool {
+        ["ns", "to"].contains { event?[$0]?.asDocument?["coll"] == .string(collection) }
+    }
+
+    // MARK: Planning
+
+    /// The edits with which a change keeps the histories, and lists its events.
+    static func adding(to edits: [SchemaEdit], in schema: Schema, newID: () -> UUID) -> [SchemaEdit] {
+        var edits: [SchemaEdit] = edits
+        var databases: Set<String> = []
+        for edit in edits {
+            if case .dropTable(let database, _) = edit { databases.insert(database) }
+            if case .dropKeyspace(let database) = edit { databases.insert(database) }
+        }
+        for database in databases.sorted() {
+            guard let locks = TrackedKeyspace(database, in: schema)?.locks else { continue }
+            let isDropped: Bool = edits.contains { if case .dropKeyspace(database) = $0 { true } else { false } }
+            if isDropped { edits = emptying(database, in: schema) }
+            var (events, tables): ([Value], [Value]) = hideDropped(of: database, in: &edits, schema)
+            if isDropped, !edits.isEmpty { events.append(["operationType": "dropDatabase", "ns": ["db": .string(database)]]) }
+            guard !events.isEmpty else { continue }
+            let new: Document = ["id": .string(newID().digits), "events": .array(events), "tables": .array(tables)]
+            edits.append(listing(pending(in: database, schema) + [CatalogEvents(stored: new)], in: locks))
+        }
+        return edits
+    }
+
+    /// What `dropKeyspace` does, but to the hidden tables that outlast a database.
+    private static func emptying(_ database: String, in schema: Schema) -> [SchemaEdit] {
+        let tables: [TableSchema] = schema.keyspaces[database]?.tables.values.filter { !CollectionTables.isHidden($0) } ?? []
+        guard !tables.isEmpty else { return [] }
+        let roles: [SchemaEdit] = schema.roles.all.compactMap { role in
+            var changed: RoleSchema = role
+            changed.grants = role.grants.filter { $0.key.keyspace != database }
+            return changed == role ? nil : .putRole(changed)
+        }
+        return roles + tables.sorted { $0.name < $1.name }.flatMap { Catalog.dropping($0, in: schema) }
+    }
+
+    /// Fences the collections that the edits drop or rename, and returns their events and the hidden names of the dropped ones.
+    private static func hideDropped(
+        of database: String,
+        in edits: inout [SchemaEdit],
+        _ schema: Schema
+    ) -> (events: [Value], tables: [Value]) {
+        func namespace(_ table: TableSchema) -> Value { ["db": .string(database), "coll": .string(table.name)] }
+        var (removed, put): ([TableSchema], [(index: Int, table: TableSchema)]) = ([], [])
+        for (index, edit) in edits.enumerated() {
+            if case .dropTable(database, let name) = edit, let table = schema.table(database, name), table.isVisibleCollection {
+                removed.append(table)
+            }
+            if case .putTable(let table) = edit, table.keyspace == database { put.append((index, table)) }
+        }
+        var (events, tables, claims): ([Value], [Value], Set<String>) = ([], [], [])
+        for table in removed {
+            if let (index, renamed) = put.first(where: { $0.table.id == table.id }) {
+                edits[index] = .putTable(renamed.changing(nextIndexID: renamed.nextIndexID + 1))
+                events.append(["operationType": "rename", "ns": namespace(table), "to": namespace(renamed)])
+                continue
+            }
+            let name: String = droppedPrefix + table.id.digits
+            edits.append(.putTable(table.changing(name: name, nextIndexID: table.nextIndexID + 1)))
+            tables.append(.string(name))
+            claims.formUnion(CollectionTables.claims(of: table, in: schema).map(\.name))
+            // As in MongoDB, the event of a rename stands for the drop of its target too.
+            guard !put.contains(where: { $0.table.name == table.name }) else { continue }
+            events.append(["operationType": "drop", "ns": namespace(table)])
+        }
+        edits.removeAll { if case .dropTable(database, let name) = $0 { claims.contains(name) } else { false } }
+        return (events, tables)
+    }
+
+    private static func listing(_ pending: [CatalogEvents], in locks: TableSchema) -> SchemaEdit {
+        let others: [(String, Value)] = CollectionTables.definition(of: locks).filter { $0.name != "pending" }.map {
+            ($0.name, $0.value)
+        }
+        let list: [(String, Value)] = pending.isEmpty ? [] : [("pending", .array(pending.map { .document($0.stored) }))]
+        return .putTable(locks.changing(collection: Document(others + list).array))
+    }
+
+    // MARK: Finishing
+
+    /// Writes the pending events of a database, and removes its dropped collections.
+    static func finish(in database: String, _ catalog: Catalog) async throws(DocumentError) {
+        let (schema, proxy): (Schema, StorageProxy) = (catalog.node.schema, catalog.node.proxy)
+        let pending: [CatalogEvents] = pending(in: database, schema)
+        guard !pending.isEmpty, let tracked = TrackedKeyspace(database, in: schema),
+            let receipts = schema.table(database, CollectionTables.receiptsName)
+        else { return }
+        var failure: DocumentError?
+        do throws(ProxyError) {
+            // This waits for the writes that were accepted before the change. The events then get later times than those.
+            try await proxy.close(proxy.currentTime(in: database), in: database)
+            for events in pending {
+                _ = try await proxy.currentTime(in: database)
+                try await events.write(to: tracked, receipts: receipts, proxy)
+            }
+            // And the writes that follow get later times than the events.
+            try await proxy.close(proxy.currentTime(in: database), in: database)
+        } catch {
+            failure = DocumentError(error)
+        }
+        // On a full disk, the drop must make the room for its event.
+        if let failure, failure.code != .outOfDiskSpace { throw failure }
+        let written: Set<String> = failure == nil ? Set(pending.map(\.id)) : []
+        try await catalog.commit { schema in
+            let drops: [SchemaEdit] = pending.flatMap(\.tables).compactMap { schema.table(database, $0) }.flatMap {
+                Catalog.dropping($0, in: schema)
+            }
+            let listed: [CatalogEvents] = Self.pending(in: database, schema)
+            let left: [CatalogEvents] = listed.filter { !written.contains($0.id) }
+            guard left.count < listed.count, let locks = TrackedKeyspace(database, in: schema)?.locks else { return drops }
+            return drops + [listing(left, in: locks)]
+        }
+        if let failure { throw failure }
+    }
+
+    /// One compare-and-set, which a close waits for, and whose receipt lets only one attempt write.
+    private func write(to tracked: TrackedKeyspace, receipts: TableSchema, _ proxy: StorageProxy) async throws(ProxyError) {
+        let id: [UInt8] = Array(id.utf8)
+        let partition: [UInt8] = DocumentRow.key(id)
+        var writer: ByteWriter = ByteWriter(capacity: 128)
+        partition.withView { writer.append($0.prefix($0.count - 1)) }
+        id.withView { Key.appendComponent($0, type: .blob, descending: false, to: &writer) }
+        writer.append(Key.endRow)
+        let (key, history): ([UInt8], TableSchema) = (writer.array, tracked.history)
+        // The first row only makes the update a tracked one.
+        let update = CompareAndSet<Bool>([RowKey(tracked.locks, key), RowKey(receipts, key)], isDeletion: true) { rows, timestamp in
+            guard (try? DocumentRow(rows[1]))?.document == nil else { return .keep(false) }
+            var mutation: RowMutation = RowMutation(timestamp: timestamp)
+            for (index, event) in events.enumerated() {
+                let group: (id: [UInt8], index: Int) = (id, index)
+                mutation.record(
+                    .other,
+                    before: nil,
+                    after: nil,
+                    details: event,
+                    group: group,
+                    besides: partition,
+                    of: history,
+                    in: history
+                )
+            }
+            mutation.put(Document(), at: key, in: receipts, lifetime: Self.receiptLifetime)
+            return .write(mutation.bytes, true)
+        }
+        var failures: Int = 0
+        while case .failure(let error) = await proxy.compareAndSet([update], options: UpdateOptions())[0] {
+            failures += 1
+            guard error.isWorthRepeating(failures: failures) else { throw error }
+        }
+    }
+}

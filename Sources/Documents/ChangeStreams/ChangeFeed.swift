@@ -1,0 +1,237 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import BSON
+internal import Environment
+internal import Model
+internal import Node
+internal import Synchronization
+
+/// Follows the end of a change log for all streams of this node that read it.
+///
+/// While a stream waits, the feed runs rounds: it closes the present time, reads the new records, and wakes the streams that they
+/// concern. It keeps the latest records, so streams that are up to date read nothing themselves.
+final class ChangeFeed: Sendable {
+    private struct Waiter {
+        /// Nil for all.
+        let collection: String?
+        /// It moves past the records of other collections.
+        var position: [UInt8]
+        /// Whether the end of any round wakes it.
+        let isUrgent: Bool
+        let continuation: UnsafeContinuation<[UInt8], Never>
+    }
+
+    private struct State {
+        var closed: Int64 = 0
+        /// All records after `start`, up to the time `closed`.
+        var recent: [ChangeLog.Entry] = []
+        var start: [UInt8] = History.position(after: 0)
+        var waiters: [Int: Waiter] = [:]
+        var lastWaiterID: Int = 0
+        var isRunning: Bool = false
+        /// Whether there is a reason not to wait for the next regular round.
+        var isDue: Bool = false
+        /// These times are on the monotonic clock.
+        var timer: UInt64?
+        var lastRound: (start: UInt64, end: UInt64) = (0, 0)
+        var failure: (error: DocumentError, since: UInt64)?
+
+        var end: [UInt8] { History.position(after: closed) }
+
+        func entries(after position: [UInt8]) -> ArraySlice<ChangeLog.Entry> {
+            recent.suffix(recent.reversed().prefix { position.lexicographicallyPrecedes($0.position) }.count)
+        }
+
+        /// Moves a waiter as far as there is nothing for it; returns whether it must go on waiting.
+        func advance(_ position: inout [UInt8], of collection: String?) -> Bool {
+            guard position.lexicographicallyPrecedes(end) else { return true }
+            guard !position.lexicographicallyPrecedes(start), !entries(after: position).contains(where: { $0.concerns(collection) })
+            else { return false }
+            position = end
+            return true
+        }
+    }
+
+    private static let recentSizeMax: Int = 1 << 20
+    /// For so many nanoseconds streams wait out a fault of the cluster, before they tell their drivers to try another node.
+    private static let patience: UInt64 = 10_000_000_000
+
+    let log: ChangeLog
+    private let service: DocumentService
+    private let memory: MemoryReservation
+    private let state: Mutex<State> = Mutex(State())
+
+    init(_ log: ChangeLog, _ service: DocumentService) {
+        (self.log, self.service) = (log, service)
+        memory = MemoryReservation(service.node.memory, .cursors)
+    }
+
+    private var now: UInt64 { service.clock.monotonicNanoseconds() }
+    private var executor: any Executor { service.node.shards[0].executor }
+
+    /// When the last round that has ended began, on the monotonic clock.
+    var lastRoundStart: UInt64 { state.withLock { $0.lastRound.start } }
+
+    /// Tells it of a time that a new stream has closed.
+    func note(closed time: Int64) {
+        state.withLock { state in
+            guard !state.isRunning, state.waiters.isEmpty, time > state.closed else { return }
+            (state.closed, state.recent, state.start, state.failure) = (time, [], History.position(after: time), nil)
+            memory.force(to: 0)
+        }
+    }
+
+    /// Tells it that this node has written to the log.
+    func noteWrite() {
+        state.withLock { state in
+            guard !state.isDue else { return }
+            state.isDue = true
+            schedule(&state)
+        }
+    }
+
+    /// The next records after a position; nil if none are closed yet.
+    func page(after position: [UInt8], _ operation: Operation) async throws(DocumentError) -> ChangeLog.Page? {
+        let (closed, known, failure) = state.withLock { state in
+            let isKnown: Bool = !position.lexicographicallyPrecedes(state.start)
+            return (state.closed, isKnown ? Array(state.entries(after: position)) : nil, state.failure)
+        }
+        let end: [UInt8] = History.position(after: closed)
+        guard position.lexicographicallyPrecedes(end) else {
+            if let failure, !failure.error.isTransient || now - failure.since > Self.patience { throw failure.error }
+            return nil
+        }
+        if let known { return ChangeLog.Page(entries: known, end: end) }
+        return try await log.read(after: position, upTo: closed, operation)
+    }
+
+    /// Waits until there may be records of a collection after `position`, and returns a position up to which there are none.
+    ///
+    /// - Parameters:
+    ///   - position: where the stream is.
+    ///   - collection: nil for all.
+    ///   - timeout: in nanoseconds.
+    ///   - isUrgent: whether to ask for a round now, and wait only for its end.
+    /// - Returns: `position` or a later one.
+    func wait(after position: [UInt8], of collection: String?, timeout: UInt64, isUrgent: Bool) async -> [UInt8] {
+        await withUnsafeContinuation { continuation in
+            var position: [UInt8] = position
+            let id: Int? = state.withLock { state in
+                guard state.advance(&position, of: collection) else { return nil }
+                state.lastWaiterID += 1
+                state.waiters[state.lastWaiterID] =
+                    Waiter(collection: collection, position: position, isUrgent: isUrgent, continuation: continuation)
+                if isUrgent { state.isDue = true }
+                schedule(&state)
+                return state.lastWaiterID
+            }
+            guard let id else { return continuation.resume(returning: position) }
+            executor.schedule(after: timeout) { [self] in
+                guard let waiter = state.withLock({ $0.waiters.removeValue(forKey: id) }) else { return }
+                waiter.continuation.resume(returning: waiter.position)
+            }
+        }
+    }
+
+    /// Sets the timer for the next round, if a stream waits.
+    private func schedule(_ state: inout State) {
+        guard !state.isRunning, !state.waiters.isEmpty else { return }
+        // A lone node hears of each write, while a member must ask for those of other nodes.
+        let (busy, idle): (UInt64, UInt64) = service.node.proxy.isAlone ? (2_000_000, 1_000_000_000) : (20_000_000, 80_000_000)
+        let time: UInt64 = state.lastRound.end + (state.isDue && state.failure == nil ? busy : idle)
+        guard time < state.timer ?? .max else { return }
+        state.timer = time
+        executor.schedule(after: time - min(time, now)) { [self] in startRound(plannedFor: time) }
+    }
+
+    private func startRound(plannedFor time: UInt64) {
+        let closed: Int64? = state.withLock { state in
+            guard state.timer == time else { return nil }
+            state.timer = nil
+            guard !state.waiters.isEmpty else { return nil }
+            (state.isRunning, state.isDue) = (true, false)
+            return state.closed
+        }
+        guard let closed else { return }
+        Task(executorPreference: executor) { [self] in await runRound(from: closed) }
+    }
+
+    private func runRound(from closed: Int64) async {
+        let (start, operation): (UInt64, Operation) = (now, Operation(service, isSpeculative: true))
+        var (time, failure): (Int64, DocumentError?) = (closed, nil)
+        do throws(DocumentError) { time = max(closed, try await log.closePresent(operation)) } catch { failure = error }
+        // If the records are too many or cannot be read, each stream reads them itself, and gets its own error.
+        let page: ChangeLog.Page? =
+            time == closed ? nil : try? await log.read(after: History.position(after: closed), upTo: time, operation)
+        let woken: [Waiter] = state.withLock { state in
+            state.closed = time
+            state.failure = failure.map { ($0, state.failure?.since ?? start) }
+            (state.isRunning, state.lastRound) = (false, (start, now))
+            if let page, page.end == state.end {
+                state.recent += page.entries
+            } else if time > closed {
+                (state.recent, state.start) = ([], state.end)
+            }
+            var woken: [Waiter] = []
+            for (id, var waiter) in state.waiters.sorted(by: { $0.key < $1.key }) {
+                let goesOn: Bool = state.advance(&waiter.position, of: waiter.collection) && !waiter.isUrgent
+                state.waiters[id] = goesOn ? waiter : nil
+                if !goesOn { woken.append(waiter) }
+            }
+            trim(&state)
+            schedule(&state)
+            return woken
+        }
+        for waiter in woken { waiter.continuation.resume(returning: waiter.position) }
+    }
+
+    /// Forgets the oldest records, if they are too many or memory is short.
+    private func trim(_ state: inout State) {
+        var size: Int = 0
+        let sizeMax: Int = min(Self.recentSizeMax, (memory.size + memory.budget.available(for: .cursors)) / 8)
+        var count: Int = state.recent.count
+        while count > 0, size + state.recent[count - 1].size <= sizeMax {
+            count -= 1
+            size += state.recent[count].size
+        }
+        if count > 0 { state.start = state.recent[count - 1].position }
+        state.recent.removeFirst(count)
+        memory.force(to: size)
+    }
+}
+
+/// The feeds of a node's open change streams.
+final class ChangeFeeds: Sendable {
+    /// By database; nil stands for all.
+    private let feeds: Mutex<[String?: (feed: ChangeFeed, streamCount: Int)]> = Mutex([:])
+    private let count: Atomic<Int> = Atomic(0)
+
+    var streamCount: Int { count.load(ordering: .relaxed) }
+
+    /// The feed for a new stream, which must `leave` it.
+    func join(_ log: ChangeLog, _ service: DocumentService) -> ChangeFeed {
+        count.add(1, ordering: .relaxed)
+        return feeds.withLock { feeds in
+            let (feed, streamCount): (ChangeFeed, Int) = feeds[log.database] ?? (ChangeFeed(log, service), 0)
+            feeds[log.database] = (feed, streamCount + 1)
+            return feed
+        }
+    }
+
+    func leave(_ feed: ChangeFeed) {
+        count.subtract(1, ordering: .relaxed)
+        feeds.withLock { feeds in
+            feeds[feed.log.database]?.streamCount -= 1
+            if feeds[feed.log.database]?.streamCount == 0 { feeds[feed.log.database] = nil }
+        }
+    }
+
+    /// Call it after a write to a database, so that waiting streams see it before their next regular round.
+    func noteWrite(in database: @autoclosure () -> String) {
+        guard streamCount > 0 else { return }
+        let name: String = database()
+        let (own, all): (ChangeFeed?, ChangeFeed?) = feeds.withLock { ($0[name]?.feed, $0[nil]?.feed) }
+        own?.noteWrite()
+        all?.noteWrite()
+    }
+}

@@ -1,0 +1,172 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import BSON
+internal import Model
+internal import Node
+
+/// What a change stream reads: the history of a database, or those of all databases merged.
+///
+/// The history of `admin` marks a cluster in which every new database is tracked from its creation, and it gives a stream over all
+/// databases its times (`Catalog.trackFromCreation`).
+struct ChangeLog: Sendable {
+    struct Entry: Sendable {
+        let database: String
+        let record: HistoryRecord
+
+        var position: [UInt8] { record.position }
+        /// About the bytes that it takes in memory.
+        var size: Int { 256 + 2 * position.count + (record.before?.size ?? 0) + (record.after?.size ?? 0) }
+
+        /// Whether a stream on a collection, or on all if that is nil, shows it.
+        func concerns(_ collection: String?) -> Bool {
+            guard record.kind != .other else { return collection.map { CatalogEvents.names(record.details, $0) } ?? true }
+            return collection?.utf8.elementsEqual(record.collection.utf8) ?? !record.collection.hasPrefix("system.")
+        }
+    }
+
+    struct Page: Sendable {
+        var entries: [Entry]
+        /// The page has all records up to this position.
+        var end: [UInt8]
+    }
+
+    static let markDatabase: String = "admin"
+
+    /// Nil for all.
+    let database: String?
+
+    /// Starts the histories that are missing.
+    func start(_ operation: Operation) async throws(DocumentError) {
+        _ = try await History.start(database ?? Self.markDatabase, operation)
+        guard database == nil else { return }
+        // Those that are created from now on track themselves.
+        for name in Self.databases(in: operation.service.node.schema) {
+            operation.service.node.clock.raise(to: try await History.start(name, operation).horizon)
+        }
+    }
+
+    /// Closes a time that no acknowledged write is above, and returns it.
+    func closePresent(_ operation: Operation) async throws(DocumentError) -> Int64 {
+        let first: History = try Self.history(of: database ?? Self.markDatabase, in: operation.service.node.schema)
+        let time: Int64 = try await first.currentTime(operation)
+        try await first.close(time, operation)
+        guard database == nil else { return time }
+        // A database that the schema lacks after that close gets only later writes.
+        let schema: Schema = operation.service.node.schema
+        for name in Self.databases(in: schema) where TrackedKeyspace(name, in: schema) != nil {
+            try await DocumentError.translating { () throws(ProxyError) in try await operation.proxy.close(time, in: name) }
+        }
+        return time
+    }
+
+    /// Reads a page of the records after a position, up to a time that is closed.
+    func read(after position: [UInt8], upTo time: Int64, _ operation: Operation) async throws(DocumentError) -> Page {
+        var page: Page = Page(entries: [], end: History.position(after: time))
+        let histories: [History] = try histories(from: position, operation)
+        for history in histories where history.database != Self.markDatabase {
+            let (records, next) = try await history.read(after: position, upTo: time, operation)
+            if let next, next.lexicographicallyPrecedes(page.end) { page.end = next }
+            let isFirst: Bool = page.entries.isEmpty
+            page.entries += records.map { Entry(database: history.database, record: $0) }
+            if !isFirst { page.entries.sort { $0.position.lexicographicallyPrecedes($1.position) } }
+            page.entries.removeAll { [end = page.end] in end.lexicographicallyPrecedes($0.position) }
+            if !isFirst { Self.cut(&page, at: 2 * operation.pageSize) }
+        }
+        // A horizon may have passed the position during the read.
+        let current: [UUID] = try self.histories(from: position, operation).map(\.table.storageID)
+        if let lost = histories.first(where: { !current.contains($0.table.storageID) }) { throw Self.noHistory(lost.database) }
+        return page
+    }
+
+    /// Throws unless they have all records after a position.
+    @discardableResult
+    func histories(from position: [UInt8], _ operation: Operation) throws(DocumentError) -> [History] {
+        let schema: Schema = operation.service.node.schema
+        // A database whose history is being started has nothing to read unless it has collections.
+        let names: [String] =
+            database.map { [$0] }
+            ?? [Self.markDatabase]
+            + Self.databases(in: schema).filter { History($0, in: schema) != nil || Catalog.hasCollections($0, in: schema) }
+        return try names.map { (name) throws(DocumentError) in
+            let history: History = try Self.history(of: name, in: schema)
+            guard position.lexicographicallyPrecedes(History.position(after: history.horizon)) else { return history }
+            let (name, horizon): (String, Value) = (ExtendedJSON.quoted(name), Value(clusterTime: history.horizon + 1))
+            throw Self.lost(
+                "the history of \(name) begins at \(ExtendedJSON.text(horizon)), after the stream's position: it starts with a "
+                    + "database's first change stream, and old events are removed"
+            )
+        }
+    }
+
+    private static func cut(_ page: inout Page, at sizeMax: Int) {
+        var size: Int = 0
+        for (index, entry) in page.entries.enumerated().dropLast() {
+            size += entry.size
+            guard size >= sizeMax else { continue }
+            page.end = entry.position
+            return page.entries.removeSubrange((index + 1)...)
+        }
+    }
+
+    /// Those that a stream over all databases follows.
+    private static func databases(in schema: Schema) -> [String] {
+        schema.keyspaceNames.filter {
+            !ChangeStreamRequest.internalDatabases.contains($0)
+                && (TrackedKeyspace($0, in: schema) != nil || Catalog.hasCollections($0, in: schema))
+        }
+    }
+
+    private static func history(of database: String, in schema: Schema) throws(DocumentError) -> History {
+        guard let history = History(database, in: schema) else { throw noHistory(database) }
+        return history
+    }
+
+    private static func noHistory(_ database: String) -> DocumentError {
+        lost("the database \(ExtendedJSON.quoted(database)) has no history: it was restored, or its keyspace was dropped")
+    }
+
+    private static func lost(_ reason: String) -> DocumentError {
+        DocumentError(
+            286,
+            "the change stream cannot resume, since \(reason); read the data again, and open a new stream",
+            details: ["errorLabels": ["NonResumableChangeStreamError"]]
+        )
+    }
+}
+
+extension Catalog {
+    static func hasCollections(_ database: String, in schema: Schema) -> Bool {
+        schema.keyspaces[database]?.tables.values.contains(where: \.isVisibleCollection) == true
+    }
+
+    /// Whether a stream over all databases may be open, which must not miss the first writes of a database without collections.
+    static func needsTrackingFromCreation(_ database: String, in schema: Schema) -> Bool {
+        History(ChangeLog.markDatabase, in: schema) != nil && !ChangeStreamRequest.internalDatabases.contains(database)
+            && !hasCollections(database, in: schema)
+    }
+
+    /// Gives a database without collections a history that is as complete as that of the whole cluster.
+    func trackFromCreation(_ database: String) async throws(DocumentError) {
+        let schema: Schema = try await commit { [self] (schema) throws(DocumentError) in
+            guard Self.needsTrackingFromCreation(database, in: schema), History(database, in: schema) == nil else { return [] }
+            let definition: [UInt8] = CollectionTables.historyDefinition(
+                horizon: History(ChangeLog.markDatabase, in: schema)?.horizon
+            )
+            let started: [SchemaEdit] = TrackedKeyspace(database, in: schema).map { [.putTable($0.history)] } ?? []
+            return try (tracking(database, in: schema) + started).map { edit in
+                guard case .putTable(let table) = edit, table.name == TrackedKeyspace.historyName else { return edit }
+                return .putTable(table.changing(collection: definition))
+            }
+        }
+        guard TrackedKeyspace(database, in: schema) != nil else { return }
+        // Its replicas may have slow clocks, and must not write at a time that a stream has closed without them.
+        try await DocumentError.translating { () throws(ProxyError) in
+            try await node.proxy.close(node.proxy.currentTime(in: ChangeLog.markDatabase), in: database)
+        }
+    }
+}
+
+extension TableSchema {
+    /// Whether it is a collection that clients can write to: no view, and no hidden table.
+    var isVisibleCollection: Bool { collection != nil && !isDocumentView && !CollectionTables.isHidden(self) }
+}

@@ -1,0 +1,215 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import BSON
+internal import DocumentQuery
+internal import Environment
+internal import Model
+internal import Node
+
+/// The events of a collection, a database or all databases, after the stages of its pipeline (docs/change-streams.md).
+///
+/// `next` gives an empty batch when it has waited in vain, and nil after an `invalidate` event.
+final class ChangeStream: DocumentStream {
+    /// The bytes of the events that go through the pipeline together, and of those that one batch collects.
+    private static let chunkSize: Int = 1 << 20
+    /// A waiting `getMore` looks this often whether it should end, in nanoseconds.
+    private static let checkInterval: UInt64 = 250_000_000
+
+    private let request: ChangeStreamRequest
+    private let feed: ChangeFeed
+    private let access: DatabaseAccess
+    private var operation: Operation { access.invocation.operation }
+    private var service: DocumentService { access.invocation.service }
+
+    /// The records up to here have been read.
+    private var position: [UInt8]
+    /// Those of them that concern the stream and have not become events yet.
+    private var entries: ArraySlice<ChangeLog.Entry> = []
+    /// The results of the current chunk, the tokens of its events that have not come out yet, and its bytes.
+    private var chunk: (output: any DocumentStream, tokens: ArraySlice<Value>, size: Int)?
+    /// The drop or rename after which it has resumed. That record is read again, since it may invalidate the stream.
+    private var resumedAt: [UInt8]?
+    private var isInvalidated: Bool = false
+    /// The current command: when it arrived and until when it waits, on the monotonic clock, and what ends it early.
+    private var wait: (start: UInt64, end: UInt64, check: () throws(DocumentError) -> Void)?
+
+    /// Resumes after all that `next` has given.
+    private(set) var token: Value
+
+    private init(_ request: ChangeStreamRequest, at start: ResumeToken, closed: Int64, _ invocation: Invocation) {
+        self.request = request
+        access = DatabaseAccess(invocation: invocation, context: request.context)
+        feed = invocation.service.changeFeeds.join(ChangeLog(database: request.database), invocation.service)
+        feed.note(closed: closed)
+        token = start.value
+        resumedAt = start.kind == .catalogEvent ? start.position : nil
+        position = start.kind == .catalogEvent ? History.position(after: start.time - 1) : start.position
+    }
+
+    deinit { service.changeFeeds.leave(feed) }
+
+    /// Runs an `aggregate` that begins with `$changeStream`.
+    static func open(_ invocation: Invocation, batchSize: Int?) async throws(DocumentError) -> Document {
+        let request = try await invocation.parse { () throws(DocumentError) in try ChangeStreamRequest(invocation) }
+        let (log, operation): (ChangeLog, Operation) = (ChangeLog(database: request.database), invocation.operation)
+        try await log.start(operation)
+        let closed: Int64 = try await log.closePresent(operation)
+        operation.noteTime(closed)
+        let start: ResumeToken =
+            switch request.start {
+            case .now: ResumeToken(History.position(after: closed))
+            case .time(let time): ResumeToken(History.position(after: time - 1))
+            case .token(let token): token
+            }
+        try log.histories(from: start.position, operation)
+        let stream: ChangeStream = ChangeStream(request, at: start, closed: closed, invocation)
+        return try await invocation.service.cursors.open(
+            Cursor(stream, namespace: request.namespace, invocation),
+            batchSize: batchSize
+        )
+    }
+
+    /// Whether it has given its last event.
+    var isFinished: Bool { isInvalidated && chunk == nil }
+
+    /// The bytes of the records and events that it holds.
+    var heldSize: Int { entries.reduce(chunk?.size ?? 0) { $0 + $1.size } }
+
+    /// Prepares for a `getMore`, whose `maxTimeMS` is how long it waits for an event, and no time limit.
+    func begin(_ getMore: Invocation, cursor id: Int64) {
+        let now: UInt64 = service.clock.monotonicNanoseconds()
+        let end: UInt64 = now + UInt64(getMore.arguments.value("maxTimeMS")?.asExactInt64 ?? 1000) * 1_000_000
+        operation.renewDeadline(service.admissionControl.settings.documentTimeLimit.map { end + $0 })
+        wait = (now, end, { () throws(DocumentError) in try Self.checkStillWanted(getMore, cursor: id) })
+    }
+
+    func next(wanted: Int) async throws(DocumentError) -> [Document]? {
+        defer { wait = nil }
+        var hasRead: Bool = false
+        try wait?.check()
+        while true {
+            try operation.checkDeadline()
+            if chunk != nil {
+                if case let batch = try await drainChunk(), !batch.isEmpty { return batch }
+            } else if isInvalidated {
+                return nil
+            } else if !entries.isEmpty {
+                try await startChunk()
+            } else {
+                // A resumed stream must not go back behind its token.
+                if resumedAt.map(position.lexicographicallyPrecedes) != true { token = ResumeToken(position).value }
+                let now: UInt64 = service.clock.monotonicNanoseconds()
+                let isOver: Bool = now >= wait?.end ?? 0
+                if isOver, hasRead { return [] }
+                if let page = try await feed.page(after: position, operation) {
+                    take(page)
+                    // A short wait ends only when the stream has seen what was written before the command.
+                    hasRead = feed.lastRoundStart >= wait?.start ?? 0 || now >= (wait?.end ?? 0) + Self.checkInterval
+                    continue
+                }
+                guard let (start, end, check) = wait, !isOver || feed.lastRoundStart < start && now < end + Self.checkInterval
+                else { return [] }
+                operation.releaseMemory()
+                let timeout: UInt64 = isOver ? end + Self.checkInterval - now : min(end - now, Self.checkInterval)
+                position = await feed.wait(after: position, of: request.collection, timeout: timeout, isUrgent: isOver)
+                try check()
+            }
+        }
+    }
+
+    private func take(_ page: ChangeLog.Page) {
+        position = page.end
+        entries =
+            page.entries.filter { $0.concerns(request.collection) && resumedAt?.lexicographicallyPrecedes($0.position) != false }[
+                ...
+            ]
+        guard let resumed = resumedAt, !position.lexicographicallyPrecedes(resumed) else { return }
+        resumedAt = nil
+        guard let entry = page.entries.first(where: { $0.position == resumed && $0.concerns(request.collection) }),
+            let event = ChangeEvents(request, operation).invalidation(after: entry)
+        else { return }
+        isInvalidated = true
+        filter([event])
+    }
+
+    private func startChunk() async throws(DocumentError) {
+        var maker: ChangeEvents = ChangeEvents(request, operation)
+        var (events, size): ([Document], Int) = ([], 0)
+        let sizeMax: Int = min(Self.chunkSize, operation.pageSize)
+        while let entry = entries.first, size < sizeMax, !isInvalidated {
+            let event: Document = try await maker.event(ofFirst: entries)
+            entries.removeFirst()
+            events.append(event)
+            size += event.size
+            guard let last = maker.invalidation(after: entry) else { continue }
+            events.append(last)
+            isInvalidated = true
+        }
+        // A slice keeps its whole array.
+        entries = Array(entries)[...]
+        filter(events)
+    }
+
+    /// Makes events the current chunk.
+    private func filter(_ events: [Document]) {
+        var input: any DocumentStream = ArrayStream(events)
+        if let filter = request.pipeline.leading.filter {
+            input = input.compactMap(in: request.context) { try filter.matches($0) ? $0 : nil }
+        }
+        let tokens: [Value] = events.compactMap { $0["_id"] }
+        chunk = (request.pipeline.stream(over: input, access: access), tokens[...], events.reduce(0) { $0 + $1.size })
+        if isInvalidated { entries = [] }
+    }
+
+    private func drainChunk() async throws(DocumentError) -> [Document] {
+        var (batch, size): ([Document], Int) = ([], 0)
+        while size < Self.chunkSize, let output = chunk?.output {
+            guard let results = try await output.next(wanted: .max) else {
+                // If the stages have dropped the event `invalidate`, its token must not become one that drivers resume with.
+                if batch.isEmpty, !isInvalidated, let last = chunk?.tokens.last { token = last }
+                chunk = nil
+                break
+            }
+            for result in results {
+                guard let id = result["_id"], let rest = chunk?.tokens.drop(while: { $0 != id }), !rest.isEmpty else {
+                    throw DocumentError(
+                        280,
+                        "the pipeline has changed or removed an event's _id, which is its resume token; keep that field as it is",
+                        details: ["errorLabels": ["NonResumableChangeStreamError"]]
+                    )
+                }
+                chunk?.tokens = rest.dropFirst()
+                token = id
+                size += result.size
+            }
+            batch += results
+        }
+        return batch
+    }
+
+    private static func checkStillWanted(_ getMore: Invocation, cursor id: Int64) throws(DocumentError) {
+        let (service, connection): (DocumentService, ConnectionState) = (getMore.service, getMore.connection)
+        guard service.cursors.cursor(id) != nil else { throw DocumentError(237, "the change stream was closed while it waited") }
+        guard service.quiesce.phase != .refusingHello else {
+            throw DocumentError(.shutdownInProgress, "this node is shutting down; resume the change stream on another")
+        }
+        // A long wait must not outlast the client's permissions.
+        guard connection.requiresLogin, let privileges = connection.privileges(on: service.node) else { return }
+        let check: PermissionCheck = PermissionCheck(
+            privileges: privileges,
+            connection: connection,
+            node: service.node,
+            command: "getMore"
+        )
+        try check.requireLogin()
+        try check.requireReading(cursor: id, in: service.cursors)
+    }
+}
+
+extension DocumentError {
+    /// The same error of a change stream's `getMore`, with the label on which drivers resume if another attempt may succeed.
+    var labelledForResuming: DocumentError {
+        guard isTransient, details["errorLabels"] == nil else { return self }
+        return DocumentError(code, message, details: PlanReport.joined(details, ["errorLabels": ["ResumableChangeStreamError"]]))
+    }
+}

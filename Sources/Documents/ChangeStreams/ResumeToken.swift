@@ -1,0 +1,62 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import BSON
+internal import Bytes
+internal import Model
+
+/// The `_id` of an event, or a `postBatchResumeToken`: a position in the history, valid on every node.
+///
+/// Its `_data` is the hexadecimal form of a version (1 byte), the position, the kind (1) and a checksum (2), so tokens sort as their
+/// events do.
+struct ResumeToken {
+    enum Kind: UInt8 {
+        case position
+        /// A drop or rename, which an `invalidate` event may follow.
+        case catalogEvent
+        case invalidate
+    }
+
+    private static let version: UInt8 = 1
+
+    let position: [UInt8]
+    let kind: Kind
+
+    init(_ position: [UInt8], _ kind: Kind = .position) {
+        // Padded, a bare time sorts before the events of that time, whatever follows it in the token.
+        self.position = position + repeatElement(0, count: max(HistoryRecord.orderSize - position.count, 0))
+        self.kind = kind
+    }
+
+    init(_ token: Document) throws(DocumentError) {
+        guard let text = token["_data"]?.asString else {
+            throw DocumentError(40647, "a resume token has the string field _data, got \(ExtendedJSON.excerpt(.document(token)))")
+        }
+        let excerpt: String = ExtendedJSON.excerpt(.string(text))
+        // An `_id` takes most of the longest token.
+        let digits: [UInt8] = text.utf8.prefix(4 * DocumentRow.idSizeMax).compactMap {
+            Character(Unicode.Scalar($0)).hexDigitValue.map(UInt8.init)
+        }
+        guard digits.count == text.utf8.count, digits.count.isMultiple(of: 2) else {
+            throw DocumentError(.failedToParse, "the resume token \(excerpt) is not a hexadecimal string of a token's length")
+        }
+        let bytes: [UInt8] = stride(from: 0, to: digits.count, by: 2).map { digits[$0] << 4 | digits[$0 + 1] }
+        guard bytes.count >= HistoryRecord.orderSize + 4, bytes[0] == Self.version, bytes[1] < 0x80,
+            let kind = Kind(rawValue: bytes[bytes.count - 3]), bytes.suffix(2) == Self.checksum(Array(bytes.dropLast(2)))[...]
+        else {
+            throw DocumentError(50811, "the resume token \(excerpt) is damaged, or was not issued by Tholos; open a new stream")
+        }
+        self.init(Array(bytes.dropFirst().dropLast(3)), kind)
+    }
+
+    var time: Int64 { position.withView { $0.loadBigEndian(0, as: Int64.self) } }
+
+    var value: Value {
+        let bytes: [UInt8] = [Self.version] + position + [kind.rawValue]
+        return ["_data": .string(TextDigits.hexadecimal(bytes + Self.checksum(bytes)).uppercased())]
+    }
+
+    private static func checksum(_ bytes: [UInt8]) -> [UInt8] {
+        let hash: UInt64 = bytes.withView { Checksum.xxh3($0, seed: 0) }
+        return [UInt8(truncatingIfNeeded: hash >> 8), UInt8(truncatingIfNeeded: hash)]
+    }
+}

@@ -1,0 +1,326 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Change streams: their events, resuming, and the ends of collections and databases."""
+
+import concurrent.futures
+import itertools
+import time
+
+import pytest
+from bson import Int64, Timestamp
+from nodes import Node, wait_for
+from pymongo import UpdateOne
+from pymongo.errors import OperationFailure
+
+
+@pytest.fixture(scope="module")
+def node(tmp_path_factory):
+    """Not the shared one: after a stream over all databases, each of them keeps a history."""
+    own = Node(tmp_path_factory.mktemp("streams"))
+    try:
+        yield own.start()
+        assert own.terminate() == 0, own.read_log()
+    finally:
+        own.kill()
+
+
+@pytest.fixture(scope="module")
+def client(node):
+    with node.connect() as connected:
+        yield connected
+
+
+def take(stream, count):
+    return [wait_for(stream.try_next, "an event") for _ in range(count)]
+
+
+def summary(events):
+    return [(event["operationType"], event.get("ns", {}).get("coll")) for event in events]
+
+
+def keys(events):
+    return [event["documentKey"]["_id"] for event in events]
+
+
+def open_cursor(db, options, *stages, on="c", **fields):
+    return db.command("aggregate", on, pipeline=[{"$changeStream": options}, *stages], **{"cursor": {}} | fields)["cursor"]
+
+
+def code_of(action, *arguments, **options):
+    with pytest.raises(OperationFailure) as failure:
+        action(*arguments, **options)
+    return failure.value.code
+
+
+def test_each_write_has_its_event(db):
+    db.c.insert_one({"_id": "before"})
+    with db.c.watch() as stream:
+        db.c.insert_one({"_id": 1, "a": 1})
+        db.other.insert_one({"_id": 1})
+        db.c.update_one({"_id": 1}, {"$set": {"a": 1}})
+        db.c.update_one({"_id": 1}, {"$inc": {"a": 1}})
+        db.c.replace_one({"_id": 1}, {"b": 1})
+        db.c.delete_one({"_id": 1})
+        events = take(stream, 4)
+    tokens, times = [event.pop("_id")["_data"] for event in events], [event.pop("clusterTime") for event in events]
+    assert (tokens, times) == (sorted(set(tokens)), sorted(set(times)))
+    assert all(event.pop("wallTime") for event in events)
+    common = {"ns": {"db": db.name, "coll": "c"}, "documentKey": {"_id": 1}}
+    description = {"updatedFields": {"a": 2}, "removedFields": [], "truncatedArrays": []}
+    assert events == [
+        common | {"operationType": "insert", "fullDocument": {"_id": 1, "a": 1}},
+        common | {"operationType": "update", "updateDescription": description},
+        common | {"operationType": "replace", "fullDocument": {"_id": 1, "b": 1}},
+        common | {"operationType": "delete"},
+    ]
+
+
+def test_update_description_names_the_changed_paths(db):
+    cases = [
+        ({"$set": {"a.b": 2}}, {"a.b": 2}, []),
+        ({"$set": {"a.b": 1.0}}, {"a.b": 1.0}, []),
+        ({"$set": {"n.m": 1}, "$unset": {"a.b": 1, "l": 1}}, {"n": {"m": 1}}, ["a.b", "l"]),
+        ({"$push": {"l": 4}}, {"l.3": 4}, []),
+        ({"$pop": {"l": 1}}, {"l": [{"x": 1}, 2]}, []),
+        ({"$set": {"l.0.x": 5}}, {"l.0.x": 5}, []),
+        ({"$set": {"l": [7, 8, 9]}}, {"l": [7, 8, 9]}, []),
+        ({"$set": {"a": {"b.c": 1}}}, {"a": {"b.c": 1}}, []),
+    ]
+    db.c.insert_many({"_id": n, "a": {"b": 1}, "l": [{"x": 1}, 2, 3]} for n in range(len(cases)))
+    with db.c.watch() as stream:
+        db.c.bulk_write([UpdateOne({"_id": n}, case[0]) for n, case in enumerate(cases)])
+        found = [event["updateDescription"] for event in take(stream, len(cases))]
+    assert [(each["updatedFields"], each["removedFields"]) for each in found] == [case[1:] for case in cases]
+
+
+def test_images_need_the_collection_option(db):
+    db.c.insert_one({"_id": 1, "a": 0})
+    options = {"full_document": "whenAvailable", "full_document_before_change": "whenAvailable"}
+    with db.c.watch(**options) as stream, db.c.watch(full_document="required") as strict:
+        db.c.update_one({}, {"$set": {"a": 1}})
+        [event] = take(stream, 1)
+        assert (event["fullDocumentBeforeChange"], event["fullDocument"]) == (None, None)
+        assert code_of(take, strict, 1) == 47
+        db.command("collMod", "c", changeStreamPreAndPostImages={"enabled": True})
+        assert db.c.options() == {"changeStreamPreAndPostImages": {"enabled": True}}
+        db.c.update_one({}, {"$set": {"a": 2}})
+        db.c.delete_one({})
+        update, deletion = take(stream, 2)
+    assert [update["fullDocumentBeforeChange"]["a"], update["fullDocument"]["a"]] == [1, 2]
+    assert (deletion["fullDocumentBeforeChange"]["a"], "fullDocument" in deletion) == (2, False)
+    db.command("collMod", "c", changeStreamPreAndPostImages={"enabled": False})
+    assert db.c.options() == {}
+
+
+def test_update_lookup_gives_the_current_document(db):
+    db.c.insert_many([{"_id": 1}, {"_id": 2}])
+    with db.c.watch(full_document="updateLookup") as stream:
+        for key, value in [(1, 1), (2, 1), (1, 2)]:
+            db.c.update_one({"_id": key}, {"$set": {"a": value}})
+        db.c.delete_one({"_id": 2})
+        assert [event["fullDocument"] for event in take(stream, 3)] == [{"_id": 1, "a": 2}, None, {"_id": 1, "a": 2}]
+
+
+def test_stages_filter_and_reshape_but_keep_the_token(db):
+    stages = [{"$match": {"fullDocument.a": {"$gt": 1}}}, {"$set": {"a": "$fullDocument.a"}}, {"$project": {"a": 1}}]
+    with db.c.watch(stages) as stream, db.c.watch([{"$unset": "_id"}]) as broken:
+        db.c.insert_many({"a": n} for n in range(4))
+        assert [(list(event), event["a"]) for event in take(stream, 2)] == [(["_id", "a"], 2), (["_id", "a"], 3)]
+        assert code_of(take, broken, 1) == 280
+
+
+def test_a_stream_resumes_after_any_event_of_an_ordered_batch(db):
+    with db.c.watch(batch_size=7, max_await_time_ms=1) as stream:
+        start = stream.resume_token
+        db.c.insert_many({"_id": n, "text": "x" * 20_000} for n in range(60))
+        events = take(stream, 60)
+        assert stream.try_next() is None
+        end = stream.resume_token
+    assert keys(events) == list(range(60))
+    assert start["_data"] < events[0]["_id"]["_data"] < events[-1]["_id"]["_data"] <= end["_data"]
+    db.c.insert_one({"_id": 60})
+    for options, first in [
+        ({"resume_after": start}, 0),
+        ({"resume_after": events[9]["_id"]}, 10),
+        ({"start_after": events[57]["_id"]}, 58),
+        ({"start_at_operation_time": events[30]["clusterTime"]}, 30),
+        ({"resume_after": end}, 60),
+    ]:
+        with db.c.watch([{"$unset": "fullDocument"}], **options) as stream:
+            assert keys(take(stream, 61 - first)) == list(range(first, 61))
+
+
+def test_a_short_batch_ends_at_its_last_event(db):
+    start = open_cursor(db, {})["postBatchResumeToken"]
+    db.c.insert_many({"_id": n} for n in range(3))
+    assert open_cursor(db, {"resumeAfter": start}, cursor={"batchSize": 0})["postBatchResumeToken"] == start
+    cursor = open_cursor(db, {"resumeAfter": start}, cursor={"batchSize": 1})
+    assert [cursor["postBatchResumeToken"]] == [event["_id"] for event in cursor["firstBatch"]]
+
+
+def test_get_more_waits_for_an_event_or_the_end_of_its_cursor(client, db):
+    def get_more(milliseconds):
+        return db.command("getMore", Int64(cursor["id"]), collection="c", maxTimeMS=milliseconds, session=session)["cursor"]
+
+    def is_waiting():
+        return any("getMore" in each["command"] for each in client.admin.command("currentOp")["inprog"])
+
+    with client.start_session() as session, concurrent.futures.ThreadPoolExecutor() as pool:
+        cursor = open_cursor(db, {}, session=session)
+        start = time.monotonic()
+        empty = get_more(200)
+        assert time.monotonic() - start >= 0.2
+        assert empty["nextBatch"] == []
+        assert empty["postBatchResumeToken"]["_data"] > cursor["postBatchResumeToken"]["_data"]
+        waiting = pool.submit(get_more, 100_000)
+        wait_for(is_waiting, "the getMore")
+        db.c.insert_one({"_id": 1})
+        assert keys(waiting.result(timeout=60)["nextBatch"]) == [1]
+        waiting = pool.submit(get_more, 100_000)
+        wait_for(is_waiting, "the getMore")
+        db.command("killCursors", "c", cursors=[Int64(cursor["id"])])
+        assert code_of(waiting.result, timeout=60) in (237, 43)
+
+
+def test_a_transaction_has_adjacent_events_with_its_session(client, db):
+    db.a.insert_one({"_id": 0})
+    db.b.insert_one({"_id": 0})
+    with db.watch() as stream, client.start_session() as session:
+        with session.start_transaction():
+            db.a.insert_one({"_id": "aborted"}, session=session)
+            session.abort_transaction()
+        with session.start_transaction():
+            db.b.insert_one({"_id": 1}, session=session)
+            db.a.insert_one({"_id": 2}, session=session)
+            db.a.insert_one({"_id": "plain"})
+        plain, *events = take(stream, 3)
+        assert (keys([plain, *events]), "lsid" in plain) == (["plain", 1, 2], False)
+        assert [event["lsid"]["id"] for event in events] == [session.session_id["id"]] * 2
+    assert len({(event["clusterTime"], event["txnNumber"]) for event in events}) == 1
+
+
+def test_a_drop_invalidates_the_stream_of_its_collection(db):
+    db.c.create_index("u", unique=True)
+    with db.c.watch() as stream, db.c.watch([{"$match": {"operationType": "none"}}]) as filtered:
+        db.c.insert_one({"_id": 1})
+        db.c.drop()
+        db.c.insert_one({"_id": 2})
+        events = list(stream)
+        assert list(filtered) == []
+    assert summary(events) == [("insert", "c"), ("drop", "c"), ("invalidate", None)]
+    assert [event["_id"] for event in db.c.watch(resume_after=events[1]["_id"])] == [events[2]["_id"]]
+    assert code_of(db.c.watch, resume_after=events[2]["_id"]) == 260
+    for stream in [db.c.watch(start_after=events[2]["_id"]), db.watch(resume_after=events[1]["_id"])]:
+        with stream:
+            assert keys(take(stream, 1)) == [2]
+
+
+def test_a_database_stream_ends_only_with_its_database(client, db):
+    db.a.insert_one({"_id": 1})
+    db.b.insert_one({"_id": 2})
+    with db.watch() as stream, db.a.watch() as source, db.b.watch() as target:
+        db.a.rename("b", dropTarget=True)
+        db.b.aggregate([{"$out": "out"}])
+        client.drop_database(db.name)
+        assert [summary(source), summary(target)] == [[("rename", "a"), ("invalidate", None)]] * 2
+        events = list(stream)
+    temporary = events[1]["ns"]["coll"]
+    assert summary(events) == [
+        ("rename", "a"), ("insert", temporary), ("rename", temporary), ("drop", "b"), ("drop", "out"), ("dropDatabase", None),
+        ("invalidate", None),
+    ]  # fmt: skip
+    assert [events[0]["to"]["coll"], events[2]["to"]["coll"]] == ["b", "out"]
+    assert db.name not in client.list_database_names()
+    assert (db.list_collection_names(), db.command("dbStats")["collections"]) == ([], 0)
+    client[db.name.upper()].c.insert_one({})
+    client.drop_database(db.name.upper())
+
+
+def test_no_write_crosses_the_event_of_a_drop(db):
+    def write():
+        for key in itertools.takewhile(lambda _: not is_done, itertools.count()):
+            try:
+                db.c.insert_one({"_id": key})
+            except OperationFailure as failure:
+                assert failure.code == 175
+
+    is_done, mirror = False, set()
+    with db.watch() as stream, concurrent.futures.ThreadPoolExecutor() as pool:
+        writer = pool.submit(write)
+        try:
+            for _ in range(3):
+                wait_for(db.c.find_one, "a document")
+                db.c.drop()
+        finally:
+            is_done = True
+        writer.result()
+        db.end.insert_one({})
+        for event in itertools.takewhile(lambda event: event["ns"]["coll"] == "c", stream):
+            mirror = set() if event["operationType"] == "drop" else mirror | set(keys([event]))
+    assert mirror == set(db.c.distinct("_id"))
+
+
+def test_bad_requests_are_refused(client, db):
+    token = open_cursor(db, {})["postBatchResumeToken"]
+    for options, code in [
+        (1, 6188500),
+        ({"other": 1}, 40415),
+        ({"fullDocument": "off"}, 2),
+        ({"showExpandedEvents": True}, 238),
+        ({"allChangesForCluster": True}, 72),
+        ({"resumeAfter": {}}, 40647),
+        ({"resumeAfter": {"_data": "zz"}}, 9),
+        ({"resumeAfter": {"_data": ""}}, 50811),
+        ({"resumeAfter": {"_data": token["_data"][:20] + "11" + token["_data"][20:]}}, 50811),
+        ({"resumeAfter": token, "startAfter": token}, 50865),
+        ({"resumeAfter": token, "startAtOperationTime": Timestamp(1, 1)}, 40674),
+        ({"startAtOperationTime": 1}, 14),
+        ({"startAtOperationTime": Timestamp(0, 0)}, 286),
+    ]:
+        assert code_of(open_cursor, db, options) == code, options
+    for stage, code in [({"$limit": 1}, 20), ({"$out": "o"}, 20), ({"$other": 1}, 40324), ({"$changeStream": {}}, 40602)]:
+        assert code_of(open_cursor, db, {}, stage) == code, stage
+    db.command("create", "view", viewOn="c")
+    assert code_of(db.view.watch) == 166
+    assert code_of(client.admin.watch) == 73
+    assert code_of(open_cursor, db, {}, readConcern={"level": "linearizable"}) == 72
+    assert code_of(open_cursor, db, {}, explain=True) == 238
+
+
+def test_a_stream_over_all_databases_has_the_first_writes_of_new_ones(client, db):
+    names = [db.name, f"{db.name}new", f"{db.name}watched"]
+    db.c.insert_one({"_id": "before"})
+    with client.watch() as stream:
+        start = stream.resume_token
+        client[names[2]].watch().close()
+        for key in range(9):
+            client[names[key % 3]].c.insert_one({"_id": key})
+        client.admin.own.insert_one({})
+        client.drop_database(names[1])
+        db.c.insert_one({"_id": "last"})
+        events = take(stream, 12)
+    assert [event["ns"]["db"] for event in events[:9]] == names * 3
+    assert summary(events[9:]) == [("drop", "c"), ("dropDatabase", None), ("insert", "c")]
+    with client.watch(resume_after=start) as stream:
+        assert take(stream, 12) == events
+
+
+def test_a_token_resumes_on_another_node_after_a_kill(cluster):
+    with cluster[0].connect() as first, cluster[1].connect() as second, cluster[2].connect() as third:
+        with third.followed.c.watch() as stream:
+            for key in range(6):
+                [first, second, third][key % 3].followed.c.insert_one({"_id": key})
+            events = take(stream, 6)
+        cluster[2].kill()
+        try:
+            first.followed.c.insert_many({"_id": key} for key in range(6, 10))
+            with second.followed.c.watch(resume_after=events[2]["_id"]) as stream:
+                first.followed.c.insert_one({"_id": 10})
+                first.drop_database("followed")
+                resumed = take(stream, 10)
+        finally:
+            cluster[2].start()
+            for each in cluster:
+                wait_for(lambda each=each: each.admin("status").count("\nUN ") == 3, "three nodes that are up")
+    assert resumed[:3] == events[3:]
+    assert keys(events + resumed[3:8]) == list(range(11))
+    assert summary(resumed[8:]) == [("drop", "c"), ("invalidate", None)]
