@@ -52,6 +52,13 @@ extension ShellCommand {
             clock: SystemClock(),
             settings: settings
         )
+        let code: Int32 = await run(session, isScript: isScript)
+        guard await session.documents.abortTransaction() else { return code }
+        ShellCommand.say("tholos shell: the open transaction was aborted; end one with session.commitTransaction()")
+        return max(code, ShellSession.ExitCode.failure)
+    }
+
+    private func run(_ session: ShellSession, isScript: Bool) async -> Int32 {
         if let keyspace {
             let name = keyspace.hasPrefix("\"") ? keyspace : CQLIdentifier.quotedIfNeeded(keyspace)
             let code = await session.runText("USE \(name)")

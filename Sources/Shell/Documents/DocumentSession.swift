@@ -19,6 +19,7 @@ final class DocumentSession {
     private let constructors: Constructors
     /// The cursor that `it` continues.
     private var open: DocumentCursor?
+    private var transaction: ShellTransaction?
 
     private static let pageSize = 20
     private static let fieldNamesMax = 1000
@@ -44,10 +45,13 @@ final class DocumentSession {
                 try await topic.hasPrefix("d") ? showDatabases() : showCollections()
             } else if words == ["it"] {
                 if let open { try await show(open, pauses: true) } else { shell.console.writeError("no cursor\n") }
+            } else if statement.hasPrefix("session") {
+                try await perform(ShellTransaction.Action(statement))
             } else {
                 try await perform(statement)
             }
         } catch {
+            if !statement.hasPrefix("session") { transaction?.hasFailed = true }
             return shell.report(error, of: statement, place: place)
         }
         shell.showTime(since: started)
@@ -97,9 +101,39 @@ final class DocumentSession {
         OperationRunner { [self] (command, database) throws(ShellError) in
             let reads = ["find", "count", "distinct", "getMore", "killCursors"]
             if !reads.contains(command.first?.name ?? "") { shell.catalog.isStale = true }
-            return try await send(command, to: database)
+            return try await send(transaction?.adopt(command) ?? command, to: database)
         }
     }
+
+    /// Starts, commits or aborts the transaction.
+    private func perform(_ action: ShellTransaction.Action) async throws(ShellError) {
+        guard (transaction == nil) == (action == .start) else {
+            throw .usage(action == .start ? "a transaction is open; commit or abort it first" : "no transaction is open")
+        }
+        await runner.discard(open.take())
+        guard var ending = transaction.take() else { return transaction = ShellTransaction(random: SystemRandom()) }
+        guard action == .commit, !ending.hasFailed else {
+            do throws(ShellError) {
+                if ending.isStarted { _ = try await send(ending.adopt(["abortTransaction": 1]), to: "admin") }
+            } catch {
+                // After any other error it is aborted already, or will be at its time limit.
+                if error.name == "TransactionCommitted" { throw error }
+            }
+            if action == .commit { throw .usage("the transaction was aborted, because one of its statements failed") }
+            return
+        }
+        guard ending.isStarted else { return }
+        do {
+            _ = try await send(ending.adopt(["commitTransaction": 1]), to: "admin")
+        } catch {
+            // After any other error, a second commit tells the outcome.
+            if !["NoSuchTransaction", "WriteConflict"].contains(error.name) { transaction = ending }
+            throw error
+        }
+    }
+
+    /// Aborts the transaction that is open when the shell ends, and returns whether there was one.
+    func abortTransaction() async -> Bool { (try? await perform(.abort)) != nil }
 
     private func perform(_ statement: String) async throws(ShellError) {
         switch try await runner.run(statement, database: database, constructors: constructors) {
@@ -180,7 +214,8 @@ final class DocumentSession {
     }
 
     private func showCollections() async throws(ShellError) {
-        let found = try await runner.collect(try await send(["listCollections": 1, "nameOnly": true], to: database))
+        let plain: OperationRunner = OperationRunner(send: send)
+        let found = try await plain.collect(try await send(["listCollections": 1, "nameOnly": true], to: database))
         for collection in found.sorted(by: { ($0["name"] ?? .null).compare($1["name"] ?? .null) < 0 }) {
             let name = ValueText.escaped(collection["name"]?.asString ?? "")
             shell.writeResult((isJSON ? ExtendedJSON.text(.document(collection)) : name) + "\n")
@@ -198,6 +233,10 @@ extension DocumentSession {
             show collections     list the collections of the database
             db.NAME.method(…)    ends with its line, once all brackets are closed
             it                   show the next page of the last result
+
+            session.startTransaction()    the statements that follow are one transaction,
+            session.commitTransaction()   until it is committed
+            session.abortTransaction()    or aborted
 
             db.help(), db.NAME.help() and db.NAME.find().help() list the methods.
             Values are JavaScript literals, /regex/, arithmetic on numbers, ObjectId(),

@@ -15,7 +15,7 @@ struct StatementScanner {
     ///
     /// They are scanned so that the whole statement can be refused.
     private static let scriptWords = ["const", "for", "function", "if", "let", "load", "print", "printjson", "var", "while"]
-    private static let firstWords = (["db", "it"] + scriptWords).map { Array($0.utf8) }
+    private static let firstWords = (["db", "it", "session"] + scriptWords).map { Array($0.utf8) }
 
     private var mode = Mode.plain
     /// The brackets that are still expected, innermost last.
