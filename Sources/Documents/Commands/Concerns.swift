@@ -88,6 +88,8 @@ enum ReadConcern {
         case "local", "available": return (concern.value("afterClusterTime") == nil ? preferred : .quorum, false, nil)
         case "majority": return (.quorum, true, nil)
         case "linearizable": return (.serial, true, nil)
+        // Drivers repeat it in these, but a cursor keeps its own.
+        case "snapshot" where generic.owner == "getMore" || generic.owner == "killCursors": return (.quorum, false, nil)
         case "snapshot":
             let isRead: Bool = ["find", "aggregate", "distinct"].contains(generic.owner)
             if !inTransaction, let refused = isRead ? try TransactionStep.refusedStage(generic) : generic.owner {

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import Access
 internal import BSON
 internal import DocumentQuery
 internal import Model
@@ -50,8 +51,9 @@ final class Snapshot: @unchecked Sendable {  // Owner: the command that reads it
 
     /// Picks the time of a command's own database before the command runs, since it may answer before it reads.
     func begin(in database: String, _ operation: Operation) async throws(DocumentError) {
-        // A read creates no database.
-        if operation.service.node.schema.table(database, CollectionTables.receiptsName) != nil {
+        // A read creates no database, and one that needs no permission starts no history.
+        let isPermitted: Bool = operation.permissions?.privileges.hasAnyPermission(in: database) != false
+        if isPermitted, operation.service.node.schema.table(database, CollectionTables.receiptsName) != nil {
             try await include(database, operation)
         } else if !isOfTransaction, time == nil {
             time = operation.service.node.clock.now()

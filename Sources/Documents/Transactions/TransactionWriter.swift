@@ -49,8 +49,12 @@ struct TransactionWriter {
     func run(_ statement: WriteStatement) async throws(DocumentError) -> WriteResult {
         let matches: QueryStream = QueryStream(statement.selection, on: .collection(buffer.collection), operation)
         var total: WriteResult = WriteResult()
+        // An update may move a document into a later ring of a search by distance.
+        var moved: Set<[UInt8]> = []
         while let documents = try await matches.next(wanted: statement.isMulti ? .max : 1) {
-            let (results, failure) = try await apply(documents.map { statement.change(DocumentRow.id(of: $0), in: namespace) })
+            let ids: [[UInt8]] = documents.map(DocumentRow.id).filter { !moved.contains($0) }
+            let (results, failure) = try await apply(ids.map { statement.change($0, in: namespace) })
+            if matches.plan?.nearest != nil { moved.formUnion(ids.filter { buffer.stored[$0] != nil }) }
             if let failure { throw failure.error }
             if !statement.isMulti, let result = results.first { return result }
             for result in results { total.add(result) }
