@@ -28,7 +28,9 @@ WITHOUT_LOGIN = {
     "whatsmyuri",
 }  # fmt: skip
 # These show or change only what belongs to the client.
-WITH_ANY_LOGIN = {"endSessions", "isdbgrid", "killSessions", "logout", "refreshSessions", "startSession"}
+WITH_ANY_LOGIN = {
+    "abortTransaction", "commitTransaction", "endSessions", "isdbgrid", "killSessions", "logout", "refreshSessions", "startSession",
+}  # fmt: skip
 
 
 @pytest.fixture(scope="module")
@@ -154,6 +156,20 @@ def test_every_command_is_refused_without_a_login_or_a_permission(node, client, 
                 refusal = stranger.send(database, command)
                 assert (name, refusal.get("code")) == (name, 13) and "may not" in refusal["errmsg"]
         assert owner.send(db.name, special["getMore"])["cursor"]["nextBatch"] == [{"_id": 1}, {"_id": 2}]
+
+
+def test_a_transaction_has_the_permissions_of_its_user_and_is_out_of_reach_of_others(client, db, user):
+    db.c.insert_one({"_id": 1})
+    reader, writer = user("read"), user("readWrite")
+    with reader.client.start_session() as session, session.start_transaction():
+        assert reader.c.find_one(session=session) == {"_id": 1}
+        with pytest.raises(OperationFailure, match="may not"):
+            reader.c.insert_one({}, session=session)
+    with writer.client.start_session() as session, session.start_transaction():
+        writer.c.insert_one({"_id": 2}, session=session)
+        reader.client.admin.command("killSessions", [session.session_id])
+        assert not reader.client.admin.command({"currentOp": 1, "$ownOps": True, "type": "idleSession"})["inprog"]
+    assert list(db.c.find()) == [{"_id": 1}, {"_id": 2}]
 
 
 def test_the_login_exchange(node, db, user):

@@ -55,7 +55,7 @@ def test_server_status_counts_operations(node, db):
         ({"getLog": "nothing"}, 96, "nothing"),
         ({"mapReduce": "c"}, 115, "JavaScript"),
         ({"convertToCapped": "c", "size": 1}, 115, "capped"),
-        ({"commitTransaction": 1}, 20, "transactions"),
+        ({"commitTransaction": 1}, 13, "admin"),
         ({"createRole": "r"}, 115, "CREATE ROLE"),
         ({"killSessions": [{}]}, 40414, "id"),
     ],
@@ -77,13 +77,10 @@ def test_killing_a_session_closes_its_cursors_only(client, db):
         assert len(list(cursors[1])) == 9
 
 
-def test_causally_consistent_session_reads_its_writes_and_has_no_transactions(client, db):
+def test_causally_consistent_session_reads_its_writes(client, db):
     with client.start_session(causal_consistency=True) as session:
         db.c.insert_one({"_id": 1}, session=session)
         assert db.c.find_one(session=session) == {"_id": 1}
-        with pytest.raises(OperationFailure, match="transactions"), session.start_transaction():
-            db.c.insert_one({"_id": 2}, session=session)
-    assert db.c.count_documents({}) == 1
 
 
 def test_gridfs(db):
