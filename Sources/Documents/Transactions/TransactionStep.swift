@@ -111,11 +111,12 @@ extension Invocation {
         guard arguments.value("viewOn") == nil else {
             throw DocumentError(.notSupportedInTransaction, "a view cannot be created in a transaction")
         }
-        guard let table = Catalog.table(namespace, in: service.node.schema) else {
+        // An earlier attempt of the same transaction may have left the collection.
+        guard arguments.owner == "createIndexes", let table = Catalog.table(namespace, in: service.node.schema) else {
             transaction.created.insert(namespace)
             return
         }
-        guard arguments.owner == "createIndexes", !transaction.created.contains(namespace),
+        guard !transaction.created.contains(namespace),
             try !IndexRequest(self).missing(from: table).isEmpty
         else { return }
         throw DocumentError(.notSupportedInTransaction, "a transaction cannot add an index to the existing collection \(namespace)")

@@ -24,8 +24,10 @@ struct TransactionWriter {
         let (catalog, snapshot): (Catalog, Snapshot) = (operation.service.catalog, transaction.snapshot)
         let exists: Bool = try catalog.collection(namespace) != nil
         if !exists {
-            try await snapshot.noteMissing(namespace, operation)
-            guard creates else { return nil }
+            guard creates else {
+                try await snapshot.noteMissing(namespace, operation)
+                return nil
+            }
             // Starting the history creates the database, so what forbids the collection must be found before.
             try operation.permissions?.require(.create, on: namespace)
             let schema: Schema = operation.service.node.schema
