@@ -9,7 +9,7 @@ internal import Storage
 /// A keyspace whose writes of documents look for locks, take their timestamps from the `HybridClock`, and leave open writes.
 package struct TrackedKeyspace: Sendable {
     package static let locksName: String = LockRecord.tableName
-    package static let historyName: String = "$history"
+    package static let historyName: String = TableSchema.historyName
     /// Where the value of a history row has its timestamp (8 bytes, big endian), which a group fills in when it is applied.
     package static let historyTimeOffset: Int = 12
     private static let column: UInt32 = 2
@@ -148,7 +148,7 @@ package struct TrackedKeyspace: Sendable {
     }
 
     /// The latest timestamp in a mutation of tracked tables, which holds only rows; 0 if it is empty.
-    static func latestTimestamp(in mutation: [UInt8]) -> Int64 {
+    package static func latestTimestamp(in mutation: [UInt8]) -> Int64 {
         var latest: Int64 = 0
         // Storage refuses a malformed mutation.
         try? MutationReader.forEachEntry(of: mutation) { (_, _, value) throws(MalformedBytes) in

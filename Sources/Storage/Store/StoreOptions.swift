@@ -15,9 +15,9 @@ package struct StoreOptions: Sendable {
     package var blockCacheSize = 64 << 20
     /// The largest mutation that is accepted.
     package var mutationSizeMax = 16 << 20
-    /// The same for the tables of documents. A write may hold a 16 MiB document and another image of it, and a Paxos commit holds
-    /// the write twice.
-    package static let documentMutationSizeMax = 80 << 20
+    /// The same for the tables of documents. A write may hold a 16 MiB document four times: in its row, in a receipt, and as the
+    /// two images of its history. A Paxos commit holds the write twice.
+    package static let documentMutationSizeMax = 144 << 20
     /// Whether SSTables are compacted by themselves, as their table's strategy chooses.
     package var compactsAutomatically = true
     /// The most bytes a second that compactions may handle; 0 for no bound.

@@ -123,12 +123,12 @@ extension ShardStore {
         }
     }
 
-    /// Whether a mutation writes only to tables of documents and to Paxos states, so that `documentMutationSizeMax` applies.
+    /// Whether a mutation writes only to tables of documents, Paxos states and open writes, so that `documentMutationSizeMax` applies.
     package func isOfDocuments(_ mutation: ByteView) -> Bool {
         var reader = MutationReader(mutation)
         while let group = try? reader.nextGroup() {
             guard let schema = table(storageID: group.storageID)?.schema,
-                schema.collection != nil || (schema.keyspace == "system" && schema.name == "paxos")
+                schema.collection != nil || (schema.keyspace == "system" && ["paxos", "open_writes"].contains(schema.name))
             else { return false }
             for _ in 0..<group.count where (try? reader.nextEntry()) == nil { return false }
         }
@@ -226,9 +226,16 @@ extension ShardStore {
     }
 
     /// Whether a mutation is nothing but deletions and receipts: the deletion of a document writes both, and receipts expire.
+    ///
+    /// It may also write history rows, but not only those, as streaming and repairs do.
     func isDeletionWithReceipts(_ mutation: ByteView) -> Bool {
-        let isReceipts: (UUID) -> Bool = { self.table(storageID: $0)?.schema.name == TableSchema.receiptsName }
-        return (try? ShardStore.hasOnlyDeletions(mutation, exceptIn: isReceipts)) ?? false
+        var isOnlyHistory = true
+        let isDeletion = try? ShardStore.hasOnlyDeletions(mutation) { id in
+            let name = table(storageID: id)?.schema.name
+            if name != TableSchema.historyName { isOnlyHistory = false }
+            return name == TableSchema.receiptsName || name == TableSchema.historyName
+        }
+        return isDeletion == true && !isOnlyHistory
     }
 
     /// Whether a mutation is nothing but deletions.
@@ -357,6 +364,8 @@ extension ShardStore {
 extension TableSchema {
     /// The name of a database's table of receipts and pins, which make writes of documents retryable.
     package static let receiptsName: String = "$receipts"
+    /// The same for a database's history of writes.
+    package static let historyName: String = "$history"
 }
 
 /// What a shard knows of the room on its disk.
