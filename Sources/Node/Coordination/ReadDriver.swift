@@ -236,7 +236,7 @@ final class ReadDriver: @unchecked Sendable {  // Owner: the shard's executor.
             merged.receivedCount = data.reduce(0) { $0 + ($1.0 == view.local ? 0 : $1.1.mutation.count) }
             self.merged = merged
             // A vote is the voter's own: what one has accepted is no other's to accept.
-            let isRepaired = table.id != PaxosStore.table.id
+            let isRepaired = table.id != PaxosStore.table.id && table.id != OpenWriteStore.table.id
                 && (table.options.isRepairedByReads || !isForClient)
                 && !coordinator.node.environment.planted.contains(.skipReadRepair)
             perform(operation.merged(lacking: isRepaired ? merged.repairs.map(\.id) : []))

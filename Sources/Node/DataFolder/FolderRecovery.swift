@@ -115,6 +115,13 @@ package struct FolderRecovery {
                 schema.apply(.putTable(table), version: schema.version)
                 report.changes.append("Created the internal table \(table.keyspace).\(table.name), which had no SSTable.")
             }
+            // Writes may be lost, and the horizon in an SSTable's definition may be an old one.
+            for edit in report.changes.isEmpty ? [] : schema.restartingHistories(of: schema.keyspaceNames) {
+                schema.apply(edit, version: schema.version)
+                if case .putTable(let table) = edit {
+                    report.caveats.append("Change streams of \(table.keyspace) cannot resume from before this recovery.")
+                }
+            }
         }
         try rebuildManifest(manifest, candidates, schema)
         if damagedKinds.contains(.metadata) || schema.epoch != stored.schema.epoch { try replaceMetadata(schema, stored.hostID) }

@@ -158,7 +158,11 @@ extension ClusterMember {
                 try goOn(without: lost)
                 let voters = group.metadata.voters.map(\.description).joined(separator: ", ")
                 notice("The metadata log's voters are now \(voters). A majority of the previous voters was declared lost")
-                whenAdopted { done(nil) }
+                whenAdopted { [self] in
+                    restartHistories(of: node.schema.keyspaceNames) { failure in
+                        done(failure.map { "the voters were reset, but \($0)" })
+                    }
+                }
             } catch {
                 done(Self.sentence(.refused(error)))
             }

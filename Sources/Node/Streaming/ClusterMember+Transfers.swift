@@ -50,7 +50,7 @@ extension ClusterMember {
             if coordinator.view.node(other)?.isLost == true { return giveWay(mover, to: other) }
             return tell(ofWaiting: "node \(other), which will own ranges of node \(mover.id), is down")
         }
-        if handover.missing.isEmpty { step(.handOver(mover.id, movement: mover.movement)) }
+        if handover.missing.isEmpty { handOver(mover) }
     }
 
     /// Asks those who gain something by a movement and don't have it yet how far they are; returns what is known by now.
@@ -374,7 +374,10 @@ extension ClusterMember {
     package func forceRemoval(done: @escaping @Sendable (String?) -> Void) {
         control.execute { [self] in
             guard let lost = underRemoval.first else { return done("there is no removal in progress to force") }
-            remove(lost.id, by: .handOver(lost.id, movement: lost.movement), done)
+            restartHistories(of: node.schema.keyspaceNames) { [self] failure in
+                if let failure { return done(failure) }
+                remove(lost.id, by: .handOver(lost.id, movement: lost.movement), done)
+            }
         }
     }
 

@@ -142,7 +142,14 @@ final class RangeTransfer: Sendable {
     /// Begins; `done` is called with nil when all is where it should be and on the disk, or with what stands against it.
     func start(done: @escaping @Sendable (String?) -> Void) {
         state.withLock { $0.done = done }
-        copy(0)
+        guard !plan.tracked.isEmpty else { return copy(0) }
+        Task(executorPreference: coordinator.node.shards[0].executor) { [self] in
+            guard let failure = await coordinator.adoptClocks(of: plan.tracked, lost: purpose.lost(coordinator.view.nodes)) else {
+                return copy(0)
+            }
+            state.withLock { $0.failure = failure }
+            proceed()
+        }
     }
 
     // MARK: SSTables
@@ -199,6 +206,7 @@ final class RangeTransfer: Sendable {
             return done
         }
         guard let done else { return }
+        if !plan.tracked.isEmpty { coordinator.node.reloadOpenWrites() }
         if let failure = state.withLock({ $0.failure }) { return done(failure) }
         guard !isCancelled else { return done("it was aborted") }
         if let damage = state.withLock({ $0.damage }) { return done(damage) }
@@ -270,7 +278,7 @@ final class RangeTransfer: Sendable {
     private func tables(of piece: Piece) -> [TableSchema] {
         let part = plan.parts[piece.part]
         let schema = coordinator.node.schema
-        let tables = part.table.id == PaxosStore.table.id ? part.paxosTables : [part.table]
+        let tables = part.paxosTables.isEmpty ? [part.table] : part.paxosTables
         return tables.filter { schema.table(storageID: $0.storageID) != nil }
     }
 
@@ -387,7 +395,7 @@ final class RangeTransfer: Sendable {
     /// Writes the rows of a stretch to this node, if it lacks them.
     private func take(_ merged: MergedAnswers, _ piece: Piece, _ request: ReadRequest, isHere: Bool) {
         let part = plan.parts[piece.part]
-        let isPaxos = part.table.id == PaxosStore.table.id
+        let isPaxos = !part.paxosTables.isEmpty
         state.withLock { state in
             state.progress.stretches += 1
             // Nobody is given the votes of others.
@@ -409,9 +417,13 @@ final class RangeTransfer: Sendable {
         }
         let moved: [UInt8]
         do throws(MalformedBytes) {
-            moved = isPaxos ? try PaxosStore.moving(mutation, of: tables(of: piece), now: request.now) : mutation
+            moved = switch part.table.id {
+            case PaxosStore.table.id: try PaxosStore.moving(mutation, of: tables(of: piece), now: request.now)
+            case OpenWriteStore.table.id: try OpenWriteStore.moving(mutation, of: tables(of: piece))
+            default: mutation
+            }
         } catch {
-            return retry(piece, "a state in system.paxos can't be decoded: \(error)")
+            return retry(piece, "a state in system.\(part.table.name) can't be decoded: \(error)")
         }
         guard !moved.isEmpty else { return goOn(piece, behind: merged.horizon) }
         coordinator.replica.write(parts: moved, .own) { [self] failure in

@@ -28,7 +28,8 @@ struct TransferPlan: Sendable {
         /// Those that lose the range to a node that comes, at most one in a data center: they may have such rows, too, and are
         /// read as long as they answer.
         let displaced: [NodeID]
-        /// Whose states move, if it is `system.paxos`: states of tables with other replicas are no business of this transfer.
+        /// Whose states move, if it is `system.paxos` or `system.open_writes`: states of tables with other replicas are no
+        /// business of this transfer.
         let paxosTables: [TableSchema]
         /// Whose answer doesn't count, since it may lack what it should have.
         let unsure: [NodeID]
@@ -76,6 +77,8 @@ struct TransferPlan: Sendable {
     private(set) var copies: [SSTableFetch.Job] = []
     /// The keyspaces of which a node that is lost had rows that nobody else has.
     private(set) var lost: Set<String> = []
+    /// The tracked keyspaces of which this node gets ranges, sorted.
+    private(set) var tracked: [String] = []
 
     /// - Parameter notes: what was done of it before.
     init(_ purpose: Purpose, _ member: ClusterMember, _ notes: TaskNotes?) {
@@ -88,6 +91,8 @@ struct TransferPlan: Sendable {
             let wanted = add(source, goal, purpose, view, notes)
             copies += Self.copies(of: wanted, source, purpose, member, view)
         }
+        let open = parts.filter { $0.table.id == OpenWriteStore.table.id }
+        tracked = Set(open.flatMap(\.paxosTables).map(\.keyspace)).sorted()
     }
 
     /// The tables whose rows are on their way. What was promised to conditional writes moves with the rows, once for each
@@ -120,6 +125,10 @@ struct TransferPlan: Sendable {
                     paxosTables: tables
                 )
             )
+            // Without a tracked keyspace, some nodes may be too old to have the table.
+            let tracked = tables.filter { $0.collection != nil && TrackedKeyspace($0.keyspace, in: schema) != nil }
+            guard let keyspace = tracked.first?.keyspace else { continue }
+            sources.append(Source(table: OpenWriteStore.table, keyspace: keyspace, placement: source.placement, paxosTables: tracked))
         }
         return sources
     }
@@ -148,7 +157,7 @@ struct TransferPlan: Sendable {
         let unsure = purpose.unsure(view.local)
         let gone = purpose.lost(view.nodes) + unsure
         let subject = TransferRecord.Subject(table: source.table.storageID, keyspace: source.keyspace)
-        let isPaxos = source.table.id == PaxosStore.table.id
+        let isPaxos = !source.paxosTables.isEmpty
         let among = purpose.among
         var wanted: [CopyPlan.Wanted] = []
         for part in goal.ranges.flatMap({ source.placement.map.ranges(in: $0) }) {

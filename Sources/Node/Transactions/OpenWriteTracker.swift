@@ -142,13 +142,19 @@ final class OpenWriteTracker: @unchecked Sendable {  // Owner: the shard's execu
     // MARK: Settling
 
     /// The partitions whose first open write is at least `age` nanoseconds old, after those of dropped tables were released.
+    ///
+    /// So are those of ranges that this node has lost: their new owners have copied them, and no release comes here any more.
     func overdue(age: UInt64, _ shard: Shard, _ node: Node) -> [Settlement.Candidate] {
         let now: UInt64 = node.environment.clock.monotonicNanoseconds()
         var found: [Settlement.Candidate] = []
         for (keyspace, writes) in keyspaces.sorted(by: { $0.key < $1.key }) {
             let old = writes.partitions.filter { $0.value[0].coordinator == nil || $0.value[0].since + age <= now }
+            let owned: [TokenRange] = (old.isEmpty ? nil : node.coordinator?.view.rangesKept(of: keyspace)) ?? [.all]
             for (partition, list) in old.sorted(by: { $0.key < $1.key }) {
-                guard let table = shard.store.table(storageID: partition.storageID)?.schema, shard.tracking(of: table) != nil else {
+                let token: Token = partition.key.withView { Key.token(of: $0) }
+                guard let table = shard.store.table(storageID: partition.storageID)?.schema, shard.tracking(of: table) != nil,
+                    owned.contains(where: { $0.contains(token) })
+                else {
                     release(partition, upTo: latestBallot, in: keyspace, shard, node)
                     continue
                 }

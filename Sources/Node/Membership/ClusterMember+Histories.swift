@@ -1,0 +1,61 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Cluster
+internal import Environment
+package import Model
+
+extension Schema {
+    /// The edits that make the histories of some keyspaces start anew, after writes were lost or have bypassed them.
+    ///
+    /// They remove the horizon instead of moving it, because a change stream could pass a new one before it is published. The next
+    /// horizon is then later than every position that was given out, and it is set only once all members are up.
+    package func restartingHistories(of keyspaces: some Sequence<String>) -> [SchemaEdit] {
+        // The BSON document `{v: 1}`.
+        let starting: [UInt8] = [12, 0, 0, 0, 0x10, UInt8(ascii: "v"), 0, 1, 0, 0, 0, 0]
+        return keyspaces.compactMap { TrackedKeyspace($0, in: self)?.history }.filter { $0.collection != starting }.map {
+            .putTable($0.changing(collection: starting))
+        }
+    }
+}
+
+/// Makes snapshot reads and change streams fail, rather than skip writes that were lost with nodes.
+extension ClusterMember {
+    /// The keyspaces with a range of which `lost` nodes may have had the only copies of a write at `QUORUM`.
+    func keyspaces(endangeredBy lost: [NodeID]) -> [String] {
+        guard !lost.isEmpty else { return [] }
+        return coordinator.view.replicated.filter { (keyspace, placement) in
+            TrackedKeyspace(keyspace, in: node.schema) != nil
+                && placement.map.ranges.contains { part in
+                    part.replicas.natural.count { lost.contains($0) } > part.replicas.natural.count / 2
+                }
+        }.map(\.keyspace)
+    }
+
+    /// Restarts the histories of some keyspaces; `done` is called on the control executor with nil, or with what has failed.
+    func restartHistories(of keyspaces: [String], done: @escaping @Sendable (String?) -> Void) {
+        guard !node.schema.restartingHistories(of: keyspaces).isEmpty else { return done(nil) }
+        changeSchema({ (schema) throws(Never) in schema.restartingHistories(of: keyspaces) }) { [self] result in
+            let failure: String? =
+                switch result {
+                case .success: nil
+                case .failure(.storage(let error)): error.description
+                case .failure(.untimely(let text)), .failure(.cluster(let text)): text
+                }
+            if failure == nil { notice("Writes may have been lost, so change streams cannot resume from before now") }
+            control.execute { done(failure.map { "the history of change streams cannot be restarted: \($0)" }) }
+        }
+    }
+
+    /// Hands the ranges of a movement over, once no history can hide that writes were lost.
+    func handOver(_ mover: NodeRecord) {
+        let keyspaces: [String] = keyspaces(endangeredBy: Movement.node(mover).purpose.lost(coordinator.view.nodes))
+        guard !node.schema.restartingHistories(of: keyspaces).isEmpty else {
+            return step(.handOver(mover.id, movement: mover.movement))
+        }
+        membership.isBusy = true
+        restartHistories(of: keyspaces) { [self] failure in
+            membership.isBusy = false
+            if let failure { tell(ofWaiting: failure) }
+        }
+    }
+}

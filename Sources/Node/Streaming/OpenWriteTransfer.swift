@@ -1,0 +1,58 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Bytes
+internal import Cluster
+internal import Environment
+internal import Model
+internal import Storage
+
+extension OpenWriteStore {
+    /// Of a mutation of `system.open_writes`, the writes to some tables that are still open.
+    static func moving(_ mutation: [UInt8], of tables: [TableSchema]) throws(MalformedBytes) -> [UInt8] {
+        let ids: Set<UUID> = Set(tables.map(\.storageID))
+        var open: MutationWriter = MutationWriter()
+        open.begin(table: table.storageID)
+        try MutationReader.forEachEntry(of: mutation) { (_, key, value) throws(MalformedBytes) in
+            guard let (partition, _) = try write(key: key, fragment: value), ids.contains(partition.storageID) else { return }
+            open.add(key: key, value: value)
+        }
+        open.dropEmptyGroup()
+        return open.isEmpty ? [] : open.bytes.array
+    }
+}
+
+extension Coordinator {
+    /// Raises this node's clock durably to every time that is closed in some keyspaces, before it becomes one of their replicas.
+    ///
+    /// `lost` are the nodes that are down for good. Returns why it failed, or nil.
+    func adoptClocks(of keyspaces: [String], lost: [NodeID]) async -> String? {
+        for keyspace in keyspaces {
+            do throws(ProxyError) {
+                _ = try await node.proxy.currentTime(in: keyspace)
+            } catch {
+                // A removal must go on where no majority is left. Then all other nodes know as much as can be known.
+                guard !lost.isEmpty, let time = await latestClock(without: lost) else {
+                    return "cannot read the clocks of the replicas of \(keyspace): \(error)"
+                }
+                return await withUnsafeContinuation { done in node.clock.raise(to: time) { done.resume(returning: $0) } }
+            }
+        }
+        return nil
+    }
+
+    /// The latest clock of all owners of tokens but some; nil if one does not answer.
+    private func latestClock(without lost: [NodeID]) async -> Int64? {
+        let view: ClusterView = view
+        let others: [NodeID] = view.nodes.filter { $0.state.ownsTokens && $0.id != local && !lost.contains($0.id) }.map(\.id)
+        guard !others.isEmpty else { return node.clock.now() }
+        return await withUnsafeContinuation { done in
+            let round: Round = Round(of: others, view, self, owner: node.shards[0]) { answers in
+                let clocks: [Int64] = answers.values.filter { $0.message.kind == .clockAnswer }.compactMap {
+                    try? ClockAnswer(decoding: $0.message.body).clock
+                }
+                done.resume(returning: clocks.count == others.count ? clocks.max() : nil)
+            }
+            round.ask(.clock, ClockMessage.read.bytes, timeout: StorageProxy.closeTimeout)
+        }
+    }
+}
