@@ -180,6 +180,16 @@
 # Values: a size from 0MiB to 64TiB.
 # document_spill_limit: 64GiB
 
+# How long the history behind change streams, transactions and atomic backups is kept. Give all
+# nodes the same value.
+# Values: a duration from 1s to 365d.
+# document_history_retention: 1d
+
+# Disk space for that history on this node; beyond it the oldest part is removed early. auto is
+# 1/10 of the disk.
+# Values: a size from 64KiB to 64TiB, or auto.
+# document_history_space: auto
+
 # Document queries that take longer are logged; 0 logs none.
 # Values: a duration from 0ms to 1d.
 # document_slow_query_threshold: 100ms

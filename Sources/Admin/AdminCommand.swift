@@ -52,7 +52,7 @@ package struct AdminCommand: AsyncParsableCommand {
                 name: "Tables",
                 subcommands: [
                     TableStats.self, TableHistograms.self, Flush.self, Scrub.self, GetSSTables.self,
-                    TopPartitions.self, ViewBuildStatus.self, RefreshSizeEstimates.self,
+                    TopPartitions.self, ViewBuildStatus.self, RefreshSizeEstimates.self, HistoryStats.self,
                 ]
             ),
             CommandGroup(

@@ -12,6 +12,8 @@ package struct BackupSchema: Codable, Sendable, Equatable {
     ///
     /// Nodes of release 0.1.0 send none.
     package var warnings: [String]?
+    /// The databases that have a history; nil from a node that does not know `backuptime`.
+    package var histories: [String]?
 
     package init(schema: String, statements: String) {
         self.schema = schema
@@ -42,4 +44,33 @@ package struct RestoreStep: Codable, Sendable, Equatable {
     package var roles: [String]?
 
     package init(warnings: [String] = []) { self.warnings = warnings }
+}
+
+/// The answer to `backuptime`.
+package struct BackupTime: Codable, Sendable, Equatable {
+    /// In microseconds since 1970. It is closed in all of `databases`.
+    package var time: Int64
+    /// The databases that have a history.
+    package var databases: [String]
+
+    package init(time: Int64, databases: [String]) { (self.time, self.databases) = (time, databases) }
+}
+
+/// The answer to `backupchanges`.
+package struct BackupChanges: Codable, Sendable, Equatable {
+    package struct Table: Codable, Sendable, Equatable {
+        package var id: String
+        /// Mutations, in base64.
+        package var blocks: [String]
+
+        package init(id: String, blocks: [String]) { (self.id, self.blocks) = (id, blocks) }
+    }
+
+    package var tables: [Table] = []
+    /// The argument `from` of the next request; nil at the end.
+    package var next: String?
+    /// Whether the history no longer reaches back to `after`.
+    package var isLost: Bool = false
+
+    package init() {}
 }

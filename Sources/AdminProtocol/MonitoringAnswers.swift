@@ -61,3 +61,26 @@ package struct TopPartitionList: Codable, Sendable, Equatable {
 
     package init(milliseconds: Int) { self.milliseconds = milliseconds }
 }
+
+/// The answer to `historystats`.
+package struct HistoryStatistics: Codable, Sendable, Equatable {
+    package struct Database: Codable, Sendable, Equatable {
+        package let name: String
+        /// On this node.
+        package let bytes: Int
+        /// The time from which the history is complete, in microseconds since 1970; nil while it is being started.
+        package let horizon: Int64?
+
+        package init(name: String, bytes: Int, horizon: Int64?) { (self.name, self.bytes, self.horizon) = (name, bytes, horizon) }
+    }
+
+    package var databases: [Database] = []
+    package var retentionSeconds: Int = 0
+    /// Nil if the size has no limit.
+    package var bytesMax: Int?
+    package var openTransactions: Int = 0
+    package var openChangeStreams: Int = 0
+    package var openWrites: Int = 0
+
+    package init() {}
+}

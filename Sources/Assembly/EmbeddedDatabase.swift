@@ -51,6 +51,7 @@ package final class EmbeddedDatabase: Sendable {
         if case .failure(let error) = replayed {
             throw Failure(action: "replay the logged batches in \(folder)", reason: error.message)
         }
+        database.documents.indexMaintenance.startTrimming(database.documents)
     }
 
     /// Whether the folder has been used for a database.

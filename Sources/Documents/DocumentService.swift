@@ -15,6 +15,10 @@ package struct DocumentSettings: Sendable {
     package var spillLimit: Int = 64 << 30
     /// Queries that take this many nanoseconds are logged; 0 logs none.
     package var slowQueryThreshold: UInt64 = 0
+    /// For how many nanoseconds the history of a database is kept.
+    package var historyRetention: UInt64 = 86_400_000_000_000
+    /// The most bytes of history on this node; nil for no limit.
+    package var historySpace: Int?
     package var process = ServerProcess()
     /// Writes a line to the node's log.
     package var notice: @Sendable (String) -> Void = { _ in }

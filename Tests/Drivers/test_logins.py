@@ -29,7 +29,7 @@ LOOKING = [
     "netstats", "proxyhistograms", "repair_admin", "ring", "status", "statusautocompaction", "statusbinary", "statushandoff",
     "tablehistograms", "tablestats", "tpstats", "version", "viewbuildstatus",
     "getratelimits", "listbreakers", "listrefusals", "listrequests",
-    "doctor", "requeststats", "toppartitions", "sstables", "tasks",
+    "doctor", "requeststats", "toppartitions", "sstables", "tasks", "historystats", "backuptime", "backupchanges",
 ]  # fmt: skip
 
 
@@ -202,6 +202,8 @@ def test_admin_routes_that_show_or_write_rows_need_permissions_on_them(guarded):
     for route in [
         "backupschema",
         "backuprows",
+        "backuptime",
+        "backupchanges",
         "getsstables",
         "scrub",
         "restoreschema",

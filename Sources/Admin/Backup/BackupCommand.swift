@@ -21,7 +21,8 @@ struct BackupCommand: ConnectedCommand {
         abstract: "Back up the schema, data and roles of the whole cluster to a folder.",
         discussion: """
             Run it once, against any node. The folder is on the machine that runs this command, and holds one copy of each row and \
-            document, with timestamps, TTLs and tombstones. The cluster stays online; writes made during the backup may be missing from it.
+            document, with timestamps, TTLs and tombstones. The cluster stays online; writes made during the backup may be missing from it, \
+            but a transaction is in it as a whole or not at all.
 
             Unless keyspaces are named, a superuser's backup also holds the users, roles, grants and password verifiers.
 

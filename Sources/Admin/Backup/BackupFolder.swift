@@ -25,9 +25,10 @@ struct BackupManifest: Codable {
         var data: BlockFile.Summary
     }
 
-    static let currentFormat: Int = 2
+    static let currentFormat: Int = 3
 
-    var format: Int = currentFormat
+    /// Only a backup with `changes` has format 3, so that older releases restore the others.
+    var format: Int = 2
     var id: String
     /// When the backup began, in ISO 8601.
     var created: String
@@ -38,6 +39,8 @@ struct BackupManifest: Codable {
     var tables: [String: Table] = [:]
     /// What the backup leaves out; nil in format 1.
     var warnings: [String]?
+    /// The writes made during the backup (`BackupHistory`); nil if there were none.
+    var changes: BlockFile.Summary?
 }
 
 /// The folder of a backup (docs/formats/backup.md).
@@ -49,6 +52,7 @@ struct BackupFolder {
     private static let checksum: String = "checksum.txt"
     private static let schema: String = "schema.bin"
     private static let statements: String = "schema.cql"
+    private static let changes: String = "changes.bin"
 
     let path: String
     let fileSystem: any FileSystem
@@ -70,7 +74,7 @@ struct BackupFolder {
         if case .file = try fileSystem.kind(path) { throw BackupError.wrongFolder("\(path) is a file; name a new or empty folder") }
         try fileSystem.createDirectoryDurably(path)
         let names: [String] = try fileSystem.list(path)
-        let own: [String] = [Self.incomplete, Self.manifest, Self.checksum, Self.schema, Self.statements].flatMap {
+        let own: [String] = [Self.incomplete, Self.manifest, Self.checksum, Self.schema, Self.statements, Self.changes].flatMap {
             [$0, "\($0).new"]
         }
         guard names.isEmpty || names.contains(Self.incomplete) && names.allSatisfy({ own.contains($0) || $0.hasSuffix(".rows") })
@@ -105,6 +109,8 @@ struct BackupFolder {
     func writer(for table: TableSchema) throws -> BlockFile.Writer {
         try BlockFile.Writer(file(Self.fileName(of: table)).path, fileSystem)
     }
+
+    func changesWriter() throws -> BlockFile.Writer { try BlockFile.Writer(file(Self.changes).path, fileSystem) }
 
     /// Gives the file of a table the name that it has after a rename.
     func move(_ old: TableSchema, to new: TableSchema) throws {
@@ -168,6 +174,11 @@ struct BackupFolder {
         let name: String = Self.fileName(of: table)
         guard let entry = manifest.tables[name] else { throw .damaged(file(Self.manifest).path, "it lacks \(table.title)") }
         return try BlockFile.Reader(file(name).path, entry.data, fileSystem)
+    }
+
+    func changesReader(in manifest: BackupManifest) throws(BackupError) -> BlockFile.Reader? {
+        guard let changes = manifest.changes else { return nil }
+        return try BlockFile.Reader(file(Self.changes).path, changes, fileSystem)
     }
 
     private func read(_ name: String, checksum: String? = nil) throws -> [UInt8] {

@@ -28,7 +28,7 @@ struct BackupReport: Encodable {
         roles = schema.roles.all.map(\.name)
         warnings = manifest.warnings ?? ["the backup has format 1, which holds no users, roles or grants"]
         rows = entries.reduce(0) { $0 + $1.rows }
-        bytes = entries.reduce(0) { $0 + $1.data.bytes }
+        bytes = entries.reduce(manifest.changes?.bytes ?? 0) { $0 + $1.data.bytes }
     }
 
     /// Prints the warnings, and one line of the form "VERB shop PREPOSITION FOLDER in 5 ms: …".

@@ -28,16 +28,24 @@ struct BackupScan {
     private var latest: (answer: BackupSchema, schema: Schema)
     /// By table id.
     private var saved: [Model.UUID: Saved] = [:]
+    /// Nil if the node is too old, or the consistency level is too low for a copy to have every earlier write.
+    private var history: BackupHistory?
+    /// The databases that the last round could not save as of one time.
+    private var unfinished: Set<String> = []
 
     init(_ keyspaces: [String], at consistency: String, from client: AdminClient, to output: BackupFolder) async throws {
         (self.keyspaces, self.consistency, self.client, self.output) = (keyspaces, consistency, client, output)
         latest = try await Self.schema(of: keyspaces, client)
         first = latest.schema
+        if latest.answer.histories != nil, ["all", "quorum"].contains(consistency) {
+            history = BackupHistory(keyspaces, from: client, to: output)
+        }
     }
 
     mutating func saveTables(_ progress: ProgressText) async throws {
         for round in 1...Self.roundsMax {
             if round > 1 { latest = try await currentSchema() }
+            forgetCollections(of: try await catchUp())
             let tables: [TableSchema] = latest.schema.baseTables.filter { copy(of: $0) == nil }
             var isComplete: Bool = true
             for (index, table) in tables.enumerated() {
@@ -52,8 +60,38 @@ struct BackupScan {
                     isComplete = false
                 }
             }
-            if isComplete { return }
+            let started: Set<String> = try await catchUp()
+            unfinished = started.union(try await databasesWithSkippedWrites())
+            if isComplete, unfinished.isEmpty { return }
+            if round < Self.roundsMax { forgetCollections(of: started) }
         }
+    }
+
+    /// Returns the databases whose history has started since the last call.
+    private mutating func catchUp() async throws -> Set<String> {
+        let tables: [Model.UUID: TableSchema] = saved.mapValues(\.table)
+        return try await history?.catchUp(tables) ?? []
+    }
+
+    /// Makes the next round save the collections of some databases again.
+    private mutating func forgetCollections(of databases: Set<String>) {
+        saved = saved.filter { $0.value.table.collection == nil || !databases.contains($0.value.table.keyspace) }
+    }
+
+    /// The databases with a new collection that may hold a part of a saved transaction.
+    private func databasesWithSkippedWrites() async throws -> [String] {
+        guard let ids = history?.skipped.filter({ saved[$0] == nil }), !ids.isEmpty else { return [] }
+        let current: Schema = try await currentSchema().schema
+        return ids.compactMap { current.table(id: $0)?.keyspace }
+    }
+
+    private var atomicityWarnings: [String] {
+        func warnings(_ databases: some Sequence<String>, _ reason: String) -> [String] {
+            databases.sorted().map { "the backup of \($0) is not atomic, and may hold parts of transactions: \(reason)" }
+        }
+        guard let history else { return warnings(latest.answer.histories ?? [], "use --consistency all or quorum") }
+        return warnings(history.incomplete, "its history was trimmed or dropped meanwhile; see document_history_retention")
+            + warnings(unfinished.subtracting(history.incomplete), "it got new collections each time it was read")
     }
 
     /// Writes the schema of the saved tables and the manifest.
@@ -82,7 +120,9 @@ struct BackupScan {
             id: id,
             created: created
         )
-        manifest.warnings = warnings
+        manifest.warnings = warnings + atomicityWarnings
+        manifest.changes = try history?.finish()
+        if manifest.changes != nil { manifest.format = BackupManifest.currentFormat }
         for table in schema.baseTables {
             guard let copy = copy(of: table) else { continue }
             if copy.table.name != table.name { try output.move(copy.table, to: table) }
@@ -144,7 +184,7 @@ struct BackupScan {
         return (answer, try Schema(bytes(answer.schema) + bytes(answer.roles ?? "")))
     }
 
-    private static func bytes(_ base64: String) throws(AdminFailure) -> [UInt8] {
+    static func bytes(_ base64: String) throws(AdminFailure) -> [UInt8] {
         guard let data = Data(base64Encoded: base64) else { throw AdminFailure(.failed, "the node's answer is not base64") }
         return Array(data)
     }

@@ -74,6 +74,14 @@ struct RestoreCommand: ConnectedCommand {
                 }
                 done += reader.offset
             }
+            var changes: BlockFile.Reader? = try input.changesReader(in: manifest)
+            while let block = try changes?.next() {
+                // The others are of keyspaces that are not restored, or of collections that were dropped during the backup.
+                let storageID: Model.UUID? = Array(block.prefix(16)).withView { Model.UUID($0) }
+                guard let table = storageID.flatMap(schema.table(storageID:)) else { continue }
+                try await body(table, Array(block.dropFirst(16)))
+                progress.value = "\(verb) the writes made during the backup"
+            }
         }
         let id: AdminRequest.Value = .text(manifest.id)
         let identity: [String: AdminRequest.Value] = [

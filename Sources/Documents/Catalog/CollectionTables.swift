@@ -68,6 +68,11 @@ package enum CollectionTables {
                 if definition.hasClaims { needed.append(claims(of: table, index: index.id, id: newID())) }
             }
         }
+        // A tracked database has both of these.
+        for table in schema.tables where table.collection != nil {
+            if table.name == TrackedKeyspace.historyName { needed.append(locks(of: table.keyspace, id: newID())) }
+            if table.name == TrackedKeyspace.locksName { needed.append(history(of: table.keyspace, id: newID())) }
+        }
         return needed.filter { schema.table($0.keyspace, $0.name) == nil }
     }
 
@@ -78,9 +83,12 @@ package enum CollectionTables {
         table.indexes.compactMap { schema.table(table.keyspace, claimsName(of: table, index: $0.id)) }
     }
 
-    /// The receipts of a collection, which it shares with the others of its database; nil for any other table.
-    package static func receipts(of table: TableSchema, in schema: Schema) -> TableSchema? {
-        table.collection == nil || table.isDocumentView || isHidden(table) ? nil : schema.table(table.keyspace, receiptsName)
+    /// The receipts, locks and history that a collection shares with the others of its database; none for any other table.
+    package static func shared(by table: TableSchema, in schema: Schema) -> [TableSchema] {
+        guard table.collection != nil, !table.isDocumentView, !isHidden(table) else { return [] }
+        return [receiptsName, TrackedKeyspace.locksName, TrackedKeyspace.historyName].compactMap {
+            schema.table(table.keyspace, $0)
+        }
     }
 
     static func definition(of table: TableSchema) -> Document {

@@ -26,13 +26,18 @@ package final class IndexMaintenance: Sendable {
 
     private let state = Mutex(State())
     let catalog: CatalogMaintenance = CatalogMaintenance()
+    private let history: HistoryTrim = HistoryTrim()
 
     /// Starts the passes; `notice` writes to the node's log.
     package func start(_ service: DocumentService, notice: @escaping @Sendable (String) -> Void) {
         state.withLock { $0.host = Host(service: service, notice: notice) }
         catalog.wake(service)
+        history.start(service)
         schedule()
     }
+
+    /// Starts only the trimming of histories, which an embedded database needs too.
+    package func startTrimming(_ service: DocumentService) { history.start(service) }
 
     package func stop() {
         let pass = state.withLock { state in
@@ -41,6 +46,7 @@ package final class IndexMaintenance: Sendable {
         }
         pass?.cancel()
         catalog.stop()
+        history.stop()
     }
 
     /// Has unfinished work on the catalog done before the next pass, unless it is stopped.

@@ -99,12 +99,12 @@ final class AdminContext: Sendable {
 
     /// The tables that a command which works on stored data covers: those named, and the hidden tables of named collections.
     ///
-    /// - Parameter withReceipts: false leaves out the receipts, which all collections of a database share.
+    /// - Parameter withReceipts: false leaves out the receipts, locks and history, which all collections of a database share.
     func tablesWithHidden(_ arguments: AdminArguments, withReceipts: Bool = true) throws(AdminFailure) -> [TableSchema] {
         let named: [TableSchema] = try tables(keyspace: arguments.text("keyspace"), names: arguments.texts("tables"))
         let schema: Schema = node.schema
         let claims: [TableSchema] = named.flatMap { CollectionTables.claims(of: $0, in: schema) }
-        let receipts: [TableSchema] = withReceipts ? named.compactMap { CollectionTables.receipts(of: $0, in: schema) } : []
+        let receipts: [TableSchema] = withReceipts ? named.flatMap { CollectionTables.shared(by: $0, in: schema) } : []
         var seen: Set<UUID> = []
         return (named + claims + receipts).filter { seen.insert($0.id).inserted }
     }

@@ -87,7 +87,11 @@ extension NodeCommand {
 
     /// What goes wrong until lost rows of tables are there again, and what to do about it; nothing if reads only miss them.
     static func danger(ofLosing tables: [TableSchema]) -> String? {
-        guard tables.contains(where: { $0.id == PaxosStore.table.id }) else { return nil }
+        guard tables.contains(where: { $0.id == PaxosStore.table.id }) else {
+            guard tables.contains(where: { $0.id == OpenWriteStore.table.id }) else { return nil }
+            return "this node's open writes would be lost, so change streams and snapshot reads could miss a write; stop them"
+                + " until 'tholos admin rebuild' has restored them"
+        }
         return "this node's Paxos state would be lost, so two conflicting conditional writes could both"
             + " succeed; stop conditional writes until 'tholos admin rebuild' has restored it"
     }

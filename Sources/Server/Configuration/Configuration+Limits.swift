@@ -23,6 +23,7 @@ extension Configuration {
         answerSpace = answerSpace ?? min(size / 16, 512 << 20)
         nativeTransportRequestSpace = nativeTransportRequestSpace ?? size / 32
         diskReserve = diskReserve ?? min(disk / 8, 256 << 20)
+        documentHistorySpace = documentHistorySpace ?? (disk == .max ? nil : disk / 10)
         auditLogSizeMax = auditLogSizeMax ?? max(1 << 20, min(disk / 64, 1 << 30))
         commitLogSegmentSize = commitLogSegmentSize ?? (disk < 512 << 20 ? max(1 << 20, disk / 32) : 32 << 20)
     }

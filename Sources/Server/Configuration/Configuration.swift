@@ -69,6 +69,9 @@ package struct Configuration: Sendable, Equatable {
     package var documentSpillLimit: Int = 64 << 30
     /// 0 logs none.
     package var documentSlowQueryThreshold: Duration = .milliseconds(100)
+    package var documentHistoryRetention: Duration = .seconds(86_400)
+    /// Nil to have it follow from the disk's size.
+    package var documentHistorySpace: Int?
 
     /// Where operators' requests are taken.
     /// Nil for `rpcAddress` if that is a loopback address, and for 127.0.0.1 if not.

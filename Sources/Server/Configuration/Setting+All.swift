@@ -276,6 +276,20 @@ extension Setting {
                         + " spills."
                 ),
                 .duration(
+                    "document_history_retention",
+                    \.documentHistoryRetention,
+                    .seconds(1)...(.seconds(365 * 86_400)),
+                    "How long the history behind change streams, transactions and atomic backups is kept. Give all nodes the same"
+                        + " value."
+                ),
+                .size(
+                    "document_history_space",
+                    \.documentHistorySpace,
+                    (64 << 10)...(64 << 40),
+                    absent: "auto",
+                    "Disk space for that history on this node; beyond it the oldest part is removed early. auto is 1/10 of the disk."
+                ),
+                .duration(
                     "document_slow_query_threshold",
                     \.documentSlowQueryThreshold,
                     .seconds(0)...(.seconds(86_400)),

@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import AdminProtocol
+internal import Documents
+internal import Node
 
 /// The admin commands that show problems, top partitions and request counters.
 enum MonitoringCommands {
@@ -22,7 +24,25 @@ enum MonitoringCommands {
         NodeCommand("requeststats", .look, "Show request counts and latency histograms since the start.") { _, context in
             await requests(context)
         },
+        NodeCommand("historystats", .look, "Show open transactions and change streams, and the history behind them.") {
+            _,
+            context in
+            await history(context)
+        },
     ]
+
+    static func history(_ context: AdminContext) async -> HistoryStatistics {
+        var answer: HistoryStatistics = HistoryStatistics()
+        answer.databases = await context.documents.historyUsage().map {
+            HistoryStatistics.Database(name: $0.database, bytes: $0.bytes, horizon: $0.horizon)
+        }
+        answer.retentionSeconds = Int(context.documents.settings.historyRetention / 1_000_000_000)
+        answer.bytesMax = context.documents.historySpace
+        answer.openTransactions = context.documents.transactionCounts.open
+        answer.openChangeStreams = context.documents.changeStreamCount
+        answer.openWrites = await context.node.openWriteCount()
+        return answer
+    }
 
     private static func requests(_ context: AdminContext) async -> RequestTotals {
         let counters: RequestCounters = await context.latencies.totals()

@@ -35,6 +35,7 @@ struct NodeMetrics {
         metrics.addPeers()
         metrics.addHints()
         metrics.addTransfers()
+        metrics.addHistory(await MonitoringCommands.history(context))
         metrics.addProcess()
         return metrics.text.bytes
     }
@@ -247,6 +248,19 @@ struct NodeMetrics {
             streams.sum { max(0, $0.rangesTotal - $0.rangesDone) },
             "Ranges left to running streams."
         )
+    }
+
+    private mutating func addHistory(_ history: HistoryStatistics) {
+        text.gauge("tholos_transactions_open", history.openTransactions, "Open transactions that this node coordinates.")
+        text.gauge("tholos_change_streams_open", history.openChangeStreams, "Open change streams.")
+        text.gauge("tholos_open_writes", history.openWrites, "Promised writes that are not yet known to be at a majority.")
+        let shown: [(database: HistoryStatistics.Database, labels: Labels)] = history.databases.prefix(context.monitoring.tablesMax)
+            .map { ($0, Labels(["keyspace": $0.name])) }
+        text.begin("tholos_history_bytes", .gauge, "Size of the database's history in SSTables and memtables.")
+        for (database, labels) in shown { text.sample(database.bytes, labels) }
+        text.begin("tholos_history_horizon_seconds", .gauge, "The Unix time from which the database's history is complete.")
+        for (database, labels) in shown { if let horizon = database.horizon { text.sample(horizon / 1_000_000, labels) } }
+        text.gauge("tholos_history_limit_bytes", history.bytesMax, "Size of all histories beyond which they are trimmed early.")
     }
 
     /// Under the names that Prometheus's client libraries use.

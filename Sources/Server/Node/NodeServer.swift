@@ -92,6 +92,8 @@ package final class NodeServer: Sendable {
         languages.documents.notice = notice
         languages.documents.stageMemory = configuration.documentStageMemory
         languages.documents.spillLimit = configuration.documentSpillLimit
+        languages.documents.historyRetention = configuration.documentHistoryRetention.nanoseconds
+        languages.documents.historySpace = configuration.documentHistorySpace
         languages.documents.slowQueryThreshold = configuration.documentSlowQueryThreshold.nanoseconds
         if descriptors.clients.limit < process.connectionLimit {
             languages.documents.process.connectionLimit = descriptors.clients.limit

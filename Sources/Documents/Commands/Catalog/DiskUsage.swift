@@ -44,6 +44,15 @@ struct DiskUsage: Sendable {
         tables[table.storageID].map { $0.readers.values.reduce($0.memtableBytes) { $0 + $1.count } } ?? 0
     }
 
+    /// About the part of `size` that was written after a time, as if each SSTable's writes were spread evenly over its timestamps.
+    func size(of table: TableSchema, after time: Int64) -> Int {
+        guard let stored = tables[table.storageID] else { return 0 }
+        return stored.readers.values.reduce(stored.memtableBytes) { total, reader in
+            let (first, last) = (Double(reader.statistics.minTimestamp), Double(reader.statistics.maxTimestamp))
+            return total + Int(Double(reader.count) * min(max((last - Double(time)) / max(last - first, 1), 0), 1))
+        }
+    }
+
     /// The bytes of each index in a table's SSTables, by index id.
     func indexSizes(of table: TableSchema) async -> [UInt32: Int] {
         guard let readers = tables[table.storageID]?.readers.values.map(\.self), !readers.isEmpty else { return [:] }

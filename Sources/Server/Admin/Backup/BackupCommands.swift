@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import AdminProtocol
+internal import BSON
 import Bytes
 import CQL
 internal import Documents
@@ -39,6 +40,23 @@ enum BackupCommands {
             ],
             needs: { (.select, [$0.encodedTable.map { .keyspace($0.keyspace) } ?? .allKeyspaces]) }
         ) { (arguments, context) throws(AdminFailure) in try await rows(arguments, context) },
+        NodeCommand(
+            "backuptime",
+            .look,
+            "Return a time after all acknowledged writes, for a backup.",
+            [Argument("keyspaces", .texts, "The keyspaces. Default: all.")],
+            needs: NodeCommand.onKeyspaces(.select)
+        ) { (arguments, context) throws(AdminFailure) in try await time(arguments, context) },
+        NodeCommand(
+            "backupchanges",
+            .look,
+            "Return the next writes between two results of backuptime.",
+            [
+                NodeCommand.keyspace, Argument("after", .text, "The earlier time."), Argument("until", .text, "The later time."),
+                Argument("from", .text, "The previous answer's next. Default: the first write."),
+            ],
+            needs: NodeCommand.onKeyspaces(.select)
+        ) { (arguments, context) throws(AdminFailure) in try await changes(arguments, context) },
         NodeCommand(
             "restoreschema",
             .change,
@@ -111,6 +129,7 @@ enum BackupCommands {
             schema: Data(encoded.array).base64EncodedString(),
             statements: statements.map { $0 + "\n\n" }.joined()
         )
+        answer.histories = context.documents.databasesWithHistory(among: names)
         // Whoever has a password's verifier can guess the password offline.
         if names.isEmpty, context.node.privileges(of: arguments.principal).isSuperuser {
             encoded.removeAll()
@@ -160,18 +179,69 @@ enum BackupCommands {
                 throw AdminFailure(.failed, "cannot read \(table.qualifiedName) at \(level): \(error)\(advice)")
             }
         }
+        // The next `backuptime` must cover these rows, of which some may not be acknowledged yet.
+        if table.collection != nil, TrackedKeyspace(table.keyspace, in: context.node.schema) != nil {
+            context.node.clock.raise(to: TrackedKeyspace.latestTimestamp(in: mutation))
+        }
+        return BackupRows(
+            blocks: try blocks(of: mutation, table.qualifiedName),
+            rows: rowCount,
+            next: next.map { Data($0).base64EncodedString() }
+        )
+    }
+
+    /// Splits a mutation, since a row can be larger than a request of the restore.
+    private static func blocks(of mutation: [UInt8], _ name: String) throws(AdminFailure) -> [String] {
         do throws(MalformedBytes) {
-            // A row can be larger than a request of the restore.
             let blocks: [[UInt8]] = try mutation.withView { (view) throws(MalformedBytes) in
                 try MutationReader.parts(of: view, sizeMax: 2 * answerSize)
             }
-            return BackupRows(
-                blocks: blocks.map { Data($0).base64EncodedString() },
-                rows: rowCount,
-                next: next.map { Data($0).base64EncodedString() }
-            )
+            return blocks.map { Data($0).base64EncodedString() }
         } catch {
-            throw AdminFailure(.failed, "cannot read \(table.qualifiedName): \(error)")
+            throw AdminFailure(.failed, "cannot read \(name): \(error)")
+        }
+    }
+
+    private static func time(_ arguments: AdminArguments, _ context: AdminContext) async throws(AdminFailure) -> BackupTime {
+        let closed = try await readingHistory(context) { () async throws(DocumentError) in
+            try await context.documents.closeHistories(among: arguments.texts("keyspaces"))
+        }
+        return BackupTime(time: closed.time, databases: closed.databases)
+    }
+
+    private static func changes(_ arguments: AdminArguments, _ context: AdminContext) async throws(AdminFailure) -> BackupChanges {
+        guard let database = arguments.text("keyspace"), let start = arguments.text("after").flatMap({ Int64($0) }),
+            let end = arguments.text("until").flatMap({ Int64($0) }), 0 <= start, start <= end, end < .max
+        else { throw AdminFailure(.badRequest, "expected a keyspace, and results of backuptime as after and until") }
+        let position: [UInt8]? = arguments.text("from") == nil ? nil : try arguments.bytes("from")
+        let page = try await readingHistory(context) { () async throws(DocumentError) in
+            try await context.documents.changes(in: database, after: start, upTo: end, from: position)
+        }
+        var answer: BackupChanges = BackupChanges()
+        answer.isLost = page == nil
+        answer.next = page?.next.map { Data($0).base64EncodedString() }
+        for (id, mutation) in page?.mutations ?? [:] {
+            answer.tables.append(BackupChanges.Table(id: id.description, blocks: try blocks(of: mutation, database)))
+        }
+        return answer
+    }
+
+    /// Repeats a read after timeouts and overloads, which must not end a backup of hours.
+    private static func readingHistory<Value>(
+        _ context: AdminContext,
+        _ read: () async throws(DocumentError) -> Value
+    ) async throws(AdminFailure) -> Value {
+        var delay: Int = 100
+        while true {
+            do throws(DocumentError) {
+                return try await read()
+            } catch {
+                guard [.exceededTimeLimit, .temporarilyUnavailable].contains(error.code), delay < 20_000 else {
+                    throw AdminFailure(.failed, "cannot read the writes made during the backup: \(error.message)")
+                }
+            }
+            await context.wait(milliseconds: delay)
+            delay *= 2
         }
     }
 }

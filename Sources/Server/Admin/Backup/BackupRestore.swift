@@ -105,6 +105,7 @@ struct BackupRestore: Sendable {
         let tables: [TableSchema] = try saved.tables.filter { $0.view == nil }.map { (source) throws(AdminFailure) in
             try Self.markedTable(for: source, mark, in: node.schema)
         }
+        try await target.restartHistories(of: tables)
         let violations: [String] = try await target.rebuildUniqueIndexes(of: tables)
         try await target.changeSchema { schema in tables.compactMap { schema.table(id: $0.id) }.map { Self.marking($0, with: nil) }
         }

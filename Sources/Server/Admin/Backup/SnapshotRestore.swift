@@ -70,6 +70,7 @@ struct SnapshotRestore: Sendable {
             }
             restored.tables.append("\(facts.keyspace).\(facts.table)")
         }
+        try await target.restartHistories(of: plan.translations.map(\.target))
         let violations: [String] = try await target.rebuildUniqueIndexes(of: plan.translations.map(\.target))
         guard violations.isEmpty else {
             throw AdminFailure(.failed, "the snapshot was restored, but " + violations.joined(separator: "; "))

@@ -1,0 +1,63 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import AdminProtocol
+internal import Bytes
+import Environment
+import Model
+
+/// Saves the writes that databases with a history get while they are copied, so that a backup holds no half of a transaction.
+///
+/// Call `catchUp` before and after the copy. A copy has every write up to the first time, and none after the second. With the
+/// writes between them, a restore therefore yields all these databases as of the second time.
+struct BackupHistory {
+    /// The databases whose saved writes have a gap.
+    private(set) var incomplete: Set<String> = []
+    /// The ids of the collections that were written before they were saved.
+    private(set) var skipped: Set<Model.UUID> = []
+
+    private let client: AdminClient
+    private let output: BackupFolder
+    /// Empty for all.
+    private let keyspaces: [String]
+    /// The result of the last call.
+    private var last: BackupTime = BackupTime(time: 0, databases: [])
+    private var writer: BlockFile.Writer?
+
+    init(_ keyspaces: [String], from client: AdminClient, to output: BackupFolder) {
+        (self.keyspaces, self.client, self.output) = (keyspaces, client, output)
+    }
+
+    /// Saves the writes since the last call to the `saved` tables, which are given by id.
+    ///
+    /// Returns the databases whose history has started since the last call, so that it does not cover their copies.
+    mutating func catchUp(_ saved: [Model.UUID: TableSchema]) async throws -> Set<String> {
+        let now: BackupTime = try await client.call("backuptime", ["keyspaces": .texts(keyspaces)])
+        incomplete.formUnion(Set(last.databases).subtracting(now.databases))
+        for database in now.databases where last.databases.contains(database) && !incomplete.contains(database) {
+            var arguments: [String: AdminRequest.Value] = [
+                "keyspace": .text(database), "after": .text(String(last.time)), "until": .text(String(now.time)),
+            ]
+            repeat {
+                let page: BackupChanges = try await client.call("backupchanges", arguments)
+                if page.isLost { incomplete.insert(database) }
+                for part in page.tables { try append(part, saved) }
+                arguments["from"] = page.next.map { .text($0) }
+            } while arguments["from"] != nil
+        }
+        defer { last = now }
+        return Set(now.databases).subtracting(last.databases)
+    }
+
+    /// Makes the file durable; nil if nothing was written meanwhile.
+    func finish() throws -> BlockFile.Summary? { try writer?.finish() }
+
+    private mutating func append(_ part: BackupChanges.Table, _ saved: [Model.UUID: TableSchema]) throws {
+        guard let id = Model.UUID(part.id) else { throw AdminFailure(.failed, "the node's answer has no table id") }
+        guard let table = saved[id] else {
+            skipped.insert(id)
+            return
+        }
+        if writer == nil { writer = try output.changesWriter() }
+        for block in part.blocks { try writer?.append(table.storageID.bytes + BackupScan.bytes(block)) }
+    }
+}

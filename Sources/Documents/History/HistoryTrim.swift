@@ -1,0 +1,200 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import BSON
+internal import Environment
+internal import Model
+internal import Node
+internal import Synchronization
+
+/// Bounds the histories by age and size (docs/internals/history-retention.md).
+///
+/// A *step* is a schema change that advances a history's horizon, and hides the rows below its previous one.
+final class HistoryTrim: Sendable {
+    /// A history's definition, and since when this node has known it, on the monotonic clock.
+    private struct Sighting {
+        let definition: [UInt8]?
+        let since: UInt64
+    }
+
+    private struct State {
+        /// Nil while it is stopped.
+        var service: DocumentService?
+        var pass: Task<Void, Never>?
+        /// By table id.
+        var sightings: [UUID: Sighting] = [:]
+    }
+
+    /// The most histories in one schema change, whose size is limited.
+    private static let batchMax: Int = 256
+
+    private let state: Mutex<State> = Mutex(State())
+
+    func start(_ service: DocumentService) {
+        state.withLock { $0.service = service }
+        schedule(service)
+    }
+
+    func stop() {
+        let pass: Task<Void, Never>? = state.withLock { state in
+            state.service = nil
+            return state.pass
+        }
+        pass?.cancel()
+    }
+
+    /// The nanoseconds between two passes, and the least between two steps: time for every node to learn a horizon.
+    private static func interval(_ service: DocumentService) -> UInt64 { min(service.settings.historyRetention, 60_000_000_000) }
+
+    private func schedule(_ service: DocumentService) {
+        service.node.environment.background.schedule(after: Self.interval(service)) { [weak self] in self?.startPass() }
+    }
+
+    private func startPass() {
+        state.withLock { state in
+            guard state.pass == nil, let service = state.service else { return }
+            state.pass = Task(executorPreference: service.node.shards[0].executor) { [self] in
+                await runPass(service)
+                self.state.withLock { $0.pass = nil }
+                if !Task.isCancelled { schedule(service) }
+            }
+        }
+    }
+
+    private func runPass(_ service: DocumentService) async {
+        let (node, tables): (Node, [TableSchema]) = (service.node, service.historyTables)
+        let ages: [UUID: UInt64] = note(tables, at: service.clock.monotonicNanoseconds())
+        guard !tables.isEmpty else { return }
+        let usage: DiskUsage = await DiskUsage(of: node, only: tables)
+        let histories: [History] = tables.compactMap { History($0.keyspace, in: node.schema) }
+        let limit: Int = service.historySpace ?? .max
+        let isFull: Bool = tables.reduce(0) { $0 + usage.size(of: $1) } > limit
+        let cut: (table: UUID, time: Int64)? = isFull ? Self.cut(histories, usage, limit: limit) : nil
+        var steps: [(old: TableSchema, edits: [SchemaEdit])] = []
+        for table in tables where steps.count < Self.batchMax && !Task.isCancelled {
+            guard let age = ages[table.id], age >= Self.interval(service) else { continue }
+            let floor: Int64? = cut?.table == table.id ? cut?.time : nil
+            await attempt(service) { () async throws(DocumentError) in
+                guard let history = History(table.keyspace, in: node.schema) else {
+                    // Its start was interrupted, or writes may have been lost.
+                    guard node.proxy.isFirstLiveNode, node.schema.table(id: table.id) != nil else { return }
+                    _ = try await History.start(table.keyspace, Operation(service))
+                    return
+                }
+                let isDue: Bool = node.proxy.isFirstLiveNode && age >= service.settings.historyRetention / HistoryMarks.count
+                let isUrgent: Bool = floor != nil || isFull && table.hiddenTime < history.horizon - 1
+                guard isDue || isUrgent, history.table.collection == table.collection else { return }
+                steps.append((table, try await Self.step(history, age: age, floor: floor, service)))
+            }
+        }
+        if !steps.isEmpty {
+            await attempt(service) { () async throws(DocumentError) in try await Self.apply(steps, service) }
+            _ = note(service.historyTables, at: service.clock.monotonicNanoseconds())
+        }
+        await compact(usage, service)
+    }
+
+    /// Returns for how many nanoseconds each table has had its definition, at least.
+    private func note(_ tables: [TableSchema], at now: UInt64) -> [UUID: UInt64] {
+        state.withLock { state in
+            var sightings: [UUID: Sighting] = [:]
+            for table in tables {
+                let known: Sighting? = state.sightings[table.id].flatMap { $0.definition == table.collection ? $0 : nil }
+                sightings[table.id] = known ?? Sighting(definition: table.collection, since: now)
+            }
+            state.sightings = sightings
+            return sightings.mapValues { now - $0.since }
+        }
+    }
+
+    private func attempt(_ service: DocumentService, _ body: () async throws(DocumentError) -> Void) async {
+        do throws(DocumentError) {
+            try await body()
+        } catch {
+            guard !error.isTransient, error.code != .interrupted, error.code != .queryPlanKilled else { return }
+            service.settings.notice("Cannot trim the history of documents yet, and will retry: \(error.shortMessage)")
+        }
+    }
+
+    /// The horizon for the largest history with which all fit into three quarters of the limit; nil if they do already.
+    private static func cut(_ histories: [History], _ usage: DiskUsage, limit: Int) -> (table: UUID, time: Int64)? {
+        let sizes: [(history: History, size: Int)] = histories.map { ($0, usage.size(of: $0.table, after: $0.horizon)) }
+        let excess: Int = sizes.reduce(0) { $0 + $1.size } - limit / 4 * 3
+        guard excess > limit / 16, let largest = sizes.max(by: { $0.size < $1.size }) else { return nil }
+        var (early, late): (Int64, Int64) = (largest.history.horizon, .max)
+        while late - early > 1 {
+            let middle: Int64 = early + (late - early) / 2
+            let fits: Bool = usage.size(of: largest.history.table, after: middle) <= max(largest.size - excess, 0)
+            if fits { late = middle } else { early = middle }
+        }
+        return (largest.history.table.id, late)
+    }
+
+    /// The edits of one step.
+    ///
+    /// `age` is the nanoseconds since the last step, and `floor` the horizon that the size limit asks for.
+    private static func step(
+        _ history: History,
+        age: UInt64,
+        floor: Int64?,
+        _ service: DocumentService
+    ) async throws(DocumentError) -> [SchemaEdit] {
+        let operation: Operation = Operation(service)
+        // Every later write is above a closed time, even if the wall clock goes back.
+        let now: Int64 = max(history.horizon, try await history.currentTime(operation))
+        try await history.close(now, operation)
+        var marks: HistoryMarks = HistoryMarks(history.table)
+        let expired: Int64? = marks.add(now, after: age, retention: service.settings.historyRetention)
+        if expired != nil, try await isUnused(history, upTo: now, operation) {
+            return [TrackedKeyspace.locksName, TrackedKeyspace.historyName].map { .dropTable(keyspace: history.database, name: $0) }
+        }
+        let horizon: Int64 = max(history.horizon, expired ?? 0, min(floor ?? 0, now))
+        return [.putTable(marks.stored(in: history.table, horizon: horizon).hiding(upTo: history.horizon - 1))]
+    }
+
+    /// Whether a database has no collection, and no write that a change stream could still ask for.
+    private static func isUnused(_ history: History, upTo now: Int64, _ operation: Operation) async throws(DocumentError) -> Bool {
+        let schema: Schema = operation.service.node.schema
+        // A stream over all databases would not notice that this one is gone.
+        let start: Int64 = min(history.horizon, History(ChangeLog.markDatabase, in: schema)?.horizon ?? .max)
+        guard history.database != ChangeLog.markDatabase, start >= history.table.hiddenTime,
+            !Catalog.hasCollections(history.database, in: schema)
+        else { return false }
+        let page = try await history.read(after: History.position(after: start), upTo: now, operation)
+        return page.records.isEmpty && page.next == nil
+    }
+
+    private static func apply(
+        _ steps: [(old: TableSchema, edits: [SchemaEdit])],
+        _ service: DocumentService
+    ) async throws(DocumentError) {
+        try await service.catalog.change { schema in
+            steps.flatMap { (old, edits) -> [SchemaEdit] in
+                // Another node may have taken a step, or a client may have created a collection.
+                guard schema.table(id: old.id)?.collection == old.collection else { return [] }
+                if case .dropTable = edits.first, Catalog.hasCollections(old.keyspace, in: schema) { return [] }
+                return edits
+            }
+        }
+    }
+
+    /// Compacts the histories of which a fifth is hidden: without new writes, no strategy would.
+    private func compact(_ usage: DiskUsage, _ service: DocumentService) async {
+        for table in service.historyTables where !Task.isCancelled {
+            let size: Int = usage.size(of: table)
+            guard size - usage.size(of: table, after: table.hiddenTime) > size / 5 else { continue }
+            // The store reports a failure, and the next pass tries again.
+            await withUnsafeContinuation { continuation in service.node.compact([table.storageID]) { _ in continuation.resume() } }
+        }
+    }
+}
+
+extension TableSchema {
+    /// The time up to which compactions remove the rows of a history.
+    fileprivate var hiddenTime: Int64 { droppedColumns.first?.droppedTime ?? 0 }
+
+    /// A row of a history has one cell and no liveness, so it goes with that cell, as if the column had been dropped.
+    fileprivate func hiding(upTo time: Int64) -> TableSchema {
+        let column: UInt32 = CollectionTables.documentColumn
+        return changing(droppedColumns: [DroppedColumn(name: "doc", type: .blob, kind: .regular, droppedTime: time, id: column)])
+    }
+}
