@@ -60,7 +60,9 @@ struct CatalogEvents: Sendable {
             let isDropped: Bool = edits.contains { if case .dropKeyspace(database) = $0 { true } else { false } }
             if isDropped { edits = emptying(database, in: schema) }
             var (events, tables): ([Value], [Value]) = hideDropped(of: database, in: &edits, schema)
-            if isDropped, !edits.isEmpty { events.append(["operationType": "dropDatabase", "ns": ["db": .string(database)]]) }
+            if isDropped, schema.keyspaces[database]?.tables.values.allSatisfy(CollectionTables.isHidden) == false {
+                events.append(["operationType": "dropDatabase", "ns": ["db": .string(database)]])
+            }
             guard !events.isEmpty else { continue }
             let new: Document = ["id": .string(newID().digits), "events": .array(events), "tables": .array(tables)]
             edits.append(listing(pending(in: database, schema) + [CatalogEvents(stored: new)], in: locks))
@@ -71,7 +73,6 @@ struct CatalogEvents: Sendable {
     /// What `dropKeyspace` does, but to the hidden tables that outlast a database.
     private static func emptying(_ database: String, in schema: Schema) -> [SchemaEdit] {
         let tables: [TableSchema] = schema.keyspaces[database]?.tables.values.filter { !CollectionTables.isHidden($0) } ?? []
-        guard !tables.isEmpty else { return [] }
         let roles: [SchemaEdit] = schema.roles.all.compactMap { role in
             var changed: RoleSchema = role
             changed.grants = role.grants.filter { $0.key.keyspace != database }
