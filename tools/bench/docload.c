@@ -5,7 +5,7 @@
 //
 //   cc -O2 -o docload docload.c
 //   docload -h 127.0.0.1 -p 27017 -w WORKLOAD -n OPS -k KEYS -c CONNS
-//           [-P PID[,PID]] [-L CONCERN] [-T SECONDS] [-S SECONDS] [-C]
+//           [-P PID[,PID]] [-L CONCERN] [-T SECONDS] [-S SECONDS] [-C] [-R]
 //
 //   -w  insert  insert one document                          into docload.inserted, dropped first
 //       batch   insert 1,000 documents                       the same
@@ -17,10 +17,13 @@
 //       modify  findAndModify with $inc by _id, returning the new document
 //       group   $group over the whole collection: 16 groups
 //       scan    find by a field without an index: 10 documents
+//       transfer  a transaction of two updates by _id and an insert, in the database docload_transfer,
+//               which is filled first; it counts as one request, with its retries after conflicts
 //   -n  requests to send at most [100000]; -T  seconds to send for at most [600]
 //   -k  documents in docload.people, a multiple of 10 [100000]; later runs must repeat that of -C
 //   -c  connections, each with its own session and one request in flight, as drivers do [16]
 //   -C  first drop docload.people, index it and fill it; with -n 0, nothing else
+//   -R  first make a mongod that was started with --replSet the primary of a set of one
 //   -L  write concern, W or W,j where W is a number from 1 or "majority" [1,j]; "none" sends none
 //   -S  with -P: wait so long at most for the server to fall idle, before the run and after it,
 //       and count the CPU time of the second wait, so that work put off is paid for [0]
@@ -49,7 +52,7 @@
 enum { BATCH = 1000, MATCHES = 10, RANGE_WIDTH = 200, RANGE_LIMIT = 20, GROUPS = 16 };
 enum { OP_MSG = 2013, MESSAGE_MAX = 48000000, PIDS_MAX = 16, PATIENCE_SECONDS = 60 };
 
-static const char *host = "127.0.0.1", *concern = "1,j";
+static const char *host = "127.0.0.1", *concern = "1,j", *database = "docload";
 static int port = 27017, conns = 16, pids[PIDS_MAX], pid_count;
 static long ops = 100000, keys = 100000;
 static double max_seconds = 600, settle_seconds = 0;
@@ -324,9 +327,11 @@ static long key_of_intact(Value document) {
 typedef struct {
   int socket;
   bool has_session;
-  uint64_t session[2], sent_ns;
+  uint64_t session[2], began_ns;
   int32_t request_id;
   long asked;  // the key or value that the request in flight is about
+  int64_t transaction;  // the session's last txnNumber
+  int step;             // of a transfer: which of its commands is in flight
 } Connection;
 
 static Buffer request;
@@ -345,15 +350,25 @@ static Buffer *begin_message(Connection *c) {
   return b;
 }
 
+static void put_session(Connection *c, Buffer *b) {
+  if (!c->has_session) return;
+  begin(b, OBJECT, "lsid");
+  put_binary(b, "id", 4, c->session, 16);
+  end(b);
+}
+
+static Buffer *begin_admin_command(Connection *c, const char *name) {
+  Buffer *b = begin_message(c);
+  put_int32(b, name, 1);
+  put_string(b, "$db", "admin");
+  return b;
+}
+
 static Buffer *begin_command(Connection *c, const char *name, const char *collection) {
   Buffer *b = begin_message(c);
   put_string(b, name, collection);
-  put_string(b, "$db", "docload");
-  if (c->has_session) {
-    begin(b, OBJECT, "lsid");
-    put_binary(b, "id", 4, c->session, 16);
-    end(b);
-  }
+  put_string(b, "$db", database);
+  put_session(c, b);
   return b;
 }
 
@@ -366,23 +381,27 @@ static void put_write_concern(Buffer *b) {
   end(b);
 }
 
+// Ends the body, and leaves a section of kind 1 open.
+static void begin_sequence(Buffer *b, const char *name) {
+  end(b);
+  raw8(b, 1);
+  open_part(b);
+  raw_text(b, name);
+}
+
 // Starts an insert or update; leaves a section of kind 1 open for its statements.
 static Buffer *begin_write(Connection *c, const char *name, const char *collection,
                            const char *sequence) {
   Buffer *b = begin_command(c, name, collection);
   put_bool(b, "ordered", true);
   put_write_concern(b);
-  end(b);
-  raw8(b, 1);
-  open_part(b);
-  raw_text(b, sequence);
+  begin_sequence(b, sequence);
   return b;
 }
 
 // Blocking is safe: with one request in flight, the server has nothing to say before its end.
 static void send_request(Connection *c) {
   close_part(&request);
-  c->sent_ns = now_ns();
   for (size_t done = 0; done < request.size;) {
     ssize_t n = send(c->socket, request.bytes + done, request.size - done, MSG_NOSIGNAL);
     if (n < 0) die("send: %s", strerror(errno));
@@ -438,14 +457,23 @@ static void dial(Connection *c) {
   setsockopt(c->socket, SOL_SOCKET, SO_SNDTIMEO, &patience, sizeof patience);
   if (connect(c->socket, (void *)&address, sizeof address)) die("connect: %s", strerror(errno));
 
-  Buffer *b = begin_message(c);
-  put_int32(b, "hello", 1);
-  put_string(b, "$db", "admin");
-  end(b);
+  end(begin_admin_command(c, "hello"));
   c->has_session = number(field(call_or_die(c, "hello"), "logicalSessionTimeoutMinutes")) > 0;
   uint64_t state = now_ns();
   c->session[0] = (next_random(&state) & ~(0xF0ull << 48)) | 0x40ull << 48;  // UUID version 4
   c->session[1] = (next_random(&state) & ~0xC0ull) | 0x80;
+}
+
+static void initiate_replica_set(Connection *c) {
+  end(begin_admin_command(c, "replSetInitiate"));
+  call_or_die(c, "replSetInitiate");
+  for (int tenths = 0; tenths < PATIENCE_SECONDS * 10; tenths++) {
+    end(begin_admin_command(c, "hello"));
+    Value is_primary = field(call_or_die(c, "hello"), "isWritablePrimary");
+    if (is_primary.type == BOOL && *is_primary.bytes) return;
+    nanosleep(&(struct timespec){.tv_nsec = 100000000}, NULL);
+  }
+  die("the server did not become the primary");
 }
 
 static void drop_collection(Connection *c, const char *collection) {
@@ -661,14 +689,18 @@ static const char *check_group(Value reply, long unused) {
 
 // ---------------------------------------------------------------- before and after the clock
 
+static void fill(Connection *c, const char *collection) {
+  for (long first = 0; first < keys; first += BATCH) {
+    ask_to_insert(c, collection, first, keys - first < BATCH ? keys - first : BATCH);
+    if (check_insert(call_or_die(c, "insert"), c->asked)) die("insert: wrong n");
+  }
+}
+
 static void fill_people(Connection *c) {
   create_afresh(c, "people");
   create_index(c, "people", "account", false);
   create_index(c, "people", "score", false);
-  for (long first = 0; first < keys; first += BATCH) {
-    ask_to_insert(c, "people", first, keys - first < BATCH ? keys - first : BATCH);
-    if (check_insert(call_or_die(c, "insert"), c->asked)) die("insert: wrong n");
-  }
+  fill(c, "people");
 }
 
 // The number of documents in a collection and the sum of their visits; -1 if there is no answer.
@@ -717,6 +749,94 @@ static const char *audit_unique(Connection *c, long rows) {
   return audit_insert(c, rows);
 }
 
+// ---------------------------------------------------------------- transfers
+
+enum { DEBIT, CREDIT, RECORD, COMMIT };
+
+// A transfer moves one visit from the account c->asked to another, and records that.
+static void ask_transfer_step(Connection *c) {
+  long payee = (c->asked + 1 + score_of(c->asked) % (keys - 1)) % keys;
+  Buffer *b = c->step == COMMIT   ? begin_admin_command(c, "commitTransaction")
+              : c->step == RECORD ? begin_command(c, "insert", "transfers")
+                                  : begin_command(c, "update", "accounts");
+  if (c->step == DEBIT) put_bool(b, "startTransaction", true);
+  put_int64(b, "txnNumber", c->step == DEBIT ? ++c->transaction : c->transaction);
+  put_bool(b, "autocommit", false);
+  if (c->step == COMMIT) {
+    put_session(c, b);
+    put_write_concern(b);
+    end(b);
+    return;
+  }
+  begin_sequence(b, c->step == RECORD ? "documents" : "updates");
+  open_part(b);
+  if (c->step == RECORD) {
+    put_id(b, inserted_count++);
+    put_int32(b, "from", c->asked);
+    put_int32(b, "to", payee);
+  } else {
+    begin(b, OBJECT, "q");
+    put_id(b, c->step == DEBIT ? c->asked : payee);
+    end(b);
+    begin(b, OBJECT, "u");
+    put_pair(b, "$inc", "visits", c->step == DEBIT ? -1 : 1);
+    end(b);
+  }
+  end(b);
+  close_part(b);
+}
+
+static void ask_transfer(Connection *c) {
+  c->asked = random_below(keys);
+  c->step = DEBIT;
+  ask_transfer_step(c);
+}
+
+static bool is_transient(Value reply) {
+  Value labels = field(reply, "errorLabels");
+  FOR_EACH(label, labels) if (!strcmp(text(label), "TransientTransactionError")) return true;
+  return false;
+}
+
+// Asks for the next step, or starts over after a conflict. False after the commit or an error.
+static bool continue_transfer(Connection *c, Value reply) {
+  if (is_transient(reply) && now_ns() - c->began_ns < PATIENCE_SECONDS * 1000000000ull) {
+    c->step = DEBIT;
+  } else {
+    if (c->step == COMMIT || refusal(reply)) return false;
+    if (c->step == RECORD ? check_insert(reply, 1) : check_update(reply, 0)) return false;
+    c->step++;
+  }
+  ask_transfer_step(c);
+  return true;
+}
+
+// Only the reply of a commit has no n.
+static const char *check_transfer(Value reply, long unused) {
+  (void)unused;
+  return field(reply, "n").type ? "wrong n or nModified" : NULL;
+}
+
+// A database of its own, since a server may keep a history of all writes where transactions run.
+// The first transfer, which sets that up, is not measured.
+static void prepare_transfer(Connection *c) {
+  database = "docload_transfer";
+  create_afresh(c, "accounts");
+  create_afresh(c, "transfers");
+  fill(c, "accounts");
+  c->began_ns = now_ns();
+  ask_transfer(c);
+  Value reply = call(c);
+  while (continue_transfer(c, reply)) reply = call(c);
+  const char *error = refusal(reply) ? refusal(reply) : check_transfer(reply, 0);
+  if (error) die("transfer: %s", error);
+}
+
+static const char *audit_transfer(Connection *c, long rows) {
+  if (census(c, "accounts").total != 0) return "audit: the accounts do not add up";
+  return census(c, "transfers").count == rows / 3 + 1 ? NULL : "audit: $group counts other transfers";
+}
+
 // ---------------------------------------------------------------- the run
 
 typedef struct {
@@ -726,19 +846,21 @@ typedef struct {
   const char *(*check)(Value reply, long asked);
   void (*prepare)(Connection *);                  // optional
   const char *(*audit)(Connection *, long rows);  // optional
+  bool (*go_on)(Connection *, Value reply);       // optional: whether it has asked for more
 } Workload;
 
 static const Workload workloads[] = {
-  {"insert", 1, ask_insert, check_insert, prepare_insert, audit_insert},
-  {"batch", BATCH, ask_batch, check_insert, prepare_insert, audit_insert},
-  {"unique", 1, ask_insert, check_insert, prepare_unique, audit_unique},
-  {"read", 1, ask_read, check_read, NULL, NULL},
-  {"index", MATCHES, ask_index, check_index, NULL, NULL},
-  {"range", RANGE_LIMIT, ask_range, check_range, NULL, NULL},
-  {"update", 1, ask_update, check_update, prepare_update, audit_update},
-  {"modify", 1, ask_modify, check_modify, prepare_update, audit_update},
-  {"group", GROUPS, ask_group, check_group, prepare_group, NULL},
-  {"scan", MATCHES, ask_scan, check_scan, NULL, NULL},
+  {"insert", 1, ask_insert, check_insert, prepare_insert, audit_insert, NULL},
+  {"batch", BATCH, ask_batch, check_insert, prepare_insert, audit_insert, NULL},
+  {"unique", 1, ask_insert, check_insert, prepare_unique, audit_unique, NULL},
+  {"read", 1, ask_read, check_read, NULL, NULL, NULL},
+  {"index", MATCHES, ask_index, check_index, NULL, NULL, NULL},
+  {"range", RANGE_LIMIT, ask_range, check_range, NULL, NULL, NULL},
+  {"update", 1, ask_update, check_update, prepare_update, audit_update, NULL},
+  {"modify", 1, ask_modify, check_modify, prepare_update, audit_update, NULL},
+  {"group", GROUPS, ask_group, check_group, prepare_group, NULL, NULL},
+  {"scan", MATCHES, ask_scan, check_scan, NULL, NULL, NULL},
+  {"transfer", 3, ask_transfer, check_transfer, prepare_transfer, audit_transfer, continue_transfer},
 };
 
 static long errors, rows;
@@ -761,23 +883,30 @@ static long drive(const Workload *workload, Connection *pool) {
     Connection *c = &pool[sent];
     epoll_ctl(poller, EPOLL_CTL_ADD, c->socket, &(struct epoll_event){EPOLLIN, {.ptr = c}});
     workload->ask(c);
+    c->began_ns = now_ns();
     send_request(c);
   }
   while (done < sent) {
     struct epoll_event events[256];
     int ready = epoll_wait(poller, events, 256, PATIENCE_SECONDS * 1000);
     if (ready == 0) die("gave up with %ld unanswered", sent - done);
-    for (int i = 0; i < ready; i++, done++) {
+    for (int i = 0; i < ready; i++) {
       Connection *c = events[i].data.ptr;
       Value reply = receive_reply(c);
+      if (workload->go_on && workload->go_on(c, reply)) {
+        send_request(c);
+        continue;
+      }
+      done++;
       uint64_t now = now_ns();
-      record_latency(now - c->sent_ns);
+      record_latency(now - c->began_ns);
       const char *error = refusal(reply);
       if (!error) error = workload->check(reply, c->asked);
       if (!error) rows += workload->rows;
       note_error(error);
       if (sent == ops || now > deadline) continue;
       workload->ask(c);
+      c->began_ns = now_ns();
       send_request(c);
       sent++;
     }
@@ -807,8 +936,8 @@ static void measure(const Workload *workload, Connection *pool) {
 
 static _Noreturn void usage(const char *complaint) {
   fprintf(stderr, "docload: %s\nusage: docload -h HOST -p PORT -w WORKLOAD -n OPS -k KEYS -c CONNS "
-          "[-P PID[,PID]] [-L W[,j]] [-T SECONDS] [-S SECONDS] [-C]\nworkloads: insert batch "
-          "unique read index range update modify group scan\n", complaint);
+          "[-P PID[,PID]] [-L W[,j]] [-T SECONDS] [-S SECONDS] [-C] [-R]\nworkloads: insert batch "
+          "unique read index range update modify group scan transfer\n", complaint);
   exit(2);
 }
 
@@ -827,8 +956,8 @@ static bool is_concern(const char *s) {
 
 int main(int argc, char **argv) {
   const char *name = "insert";
-  bool create = false;
-  for (int option; (option = getopt(argc, argv, "h:p:w:n:k:c:P:L:T:S:C")) != -1;) {
+  bool create = false, initiate = false;
+  for (int option; (option = getopt(argc, argv, "h:p:w:n:k:c:P:L:T:S:CR")) != -1;) {
     switch (option) {
     case 'h': host = strcmp(optarg, "localhost") ? optarg : "127.0.0.1"; break;
     case 'p': port = atoi(optarg); break;
@@ -841,6 +970,7 @@ int main(int argc, char **argv) {
     case 'T': max_seconds = atof(optarg); break;
     case 'S': settle_seconds = atof(optarg); break;
     case 'C': create = true; break;
+    case 'R': initiate = true; break;
     default: usage("bad option");
     }
   }
@@ -856,6 +986,7 @@ int main(int argc, char **argv) {
   static Connection *pool;
   if (!(pool = calloc(conns, sizeof *pool))) die("out of memory");
   for (int i = 0; i < conns; i++) dial(&pool[i]);
+  if (initiate) initiate_replica_set(pool);
   if (create) fill_people(pool);
   if (ops) measure(workload, pool);
   return errors ? 1 : 0;
