@@ -170,6 +170,11 @@
 # Values: a whole number from 0 to 65535.
 # document_port: 27017
 
+# Presents the nodes that have this name to MongoDB clients as a replica set with one primary. With
+# none, a node presents itself as a router.
+# Values: a name of up to 64 letters, digits, dots, hyphens and underscores, or none.
+# document_replica_set: none
+
 # Memory that one sort, group or other blocking stage of a document query may use. Sorts and groups
 # spill to disk beyond it.
 # Values: a size from 64KiB to 1TiB.

@@ -20,6 +20,8 @@ package struct DocumentSettings: Sendable {
     /// The most bytes of history on this node; nil for no limit.
     package var historySpace: Int?
     package var process = ServerProcess()
+    /// The replica set at the start; nil if the node presents itself as a router.
+    package var replicaSet: ReplicaSetStatus?
     /// Writes a line to the node's log.
     package var notice: @Sendable (String) -> Void = { _ in }
 
@@ -54,10 +56,12 @@ package final class DocumentService: Sendable {
     let reservations: Reservations = Reservations()
     package let indexMaintenance = IndexMaintenance()
     private let nextID: Atomic<UInt64>
+    private let replicaSetStatus: Mutex<ReplicaSetStatus?>
 
     package init(node: Node, settings: DocumentSettings = DocumentSettings(), admission: AdmissionControl? = nil) {
         self.node = node
         self.settings = settings
+        replicaSetStatus = Mutex(settings.replicaSet)
         (clock, random, planted) = (node.environment.clock, node.environment.random, node.environment.planted)
         pool = node.computePool
         documentMemory = DocumentMemory(node.memory)
@@ -91,6 +95,7 @@ package final class DocumentService: Sendable {
     @inline(__always)
     private func execute(_ request: CommandRequest, _ connection: ConnectionState) async -> Document {
         var invocation: Invocation?
+        defer { noteReplyTime(of: request, invocation, on: connection) }
         do throws(DocumentError) {
             try await admission.admit(request, on: connection)
             let started = try Invocation(request, connection: connection, service: self)
@@ -124,6 +129,21 @@ package final class DocumentService: Sendable {
 
     /// Change streams do not count, since they never end and resume on any node.
     package var hasOpenCursors: Bool { cursors.count > changeFeeds.streamCount }
+
+    /// Only a session has a use for the time. The connection adds it as it encodes the reply, which saves a copy.
+    private func noteReplyTime(of request: CommandRequest, _ invocation: Invocation?, on connection: ConnectionState) {
+        guard invocation.map({ $0.session != nil }) ?? (request.body.field("lsid") != nil) else { return }
+        connection.replyTime.store(max(node.clock.now(), invocation?.operation.operationTime ?? 0), ordering: .relaxed)
+    }
+
+    /// Nil if the node presents itself as a router.
+    var replicaSet: ReplicaSetStatus? { replicaSetStatus.withLock { $0 } }
+
+    /// Afterwards the caller wakes the connections that wait in `hello`.
+    package func update(replicaSet status: ReplicaSetStatus) {
+        replicaSetStatus.withLock { $0 = status }
+        quiesce.noteTopologyChange()
+    }
 
     package var transactionCounts: TransactionCounts { transactions.counts }
 

@@ -21,6 +21,17 @@ package struct Envelope: Sendable, Equatable {
     package var isMoreToCome = false
     /// Of OP_MSG: whether the sender accepts several replies.
     package var isExhaustAllowed = false
+    /// Of a reply: the bits of a timestamp that `encode` adds to the body as `$clusterTime` and `operationTime`.
+    package var clusterTime: UInt64?
+
+    /// The fields for `clusterTime`. Drivers expect a signature; this is MongoDB's for a time that is not signed.
+    private static let timeFields: Document = [
+        "$clusterTime": [
+            "signature": ["hash": .binary(subtype: 0, [UInt8](repeating: 0, count: 20)), "keyId": .int64(0)],
+            "clusterTime": .timestamp(seconds: 0, increment: 0),
+        ],
+        "operationTime": .timestamp(seconds: 0, increment: 0),
+    ]
 
     package init(_ operation: WireOperation = .message, requestID: Int32, responseTo: Int32 = 0) {
         self.operation = operation
@@ -73,10 +84,20 @@ package struct Envelope: Sendable, Equatable {
         let sizes = content.sequences.map { $0.documents.reduce(5 + $0.name.utf8.count) { $0 + $1.size } }
         var writer = header(length: 0, operation: operation.rawValue)
         appendFixedFields(to: &writer)
-        let length = writer.count + content.body.size + sizes.reduce(sizes.count, +) + (hasChecksum ? 4 : 0)
+        let bodySize: Int = content.body.size + (clusterTime == nil ? 0 : Self.timeFields.size - 5)
+        let length = writer.count + bodySize + sizes.reduce(sizes.count, +) + (hasChecksum ? 4 : 0)
         writer.putLittleEndian(Int32(clamping: length), at: 0)
-        emit(writer.view)
-        emit(content.body.bytes)
+        if let clusterTime {
+            writer.appendLittleEndian(Int32(clamping: bodySize))
+            emit(writer.view)
+            emit(content.body.bytes[4..<content.body.size - 1])
+            writer.removeAll()
+            Self.appendTimeFields(clusterTime, to: &writer)
+            emit(writer.view)
+        } else {
+            emit(writer.view)
+            emit(content.body.bytes)
+        }
         for (sequence, size) in zip(content.sequences, sizes) {
             writer.removeAll()
             writer.append(1)
@@ -90,6 +111,15 @@ package struct Envelope: Sendable, Equatable {
         writer.removeAll()
         writer.appendLittleEndian(checksum.value)
         output(writer.view)
+    }
+
+    /// Appends `timeFields` with their values, and the NUL that ends a document.
+    private static func appendTimeFields(_ time: UInt64, to writer: inout ByteWriter) {
+        writer.append(timeFields.bytes.dropFirst(4))
+        // Each timestamp is the last value of its document. Between them are a NUL, a type and a name with its NUL.
+        let last: Int = writer.count - 9
+        writer.putLittleEndian(time, at: last)
+        writer.putLittleEndian(time, at: last - "operationTime".utf8.count - 3 - 8)
     }
 
     /// Appends what stands between the header and the first document.

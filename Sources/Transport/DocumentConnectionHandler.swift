@@ -320,6 +320,7 @@ final class DocumentConnectionHandler: ChannelDuplexHandler, ServedConnection, @
     private func envelope(answering request: Envelope) -> Envelope {
         var envelope: Envelope = request.reply(id: Int32(truncatingIfNeeded: takenCount))
         envelope.isMoreToCome = successor != nil
+        envelope.clusterTime = handler.takeReplyTime()
         // Each reply of a stream answers the one before it.
         successor?.envelope.requestID = envelope.requestID
         return envelope

@@ -21,6 +21,9 @@ package protocol DocumentRequestHandler: AnyObject, Sendable {
     /// The command that runs next without a request, if the client accepts several replies; nil if this reply is the last.
     func successor(of request: CommandRequest, reply: Document) -> CommandRequest?
 
+    /// The `Envelope.clusterTime` of the reply that `run` has just returned.
+    func takeReplyTime() -> UInt64?
+
     /// The reply to a message whose content could not be decoded.
     func reply(to error: DocumentError) -> Document
 
@@ -30,6 +33,7 @@ package protocol DocumentRequestHandler: AnyObject, Sendable {
 
 extension DocumentRequestHandler {
     package var isAnonymous: Bool { false }
+    package func takeReplyTime() -> UInt64? { nil }
     package func delay(of request: CommandRequest) -> UInt64 { 0 }
     package func successor(of request: CommandRequest, reply: Document) -> CommandRequest? { nil }
 }

@@ -99,6 +99,11 @@ def connect(nodes, **options):
     return pymongo.MongoClient([f"127.0.0.1:{node.port}" for node in nodes], **{"socketTimeoutMS": 120_000} | options)
 
 
+def without_times(reply):
+    """A reply without the cluster time that each one in a session has."""
+    return {name: value for name, value in reply.items() if name not in ("operationTime", "$clusterTime")}
+
+
 def resident_growth(node, action):
     """By how many MiB the node's resident memory grows at most while `action` runs."""
     process = pathlib.Path(f"/proc/{node.process.pid}")

@@ -5,7 +5,7 @@ import subprocess
 
 import bson
 import pytest
-from nodes import BINARY
+from nodes import BINARY, without_times
 from pymongo.errors import DuplicateKeyError, OperationFailure
 
 
@@ -23,8 +23,8 @@ def test_collections_of_any_name_are_listed_and_dropped(client, db):
     assert [entry["name"] for entry in db.list_collections(cursor={"batchSize": 2})] == db.list_collection_names()
     assert db.list_collection_names(filter={"name": {"$regex": "^[cC]"}}) == ["Case", "case"]
     assert [entry["name"] for entry in client.list_databases(filter={"name": db.name, "sizeOnDisk": {"$gt": 0}})] == [db.name]
-    assert db.command("drop", "case") == {"nIndexesWas": 1, "ns": f"{db.name}.case", "ok": 1}
-    assert db.command("drop", "case") == {"ok": 1}
+    assert without_times(db.command("drop", "case")) == {"nIndexesWas": 1, "ns": f"{db.name}.case", "ok": 1}
+    assert without_times(db.command("drop", "case")) == {"ok": 1}
     assert (db.case.find_one(), db.Case.find_one()) == (None, {"_id": "Case"})
     client.drop_database(db)
     assert db.name not in client.list_database_names()

@@ -10,6 +10,7 @@ import uuid
 import bson
 import pytest
 from bson import Binary, Int64
+from nodes import without_times
 
 NUMBERS = itertools.count(1)
 
@@ -26,7 +27,7 @@ class Connection:
 
     def receive(self):
         (length,) = struct.unpack("<i", self.socket.recv(4, socket.MSG_WAITALL))
-        return bson.decode(self.socket.recv(length - 4, socket.MSG_WAITALL)[17:])
+        return without_times(bson.decode(self.socket.recv(length - 4, socket.MSG_WAITALL)[17:]))
 
     def run(self, command):
         self.send(command)

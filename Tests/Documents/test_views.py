@@ -4,6 +4,7 @@
 import pytest
 from cassandra import InvalidRequest
 from cassandra.cluster import Cluster
+from nodes import without_times
 from pymongo.errors import OperationFailure
 
 EVEN = [{"$match": {"even": True}}, {"$project": {"n": 1, "next": 1}}]
@@ -65,7 +66,7 @@ def test_a_view_is_listed_changed_and_dropped(db, view):
     assert view.find_one() == {"n": 40}
     db.c.drop()
     assert view.find_one() is None
-    assert db.command("drop", "v") == {"ns": view.full_name, "ok": 1}
+    assert without_times(db.command("drop", "v")) == {"ns": view.full_name, "ok": 1}
     assert db.list_collection_names() == []
 
 

@@ -11,7 +11,7 @@ from pathlib import Path
 
 import pytest
 from bson import Int64
-from nodes import BINARY, wait_for
+from nodes import BINARY, wait_for, without_times
 from pymongo import ReplaceOne, ReturnDocument, UpdateOne
 from pymongo.errors import BulkWriteError, DuplicateKeyError, ExecutionTimeout, OperationFailure
 
@@ -48,7 +48,7 @@ class Retrier:
             own = dict(session.session_id)
             session.session_id.update(self.lsid)
             try:
-                return db.command(command | {"txnNumber": Int64(number or self.number)}, session=session)
+                return without_times(db.command(command | {"txnNumber": Int64(number or self.number)}, session=session))
             finally:
                 session.session_id.update(own)
 

@@ -40,6 +40,8 @@ package struct StateKey: Hashable, Comparable, Sendable, CustomStringConvertible
     package static let featureLevel: StateKey = StateKey(rawValue: 15)
     /// The `FeatureLevel` that the node's cluster has enabled.
     package static let clusterLevel: StateKey = StateKey(rawValue: 16)
+    /// The node's `ReplicaSetMember`; absent without `document_replica_set`.
+    package static let replicaSet: StateKey = StateKey(rawValue: 17)
 
     /// The value of `status` after a clean stop.
     package static let shutdownStatus = "shutdown"
@@ -49,7 +51,7 @@ package struct StateKey: Hashable, Comparable, Sendable, CustomStringConvertible
     private static let names = [
         "STATUS", "LOAD", "SCHEMA", "DC", "RACK", "RELEASE_VERSION", "HOST_ID", "RPC_ADDRESS",
         "METADATA_EPOCH", "SHARDS", "SEVERITY", "SETTLED", "BUILT_VIEWS", "RPC_READY", "READ_USAGE",
-        "FEATURE_LEVEL", "CLUSTER_LEVEL",
+        "FEATURE_LEVEL", "CLUSTER_LEVEL", "REPLICA_SET",
     ]
 
     /// The name that users of `nodetool gossipinfo` know.

@@ -36,7 +36,7 @@ final class Command: Sendable {
 
     private static let groups: [[Command]] = [
         ServerCommands.all, SessionCommands.all, DiagnosticCommands.all, UnsupportedCommands.all, OperationCommands.all,
-        CatalogCommands.all, StatisticsCommands.all,
+        CatalogCommands.all, StatisticsCommands.all, ReplicaSetCommands.all,
         LoginCommands.all, UserCommands.all, UserInfoCommands.all,
 
         ReadCommands.all,

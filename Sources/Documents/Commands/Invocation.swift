@@ -52,6 +52,7 @@ final class Invocation: Sendable {
             throw DocumentError(.unauthorized, "\(name) may only be run against the admin database")
         }
         try Self.checkAPIVersion(arguments)
+        try Self.checkClusterTime(arguments)
         self.service = service
         self.connection = connection
         self.command = command
@@ -178,6 +179,14 @@ final class Invocation: Sendable {
             throw DocumentError(.typeMismatch, "lsid.id must be a UUID")
         }
         return user.map { UUID(high: $0.high ^ $0.low, low: uuid.high &* 0x9E37_79B9_7F4A_7C15 &+ uuid.low) } ?? uuid
+    }
+
+    /// A client's time is not signed, so it never raises the node's clock: one wrong value would move all later versions.
+    private static func checkClusterTime(_ arguments: Arguments) throws(DocumentError) {
+        guard let document = try arguments.document("$clusterTime") else { return }
+        let fields: Arguments = Arguments(document, of: "$clusterTime")
+        let time: Value = try fields.require("clusterTime", fields.value("clusterTime"))
+        guard time.type == .timestamp else { throw fields.wrongType("clusterTime", time, expected: "timestamp") }
     }
 
     private static func checkAPIVersion(_ arguments: Arguments) throws(DocumentError) {

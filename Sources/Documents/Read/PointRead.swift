@@ -19,7 +19,7 @@ struct PointRead {
         var id: Field?
         for field in invocation.arguments.body.dropFirst() {
             switch field.name {
-            case "$db", "lsid": break
+            case "$db", "lsid", "$clusterTime": break
             case "filter" where field.type == .document && id == nil:
                 guard let filter = field.container, let first = filter.first, first.name == "_id",
                     first.bytes.count + 5 == filter.size

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 package import Access
+internal import BSON
 internal import Node
 internal import Synchronization
 
@@ -22,6 +23,8 @@ package final class ConnectionState: Sendable {
     let hasOnlyGreeted: Atomic<Bool> = Atomic(true)
     /// For `Quiesce`.
     let hasWorked: Atomic<Bool> = Atomic(false)
+    /// The cluster time of the reply that is due, in microseconds; 0 for none.
+    let replyTime: Atomic<Int64> = Atomic(0)
     private let state: Mutex<State>
 
     package init(id: Int = 0, client: String = "embedded", requiresLogin: Bool = false) {
@@ -41,6 +44,13 @@ package final class ConnectionState: Sendable {
 
     /// Whether the client must log in and has not done so.
     package var isAnonymous: Bool { requiresLogin && state.withLock { $0.principal.login == nil } }
+
+    /// The bits of the BSON timestamp that the last command's reply reports; nil for none, and when asked again.
+    package func takeReplyTime() -> UInt64? {
+        let time: Int64 = replyTime.exchange(0, ordering: .relaxed)
+        guard time > 0, case .timestamp(let seconds, let increment) = Value(clusterTime: time) else { return nil }
+        return UInt64(seconds) << 32 | UInt64(increment)
+    }
 
     /// What the client may do now; nil if logins are off.
     func privileges(on node: Node) -> Privileges? {

@@ -47,6 +47,8 @@ package final class ClusterMember: @unchecked Sendable {  // Owner: `control`.
     let currentOutage: Mutex<MemberOutage?> = Mutex(nil)
     /// Who is told of other nodes.
     var events = ClusterEvents()
+    /// Nil without `document_replica_set`.
+    var replicaSet: ReplicaSetPart?
     let gossip: GossipDriver
     let repairs: RepairScheduler
     let proofs: RepairProofs

@@ -130,6 +130,8 @@ final class GossipDriver: @unchecked Sendable {  // Owner: the member's control 
 
     func say(clusterLevel: FeatureLevel) { gossiper.set(.clusterLevel, String(clusterLevel.rawValue)) }
 
+    func say(replicaSet: ReplicaSetMember) { gossiper.set(.replicaSet, replicaSet.gossipText) }
+
     /// Says whether this node serves clients.
     func say(isServing: Bool) { gossiper.set(.serving, isServing ? "true" : "false") }
 

@@ -131,6 +131,7 @@ extension Configuration {
         }
         let isAdminBeside = seeds != nil && (listenAddress ?? rpcAddress) == adminHost
         try require(!isAdminBeside || adminPort != storagePort, "admin_port", "is the same as", "storage_port")
+        try require(documentReplicaSet == nil || documentPort.number > 0, "document_replica_set", "does not work with", "document_port")
         guard documentPort.isExplicit, documentPort.number > 0 else { return }
         for (name, host, port) in [
             ("native_transport_port", rpcAddress, nativeTransportPort),

@@ -64,6 +64,8 @@ package struct Configuration: Sendable, Equatable {
     /// Where MongoDB clients are served; nil as for `adminAddress`.
     package var documentAddress: String?
     package var documentPort = DocumentPort()
+    /// Nil presents the node as a router.
+    package var documentReplicaSet: String?
     package var documentStageMemory: Int = 100 << 20
     /// 0 never spills.
     package var documentSpillLimit: Int = 64 << 30

@@ -261,6 +261,12 @@ extension Setting {
                     "The port for MongoDB clients; 0 disables it. If the default port is in use, the node starts without"
                         + " it. The limits on connections and request memory apply to this port separately."
                 ),
+                .identifier(
+                    "document_replica_set",
+                    \.documentReplicaSet,
+                    "Presents the nodes that have this name to MongoDB clients as a replica set with one primary. With none, a"
+                        + " node presents itself as a router."
+                ),
                 .size(
                     "document_stage_memory",
                     \.documentStageMemory,

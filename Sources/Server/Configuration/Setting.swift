@@ -57,6 +57,16 @@ extension Setting {
         optional(name, path, absent, sentence, allowed: "a text", text: { $0 }, parse: nonEmpty)
     }
 
+    /// A name that needs no escaping in a URI, or `none`.
+    static func identifier(_ name: String, _ path: Path<String?>, _ sentence: String) -> Setting {
+        let allowed: String = "a name of up to 64 letters, digits, dots, hyphens and underscores"
+        return optional(name, path, "none", sentence, allowed: allowed, text: { $0 }) { (text) throws(Refusal) in
+            let isPlain: Bool = text.allSatisfy { $0.isASCII && ($0.isLetter || $0.isNumber || ".-_".contains($0)) }
+            guard isPlain, (1...64).contains(text.count) else { throw Refusal() }
+            return text
+        }
+    }
+
     /// Items separated by commas, a YAML list, or `none`.
     static func list(_ name: String, _ path: Path<String?>, _ sentence: String) -> Setting {
         var setting = optional(name, path, "none", sentence, allowed: "a list", text: { $0 }, parse: nonEmpty)

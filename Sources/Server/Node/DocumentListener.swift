@@ -56,6 +56,9 @@ struct DocumentListener: Sendable {
         }
     }
 
+    /// Tells the cluster whether this node can be the primary of its replica set.
+    func note(isOpen: Bool) { service.node.member?.note(servesDocuments: isOpen) }
+
     /// Returns when the drivers have moved to other nodes, or after `timeout` nanoseconds.
     ///
     /// Open cursors get half of that time at most.
@@ -106,6 +109,8 @@ private final class DocumentConnection: DocumentRequestHandler {
     }
 
     var isAnonymous: Bool { state.isAnonymous }
+
+    func takeReplyTime() -> UInt64? { state.takeReplyTime() }
 
     func delay(of request: CommandRequest) -> UInt64 {
         let delay: UInt64 = service.quiesce.delay(of: request)

@@ -70,6 +70,7 @@ package final class NodeServer: Sendable {
         processorCount: Int,
         notice: @escaping @Sendable (String) -> Void = { _ in }
     ) async throws -> NodeServer {
+        let replicaSet: ReplicaSetStatus? = try ReplicaSetStatus(configuration)
         let ports = try HeldPorts(configuration)
         let shardCount = configuration.shardCount ?? ProcessLimits.shardCount(processors: processorCount)
         let descriptors = try DescriptorBudget(
@@ -90,6 +91,7 @@ package final class NodeServer: Sendable {
         languages.admission = .init(configuration)
         languages.documents.process = process
         languages.documents.notice = notice
+        languages.documents.replicaSet = replicaSet
         languages.documents.stageMemory = configuration.documentStageMemory
         languages.documents.spillLimit = configuration.documentSpillLimit
         languages.documents.historyRetention = configuration.documentHistoryRetention.nanoseconds
@@ -112,6 +114,7 @@ package final class NodeServer: Sendable {
         tell(of: node, notice)
         let superuser = try InitialSuperuser(configuration, node, notice: notice)
         let cluster = try await ClusterPart.start(configuration, node, loops, handshakeLimit: descriptors.handshakes, notice: notice)
+        if let replicaSet { join(replicaSet, database.documents, clients) }
         let context = AdminContext(
             documents: database.documents,
             system: database.system,
@@ -157,6 +160,14 @@ package final class NodeServer: Sendable {
             admin: admin,
             quiesceTimeout: quiesceTimeout
         )
+    }
+
+    /// Keeps what drivers are told of the replica set up to date. That of a lone node never changes.
+    private static func join(_ replicaSet: ReplicaSetStatus, _ documents: DocumentService, _ clients: ServedClients) {
+        documents.node.member?.joinReplicaSet(replicaSet) { status in
+            documents.update(replicaSet: status)
+            clients.wakeMonitors()
+        }
     }
 
     /// Tells the cluster that this node serves clients, until it leaves.

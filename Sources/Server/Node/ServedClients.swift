@@ -71,6 +71,9 @@ final class ServedClients: Sendable {
 
     func tell(_ notice: SchemaNotice) { tell(.schemaChange(notice)) }
 
+    /// Answers the MongoDB drivers that wait in `hello`.
+    func wakeMonitors() { state.withLock { $0.documentServer }?.wake() }
+
     // MARK: Ports
 
     /// Opens the ports for the first time.
@@ -104,6 +107,7 @@ final class ServedClients: Sendable {
         do {
             let documentServer = try await listening.documents?.open(on: listening.loops)
             state.withLock { ($0.server, $0.documentServer) = (server, documentServer) }
+            listening.documents?.note(isOpen: documentServer != nil)
             return server
         } catch {
             await server.shutdown(gracePeriod: 0)
@@ -170,6 +174,7 @@ final class ServedClients: Sendable {
     private func shutDown(isForced: Bool, quiesceTimeout: UInt64 = 0) async {
         guard let server = state.withLock({ $0.server.take() }) else { return }
         let documentServer = state.withLock { $0.documentServer.take() }
+        state.withLock { $0.listening?.documents }?.note(isOpen: false)
         let gracePeriod: UInt64 = isForced ? 0 : 5_000_000_000
         // CQL drivers leave a node when it closes their connections, and have no cursors on it.
         async let cqlClosed: Void = server.shutdown(gracePeriod: max(gracePeriod, quiesceTimeout))

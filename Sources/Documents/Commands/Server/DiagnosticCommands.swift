@@ -37,10 +37,14 @@ enum DiagnosticCommands {
         sections.append("storageEngine", ["name": "tholos", "persistent": true, "readOnly": false])
         sections.append("transactions", .document(service.transactionCounts.status))
         sections.append("metrics", ["cursor": ["open": ["total": .long(service.cursors.count)]]])
+        if let set = service.replicaSet {
+            sections.append("repl", .document(ReplicaSetCommands.description(of: set, role: "isWritablePrimary", invocation)))
+        }
+        let kind: Value = service.replicaSet == nil ? "mongos" : "mongod"
         var reply = DocumentBuilder()
         reply.append(contentsOf: [
             // Tools choose their columns by `process`.
-            "host": .string(process.host), "version": .string(ServerCommands.versionText), "process": "mongos",
+            "host": .string(process.host), "version": .string(ServerCommands.versionText), "process": kind,
             "pid": .long(process.id), "uptime": .double(Double(uptime / 1000)), "uptimeMillis": .long(uptime),
             "uptimeEstimate": .long(uptime / 1000), "localTime": invocation.currentDate,
         ])

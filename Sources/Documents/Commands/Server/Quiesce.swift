@@ -20,15 +20,21 @@ package final class Quiesce: Sendable {
     /// The shortest wait between two replies of a stream, in milliseconds.
     private static let streamIntervalMin: Int64 = 10
 
-    /// Nil on a standalone node, whose drivers have nowhere to go and so only poll.
-    let topologyVersion: Document?
+    private let processID: ObjectID?
+    private let changeCount: Atomic<Int64> = Atomic(0)
     private let current: Atomic<UInt8> = Atomic(Phase.serving.rawValue)
     private let working: Atomic<Int> = Atomic(0)
 
     /// - Parameter processID: differs after each start; nil on a standalone node.
-    init(processID: ObjectID?) {
-        topologyVersion = processID.map { ["processId": .objectID($0), "counter": .int64(0)] }
+    init(processID: ObjectID?) { self.processID = processID }
+
+    /// Nil on a standalone node, whose drivers have nowhere to go and so only poll.
+    var topologyVersion: Document? {
+        processID.map { ["processId": .objectID($0), "counter": .int64(changeCount.load(ordering: .acquiring))] }
     }
+
+    /// Call it after the reply to `hello` has changed.
+    func noteTopologyChange() { changeCount.add(1, ordering: .releasing) }
 
     package var phase: Phase {
         get { Phase(rawValue: current.load(ordering: .acquiring)) ?? .serving }
@@ -54,8 +60,9 @@ package final class Quiesce: Sendable {
 
     /// How many nanoseconds a request waits for a change of the node's state: 0 unless it is an awaitable `hello`.
     package func delay(of request: CommandRequest) -> UInt64 {
-        guard let topologyVersion, let milliseconds = Self.awaitTime(of: request), phase != .refusingHello,
-            request.body["topologyVersion"]?.asDocument?["processId"] == topologyVersion["processId"]
+        guard let processID, let milliseconds = Self.awaitTime(of: request), phase != .refusingHello,
+            let known = request.body["topologyVersion"]?.asDocument, known["processId"] == .objectID(processID),
+            known["counter"]?.asClampedInt64 ?? 0 >= changeCount.load(ordering: .acquiring)
         else { return 0 }
         return UInt64(min(max(milliseconds, 0), Int64(Int32.max))) * 1_000_000
     }

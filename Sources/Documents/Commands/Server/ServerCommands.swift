@@ -19,17 +19,22 @@ enum ServerCommands {
         Command("isMaster", "ismaster", needs: .nothing) { (invocation) throws(DocumentError) in
             try hello(invocation, role: "ismaster")
         },
-        Command("isdbgrid", needs: .login) { ["isdbgrid": 1, "hostname": .string($0.service.settings.process.host)] },
+        Command("isdbgrid", needs: .login) { (invocation) throws(DocumentError) in
+            guard invocation.service.replicaSet == nil else {
+                throw DocumentError(.commandNotFound, "no such command: 'isdbgrid'; with document_replica_set a node is no router")
+            }
+            return ["isdbgrid": 1, "hostname": .string(invocation.service.settings.process.host)]
+        },
         Command("ping", needs: .nothing) { _ in Document() },
         Command("buildInfo", "buildinfo", needs: .nothing, fields: []) { _ in buildInfo },
         Command("whatsmyuri", needs: .nothing) { ["you": .string($0.connection.client)] },
         Command("getParameter", needs: .monitorNode, isAdminOnly: true, run: getParameter),
         Command("setParameter", needs: .manageNode, isAdminOnly: true, run: setParameter),
         Command("getDefaultRWConcern", needs: .monitorNode, fields: ["inMemory"], isAdminOnly: true) { _ in defaultConcerns },
-        Command("listCommands", needs: .nothing) { _ in listCommands() },
+        Command("listCommands", needs: .nothing) { listCommands(isRouter: $0.service.replicaSet == nil) },
     ]
 
-    /// A node presents itself as a router, so drivers send any request to any node and wait for no election.
+    /// By default a node presents itself as a router, so drivers send any request to any node and wait for no election.
     ///
     /// The connection does the waiting of an awaitable `hello` (`Quiesce.delay`).
     private static func hello(_ invocation: Invocation, role: String) throws(DocumentError) -> Document {
@@ -43,9 +48,14 @@ enum ServerCommands {
         }
         var reply = DocumentBuilder(capacity: 384)
         if try arguments.flag("helloOk") == true { reply.append("helloOk", true) }
-        reply.append(role, true)
-        reply.append("msg", "isdbgrid")
+        // The version is read first, so that a driver never waits with a new version and an old state.
         if let version = quiesce.topologyVersion { reply.append("topologyVersion", .document(version)) }
+        if let set = invocation.service.replicaSet {
+            reply.append(contentsOf: ReplicaSetCommands.description(of: set, role: role, invocation))
+        } else {
+            reply.append(role, true)
+            reply.append("msg", "isdbgrid")
+        }
         reply.append("maxBsonObjectSize", .integer(Document.sizeMax))
         // Drivers split bulk writes at this size. Larger messages are still accepted.
         let share = (invocation.operation.service.node.options.memory ?? .max) / 32
@@ -123,8 +133,11 @@ enum ServerCommands {
         return ["was": .integer(maintenance.intervalSeconds)]
     }
 
-    private static func listCommands() -> Document {
-        let commands = Command.all.filter { !UnsupportedCommands.names.contains($0.names[0]) }.sorted { $0.names[0] < $1.names[0] }
+    private static func listCommands(isRouter: Bool) -> Document {
+        let refused: Set<String> = UnsupportedCommands.names.union(
+            isRouter ? ReplicaSetCommands.all.flatMap(\.names) : ["isdbgrid"]
+        )
+        let commands = Command.all.filter { !refused.contains($0.names[0]) }.sorted { $0.names[0] < $1.names[0] }
         let described = commands.map { command -> (String, Value) in
             let (needsLogin, isAdminOnly) = (Value.bool(command.needs.needsLogin), Value.bool(command.isAdminOnly))
             return (command.names[0], ["help": "", "requiresAuth": needsLogin, "secondaryOk": true, "adminOnly": isAdminOnly])

@@ -26,15 +26,6 @@ enum UnsupportedCommands {
             ["enableSharding", "shardCollection", "reshardCollection"],
             DocumentError(.commandNotSupported, "shard keys are not supported; every collection is spread over the nodes by _id")
         ),
-        (
-            // The mongo shell shows `info` in its prompt.
-            ["replSetGetStatus", "replSetGetConfig", "replSetInitiate"],
-            DocumentError(
-                .commandNotFound,
-                "a node is no replica set member; see 'tholos admin status'",
-                details: ["info": "mongos"]
-            )
-        ),
     ]
 
     static let names = Set(refusals.flatMap(\.names))
