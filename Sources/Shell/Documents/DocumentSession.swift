@@ -101,7 +101,13 @@ final class DocumentSession {
         OperationRunner { [self] (command, database) throws(ShellError) in
             let reads = ["find", "count", "distinct", "getMore", "killCursors"]
             if !reads.contains(command.first?.name ?? "") { shell.catalog.isStale = true }
-            return try await send(transaction?.adopt(command) ?? command, to: database)
+            guard let adopted = transaction?.adopt(command) else { return try await send(command, to: database) }
+            // A node adds these to the replies in a session. They are for drivers, and would only clutter the output.
+            var reply: DocumentBuilder = DocumentBuilder()
+            for field in try await send(adopted, to: database) where !["operationTime", "$clusterTime"].contains(field.name) {
+                reply.append(field)
+            }
+            return reply.finish()
         }
     }
 
