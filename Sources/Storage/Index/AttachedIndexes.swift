@@ -88,16 +88,7 @@ final class PostingSectionCursor {
 
     /// Moves to the first posting whose key is not below `target`; invalid when there is none.
     func seek(atOrAfter target: ByteView) throws(StorageError) {
-        isValid = false
-        guard top.attach(indexes.top) else { throw malformed(indexes.topHandle) }
-        if !top.seek(atOrBefore: target) {
-            guard !top.isMalformed else { throw malformed(indexes.topHandle) }
-            guard top.seekToFirst() else { return }
-        }
-        try loadIndex()
-        if !index.seek(atOrBefore: target) {
-            guard !index.isMalformed, index.seekToFirst() else { throw malformed(indexHandle) }
-        }
+        guard try findBlock(target) else { return }
         try loadData()
         if data.seek(atOrAfter: target) {
             isValid = true
@@ -105,6 +96,21 @@ final class PostingSectionCursor {
             try check()
             try advanceBlock()
         }
+    }
+
+    /// Moves in the index to the data block in which `target` belongs, without reading that; false if there are no blocks.
+    private func findBlock(_ target: ByteView) throws(StorageError) -> Bool {
+        isValid = false
+        guard top.attach(indexes.top) else { throw malformed(indexes.topHandle) }
+        if !top.seek(atOrBefore: target) {
+            guard !top.isMalformed else { throw malformed(indexes.topHandle) }
+            guard top.seekToFirst() else { return false }
+        }
+        try loadIndex()
+        if !index.seek(atOrBefore: target) {
+            guard !index.isMalformed, index.seekToFirst() else { throw malformed(indexHandle) }
+        }
+        return true
     }
 
     /// Moves to the next posting; invalid after the last.
@@ -153,33 +159,58 @@ final class PostingSectionCursor {
     func estimatedCount(in range: KeyBounds) throws(StorageError) -> Int {
         try range.lower.withView { (lower) throws(StorageError) in try seek(atOrAfter: lower) }
         guard isValid, isBelow(key, range.upper) else { return 0 }
-        var count = -(try postingsBeforeInBlock().before)
-        var blockCount = 0
+        let before: Int = try postingsBeforeInBlock().before
+        let blocks: BlockTotals = try passBlocks(below: range.upper)
+        var count: Int = blocks.postingCount - before
+        if blocks.count <= 2 {
+            try range.upper.withView { (upper) throws(StorageError) in try seek(atOrAfter: upper) }
+            if isValid, isBelow(index.key, range.upper) { count -= try postingsBeforeInBlock().rest }
+        }
+        isValid = false
+        return max(count, 1)
+    }
+
+    /// The same from the index alone, with half of the first and the last block; nil if the range has too few blocks for that.
+    func countIfWide(_ range: KeyBounds) throws(StorageError) -> Int? {
+        guard try range.lower.withView({ (lower) throws(StorageError) in try findBlock(lower) }) else { return nil }
+        let blocks: BlockTotals = try passBlocks(below: range.upper)
+        return blocks.count >= 4 ? max(blocks.postingCount - (blocks.first + blocks.last) / 2, 1) : nil
+    }
+
+    private struct BlockTotals {
+        /// Without the blocks that were counted in the top index.
+        var count: Int = 0
+        var postingCount: Int = 0
+        /// The postings of the first and the last block.
+        var first: Int = 0
+        var last: Int = 0
+    }
+
+    /// Adds up the block at which the index stands and those after it that begin below `upper`.
+    private func passBlocks(below upper: [UInt8]) throws(StorageError) -> BlockTotals {
+        var totals: BlockTotals = BlockTotals()
         while true {
             repeat {
                 let listed = try IndexEntry.read(index) { _ in malformed(indexHandle) }
-                count = min(count + listed.entryCount, SSTableFormat.statedMax)
-                blockCount += 1
-            } while index.next() && isBelow(index.key, range.upper)
+                totals.postingCount = min(totals.postingCount + listed.entryCount, SSTableFormat.statedMax)
+                if totals.count == 0 { totals.first = listed.entryCount }
+                totals.last = listed.entryCount
+                totals.count += 1
+            } while index.next() && isBelow(index.key, upper)
             guard !index.isMalformed else { throw malformed(indexHandle) }
             // Standing at a block: the range ends before it.
-            guard !index.isValid, top.next(), isBelow(top.key, range.upper) else { break }
+            guard !index.isValid, top.next(), isBelow(top.key, upper) else { break }
             // Index blocks that are within are counted whole; the last is looked into.
-            while let next = top.keyOfNext(), next.withView({ isBelow($0, range.upper) }) {
+            while let next = top.keyOfNext(), next.withView({ isBelow($0, upper) }) {
                 let listed = try IndexEntry.read(top) { _ in malformed(indexes.topHandle) }
-                count = min(count + listed.entryCount, SSTableFormat.statedMax)
+                totals.postingCount = min(totals.postingCount + listed.entryCount, SSTableFormat.statedMax)
                 guard top.next() else { break }
             }
             try loadIndex()
             guard index.seekToFirst() else { throw malformed(indexHandle) }
         }
         guard !top.isMalformed else { throw malformed(indexes.topHandle) }
-        if blockCount <= 2 {
-            try range.upper.withView { (upper) throws(StorageError) in try seek(atOrAfter: upper) }
-            if isValid, isBelow(index.key, range.upper) { count -= try postingsBeforeInBlock().rest }
-        }
-        isValid = false
-        return max(count, 1)
+        return totals
     }
 
     /// About how many postings of its block are before the current one, and how many are not.

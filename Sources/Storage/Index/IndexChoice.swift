@@ -132,6 +132,7 @@ extension TableStore {
 extension PostingCursor {
     /// As `estimatedCount`, but exact for a few postings, where whole blocks would be far too many.
     func roughCount(in range: KeyBounds) throws(StorageError) -> Int {
+        if let count = try countIfWide(range) { return count }
         try range.lower.withView { (key) throws(StorageError) in try seek(atOrAfter: key) }
         var count: Int = 0
         while isValid, range.upper.withView({ key.compare($0) < 0 }) {

@@ -96,6 +96,12 @@ final class PostingCursor {
         }
     }
 
+    /// The same if a file's index blocks alone can tell; nil otherwise.
+    func countIfWide(_ range: KeyBounds) throws(StorageError) -> Int? {
+        guard case .section(let cursor) = place else { return nil }
+        return try cursor.countIfWide(range)
+    }
+
     func next() throws(StorageError) {
         switch place {
         case .memtable(let postings, let map, let position):
