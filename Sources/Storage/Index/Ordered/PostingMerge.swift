@@ -12,13 +12,19 @@ struct PostingMerge: ~Copyable {
     static let termLengthMax = PostingKey.storedTermMax - indexLength
     private static let indexLength = 4
 
+    /// A cursor and its key, which is compared often.
+    private struct Head {
+        let cursor: PostingCursor
+        var key: ByteView = .empty
+    }
+
     private let index: UInt32
     private let isReversed: Bool
     /// In scan direction; those before `rangeNumber` are done.
     private var ranges: [KeyBounds]
     private(set) var rangeNumber = 0
     /// The cursors that stand at a posting of the index, the next one last.
-    private var cursors: [PostingCursor] = []
+    private var heads: [Head] = []
     private var target = ByteWriter(capacity: 128)
     private var current = ByteWriter(capacity: 128)
     private var placeOffset = 0
@@ -31,12 +37,13 @@ struct PostingMerge: ~Copyable {
         self.ranges = ranges
         self.isReversed = isReversed
         guard let first = ranges.first else { return }
-        cursors.reserveCapacity(sources.count)
+        heads.reserveCapacity(sources.count)
         for number in sources.indices {
             let cursor = PostingCursor(sources[number])
             cursor.number = number
             try seek(cursor, to: first)
-            insert(cursor)
+            heads.append(Head(cursor: cursor))
+            settle(cursor)
         }
     }
 
@@ -45,31 +52,29 @@ struct PostingMerge: ~Copyable {
     /// The key of its row.
     var place: ByteView { current.view.dropFirst(placeOffset) }
     /// Which of the sources has it.
-    var sourceNumber: Int { cursors[cursors.count - 1].number }
+    var sourceNumber: Int { heads[heads.count - 1].cursor.number }
 
     /// Moves to the next posting; false at the end.
     mutating func next() throws(StorageError) -> Bool {
-        while let cursor = cursors.last, rangeNumber < ranges.count {
-            if cursor.key.equals(current.view) {
-                cursors.removeLast()
+        while let head = heads.last, rangeNumber < ranges.count {
+            let cursor: PostingCursor = head.cursor
+            if head.key.equals(current.view) {
                 try isReversed ? cursor.previous() : cursor.next()
-                insert(cursor)
+                settle(cursor)
                 continue
             }
-            let range = ranges[rangeNumber]
             let offset = try cursor.placeOffset()
-            let term = cursor.key[Self.indexLength..<offset - 1]
-            let isBelow = range.lower.withView { term.compare(Self.stored($0)) < 0 }
-            let isAbove = !range.endsAbove(term)
+            let term = head.key[Self.indexLength..<offset - 1]
+            let isBelow = ranges[rangeNumber].lower.withView { term.compare(Self.stored($0)) < 0 }
+            let isAbove = !ranges[rangeNumber].endsAbove(term)
             if isReversed ? isBelow : isAbove {
                 rangeNumber += 1
             } else if isBelow || isAbove {
-                cursors.removeLast()
-                try seek(cursor, to: range)
-                insert(cursor)
+                try seek(cursor, to: ranges[rangeNumber])
+                settle(cursor)
             } else {
                 current.removeAll()
-                current.append(cursor.key)
+                current.append(head.key)
                 placeOffset = offset
                 return true
             }
@@ -100,7 +105,7 @@ struct PostingMerge: ~Copyable {
         bound.withView { target.append(Self.stored($0)) }
         try cursor.seek(atOrAfter: target.view)
         // A term that is a prefix of the bound is below it, though its posting may sort above.
-        while isInIndex(cursor) {
+        while keyInIndex(cursor) != nil {
             let term = cursor.key[Self.indexLength..<(try cursor.placeOffset()) - 1]
             guard bound.withView({ term.compare(isReversed ? $0 : Self.stored($0)) < 0 }) else { break }
             try cursor.next()
@@ -109,20 +114,25 @@ struct PostingMerge: ~Copyable {
         try cursor.isValid ? cursor.previous() : cursor.seekToLast()
     }
 
-    private func isInIndex(_ cursor: PostingCursor) -> Bool {
-        cursor.isValid && cursor.key.count > Self.indexLength && cursor.key.loadBigEndian(0, as: UInt32.self) == index
+    /// A cursor's key; nil unless it stands at a posting of the index.
+    private func keyInIndex(_ cursor: PostingCursor) -> ByteView? {
+        guard cursor.isValid, case let key = cursor.key else { return nil }
+        return key.count > Self.indexLength && key.loadBigEndian(0, as: UInt32.self) == index ? key : nil
     }
 
-    /// Puts a cursor in its place among the others, or drops it if it has left the index.
-    private mutating func insert(_ cursor: PostingCursor) {
-        guard isInIndex(cursor) else { return }
-        let key = cursor.key
-        var place = cursors.count
+    /// Puts the last cursor, which has moved, in its place among the others, or drops it if it has left the index.
+    private mutating func settle(_ cursor: PostingCursor) {
+        guard let key = keyInIndex(cursor) else {
+            heads.removeLast()
+            return
+        }
+        var place: Int = heads.count - 1
+        heads[place].key = key
         while place > 0 {
-            let order = cursors[place - 1].key.compare(key)
+            let order: Int = heads[place - 1].key.compare(key)
             guard isReversed ? order > 0 : order < 0 else { break }
+            heads.swapAt(place - 1, place)
             place -= 1
         }
-        cursors.insert(cursor, at: place)
     }
 }
