@@ -119,6 +119,11 @@ package final class BlockCache {
         return Block(block.takeUnretainedValue())
     }
 
+    /// Prefetches the place where a block is looked up.
+    func fetchPlace(of handle: BlockHandle, fileNumber: UInt64) {
+        if blockCount > 0 { table.fetch(BlockTable.hash(fileNumber, handle.offset)) }
+    }
+
     /// Has fetched what `cached` of a block touches, and its end; the block counts as used no more than before.
     func fetch(_ handle: BlockHandle, fileNumber: UInt64) {
         guard let place = find(handle, fileNumber), let block = place.pointee.block else { return }

@@ -43,6 +43,27 @@ extension BlockCursor {
         return true
     }
 
+    /// Moves to the restart point from which `approach` leads to `target`; false when there is none.
+    func beginApproach(to target: ByteView) -> Bool {
+        guard let restart = self.restart(atOrBefore: target), restart >= 0, jump(to: restart) else { return false }
+        prefetch(base + nextOffset)
+        return true
+    }
+
+    /// Moves one entry towards `target` and prefetches the next, so that searches in several blocks can take turns.
+    ///
+    /// - Returns: whether the cursor has come to `target`; nil while it is on its way.
+    func approach(_ target: ByteView) -> Bool? {
+        let order: Int = key.compare(target)
+        guard order < 0 else {
+            prefetch(base + entryOffset, lines: min((nextOffset - entryOffset) / 64 + 2, 16))
+            return order == 0
+        }
+        guard next() else { return false }
+        prefetch(base + nextOffset)
+        return nil
+    }
+
     /// Has the memory of the current entry fetched, and of some that follow.
     func fetchEntries() { prefetch(base + entryOffset, lines: BlockCursor.fetchedEntryLines) }
 
@@ -62,6 +83,13 @@ extension BlockCursor {
         }
         while low < high {
             let middle = (low + high) / 2
+            if high - low > BlockCursor.guessedRestartsMin {
+                // One of them is compared next.
+                prefetch(base + restartOffset((low + middle) / 2))
+                prefetch(base + restartOffset((middle + 1 + high) / 2))
+            } else if restartCount > BlockCursor.guessedRestartsMin, high - low > 4 {
+                for near in low..<high { prefetch(base + restartOffset(near)) }
+            }
             guard let key = restartKey(middle) else {
                 _ = fail()
                 return nil

@@ -118,11 +118,11 @@ package final class OrderedIndexCursor: @unchecked Sendable {  // Owner: the sha
                         source: postings.sourceNumber
                     )
                     hasMore = try postings.next()
-                } while hasMore && isAdmitted && batch.count < min(rowsLeft, batchSize)
+                } while hasMore && isAdmitted && batch.count < min(postingsLeft, batchSize)
                     && postings.term.count < PostingMerge.termLengthMax && dead.place(of: postings.term) == nil
                     && admits(postings.term)
                 // For a few rows it costs more than it saves.
-                let locates: Bool = batch.count >= 8 && hasOnePosting && scan.seen == nil
+                let locates: Bool = batch.count >= (currency == nil ? 8 : 2) && hasOnePosting && scan.seen == nil
                 if locates, currency == nil { currency = PostingCurrency(sources, of: table) }
                 if try !take(&batch, isAdmitted: isAdmitted, locates ? currency : nil, source) { hasMore = true }
             }
@@ -155,6 +155,11 @@ package final class OrderedIndexCursor: @unchecked Sendable {  // Owner: the sha
     }
 
     private var rowsLeft: Int { max(scan.rowsMax - page.rows.count, 1) }
+
+    /// About how many more postings fill the page, judging by the share of rows that have passed the predicate.
+    private var postingsLeft: Int {
+        min(rowsLeft, PostingBatch.countMax) * max((page.rowsExamined + 1) / (page.rows.count + 1), 1)
+    }
 
     private func admits(_ term: ByteView) -> Bool {
         guard let test = scan.termTest else { return true }
@@ -208,7 +213,7 @@ package final class OrderedIndexCursor: @unchecked Sendable {  // Owner: the sha
             let isStale: Bool
             do throws(StorageError) {
                 let (term, key, expecting): (ByteView, ByteView, Int) = (
-                    batch.term(number), batch.key(number), batch.count - number
+                    batch.term(number), batch.key(number), min(batch.count - number, rowsLeft)
                 )
                 if let currency, isAsked(key), let fragment = try currency.fragment(number, of: batch),
                     source.terms.cell(in: fragment) != nil

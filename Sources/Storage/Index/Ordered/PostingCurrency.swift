@@ -23,11 +23,16 @@ final class PostingCurrency {
     private var cursors: [SSTableCursor?] = []
     /// A bit for each posting of the last batch whose row `fragment` can give.
     private var located: UInt32 = 0
+    /// Those of them whose cursor stands at the row already.
+    private var found: UInt32 = 0
+    /// Whether the data blocks of a whole batch may be held at once.
+    private let hasSmallRows: Bool
 
     init(_ sources: [PostingSource], of table: TableStore) {
         let memtables: [Memtable] = table.memtables.filter { !$0.isEmpty }
         let hasRangeDeletions: Bool = memtables.contains { $0.partitionDeletionCount > 0 || $0.markers.count > 0 }
         blocks = table.blocks
+        hasSmallRows = table.largestRowSize <= 64 << 10
         origins = sources.map { source in
             guard !hasRangeDeletions else { return nil }
             let origin: Origin = Origin()
@@ -57,30 +62,58 @@ final class PostingCurrency {
     func locateRows(of batch: borrowing PostingBatch) {
         if cursors.isEmpty { cursors = Array(repeating: nil, count: PostingBatch.countMax) }
         var inFiles: UInt32 = 0
-        located = 0
+        (located, found) = (0, 0)
         // An error is met again by the ordinary read.
         for number in 0..<batch.count where (try? isCurrent(batch.key(number), in: batch.source(number))) == true {
-            located |= 1 << number
-            guard let reader = origins[batch.source(number)]?.sstable?.reader else { continue }
+            guard let reader = origins[batch.source(number)]?.sstable?.reader else {
+                located |= 1 << number
+                continue
+            }
             inFiles |= 1 << number
             cursors[number]?.detach()
             cursors[number]?.reuse(for: reader)
             if cursors[number] == nil { cursors[number] = blocks.cursor(reader) }
         }
-        take(.findIndexBlock, then: .fetchIndexBlock, of: inFiles, batch)
-        take(.findDataBlock, then: .fetchDataBlock, of: inFiles, batch)
+        inFiles = keep(inFiles, of: batch) {
+            $0.take(.findIndexBlock, atOrAfter: $1) == nil && $0.take(.fetchIndexBlock, atOrAfter: $1) == nil
+        }
+        inFiles = keep(inFiles, of: batch) { cursor, key in
+            guard cursor.take(.findDataBlock, atOrAfter: key) == nil, cursor.top.isValid else { return false }
+            blocks.cache.fetchPlace(of: cursor.block.handle, fileNumber: cursor.reader.fileNumber)
+            return true
+        }
+        located |= inFiles
+        let cached: UInt32 = keep(inFiles, of: batch) { cursor, key in
+            _ = cursor.take(.fetchDataBlock, atOrAfter: key)
+            return hasSmallRows && blocks.cache.contains(cursor.block.handle, fileNumber: cursor.reader.fileNumber)
+        }
+        findEntries(cached, of: batch)
     }
 
-    private func take(
-        _ step: SSTableCursor.SeekStep,
-        then fetch: SSTableCursor.SeekStep,
-        of rows: UInt32,
-        _ batch: borrowing PostingBatch
-    ) {
-        for number in 0..<batch.count where (rows & located) >> number & 1 == 1 {
-            guard let cursor = cursors[number], case let key = batch.key(number) else { continue }
-            if cursor.take(step, atOrAfter: key) ?? cursor.take(fetch, atOrAfter: key) != nil { located &= ~(1 << number) }
+    /// Searches cached data blocks in turns, since each entry on the way to a row is in another line of memory.
+    private func findEntries(_ rows: UInt32, of batch: borrowing PostingBatch) {
+        var searching: UInt32 = keep(rows, of: batch) { $0.take(.loadDataBlock, atOrAfter: $1) == nil }
+        searching = keep(searching, of: batch) { $0.data.beginApproach(to: $1) }
+        while searching != 0 {
+            var rest: UInt32 = searching
+            while rest != 0 {
+                let number: Int = rest.trailingZeroBitCount
+                rest &= rest - 1
+                guard let cursor = cursors[number], let isFound = cursor.data.approach(batch.key(number)) else { continue }
+                searching &= ~(1 << number)
+                if isFound { found |= 1 << number }
+            }
         }
+    }
+
+    /// Takes a step for some rows of a batch, given as bits, and returns those for which it succeeds.
+    @inline(__always)
+    private func keep(_ rows: UInt32, of batch: borrowing PostingBatch, step: (SSTableCursor, ByteView) -> Bool) -> UInt32 {
+        var kept: UInt32 = 0
+        for number in 0..<batch.count where rows >> number & 1 == 1 {
+            if let cursor = cursors[number], step(cursor, batch.key(number)) { kept |= 1 << number }
+        }
+        return kept
     }
 
     /// The row of a located posting, valid until the next call; nil if it must be read in the ordinary way. Ask in order.
@@ -90,6 +123,7 @@ final class PostingCurrency {
         guard located >> number & 1 == 1, case let key = batch.key(number) else { return nil }
         if let memtable = origins[batch.source(number)]?.memtable { return memtable.row(key) }
         guard let cursor = cursors[number] else { return nil }
+        if found >> number & 1 == 1 { return cursor.data.value }
         if let error = cursor.take(.loadDataBlock, atOrAfter: key) ?? cursor.take(.findEntry, atOrAfter: key) { throw error }
         return cursor.isValid && cursor.key.equals(key) ? cursor.value : nil
     }
