@@ -351,7 +351,7 @@
 
 ## Reads and compaction
 
-# Memory for decompressed SSTable blocks. auto is 1/8 of memory up to 256MiB, or 1/128 if that is
+# Memory for decompressed SSTable blocks. auto is 1/8 of memory up to 256MiB, or 1/16 if that is
 # more.
 # Values: a size from 0MiB to 1TiB, or auto.
 # block_cache_size: auto

@@ -25,6 +25,13 @@ import Testing
         #expect(configuration.memoryWarning(available: 64 << 30)?.contains("allow 1120 MiB") == true)
     }
 
+    @Test(arguments: [(1, 128), (4, 256), (32, 2048)])
+    func theBlockCacheGrowsWithTheMemory(gibibytes: Int, mebibytes: Int) {
+        var configuration = Configuration()
+        configuration.adapt(toMemory: gibibytes << 30)
+        #expect(configuration.blockCacheSize == mebibytes << 20)
+    }
+
     @Test func aSmallDiskIsNotFullFromTheStart() {
         var configuration = Configuration()
         configuration.adapt(toMemory: 8 << 30, disk: 64 << 20)

@@ -14,11 +14,12 @@ extension Configuration {
     package mutating func adapt(toMemory available: Int, disk: Int? = nil) {
         let size: Int = memory ?? available
         let disk: Int = disk ?? .max
-        // Larger memtables and caches gain little, and take the memory from the system's page cache.
+        // Larger memtables gain little, and take the memory from the system's page cache.
         let ceiling: Int = max(256 << 20, size / 128)
         memory = size
         memtableSpace = memtableSpace ?? min(size / 16, ceiling, disk / 32)
-        blockCacheSize = blockCacheSize ?? min(size / 8, ceiling)
+        // Queries by index read rows all over a table, and each miss decompresses a block for one row.
+        blockCacheSize = blockCacheSize ?? min(size / 8, max(256 << 20, size / 16))
         vectorIndexMemory = vectorIndexMemory ?? size / 4
         answerSpace = answerSpace ?? min(size / 16, 512 << 20)
         nativeTransportRequestSpace = nativeTransportRequestSpace ?? size / 32

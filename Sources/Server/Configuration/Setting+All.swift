@@ -457,7 +457,7 @@ extension Setting {
                     \.blockCacheSize,
                     0...(1 << 40),
                     absent: "auto",
-                    "Memory for decompressed SSTable blocks. auto is 1/8 of memory up to 256MiB, or 1/128 if that is more."
+                    "Memory for decompressed SSTable blocks. auto is 1/8 of memory up to 256MiB, or 1/16 if that is more."
                 ),
                 .size(
                     "vector_index_memory",
