@@ -9,7 +9,7 @@ from pymongo import DeleteMany, DeleteOne, IndexModel, InsertOne, ReplaceOne, Up
 
 NUMBERS = [0, 1, 1, 1.0, 2, 2.5, Int64(3), Decimal128("2.0"), float("nan")]
 SCALARS = [*NUMBERS, None, "", "a", "A", "ab", "B", True, MinKey(), MaxKey()]
-PATTERNS = [Regex("^a"), Regex("^a", "i"), Regex("b$"), Regex(r"^\Qa.\E"), Regex("^(a|B)")]
+PATTERNS = [Regex("^a"), Regex("^a", "i"), Regex("b$"), Regex(r"^\Qa.\E"), Regex("^(a|B)"), Regex("^a.*"), Regex("^ab?")]
 COLLATION = {"locale": "en", "strength": 1}
 NATURAL = {"$natural": 1}
 # `a`, `b` and `c` mix all types. `k` has few values, one of them common; `n` has many; `s` has text.
@@ -230,7 +230,11 @@ class Generator:
                 # An index alone can count one range of its keys.
                 *fixed, (last, _) = keys[: self.random.randint(1, 3)]
                 bound = {last: {choice(["$eq", "$gt", "$lte"]): self.value(last)}}
-                return replace(query, filter={path: self.value(path) for path, _ in fixed} | bound, skip=0, limit=0)
+                shared = {path: self.value(path) for path, _ in fixed}
+                # Or a part of them, beside a branch that only documents decide.
+                other = shared | {last: self.condition(last), "c": self.condition("c")}
+                chosen = choice([shared | bound, {"$or": [shared | bound, other]}])
+                return replace(query, filter=chosen, skip=0, limit=0)
             return replace(query, filter={}) if self.chance(0.15) else query
         # The key is an index's first field, or its second after a condition on the first.
         place = self.random.randrange(min(len(keys), 2))

@@ -2,6 +2,7 @@
 """Queries take the plan that costs least for their values, and `explain` says why the others lost."""
 
 import pytest
+from bson import Regex
 
 COUNT = 1200
 
@@ -102,6 +103,50 @@ def test_counts_and_distinct_values_come_from_the_index_and_see_every_write(post
     # Then no scan may jump, since it would extract this document once for each of its values.
     copy.insert_one({"tags": list(range(100, 400))})
     assert len(copy.distinct("tags")) == 306
+
+
+@pytest.mark.parametrize("has_array", [False, True])
+def test_a_count_reads_only_the_documents_of_branches_that_keys_do_not_prove(db, has_array):
+    db.scores.create_index("score")
+    db.scores.insert_many({"_id": n, "score": n // 10, "name": n} for n in range(300))
+    db.scores.delete_one({"_id": 299})
+    db.scores.insert_one({"score": [5, 20] if has_array else 20, "name": 1000})
+    rank = {"$or": [{"score": {"$gt": 5}}, {"score": 5, "name": {"$gt": 56}}, {"score": {"$lt": 1}}]}
+    assert db.scores.count_documents(rank) == 240 + 3 + 10
+    assert has_array or explain(db.scores, "count", query=rank)["executionStats"]["totalDocsExamined"] < 40
+
+
+def test_a_plain_prefix_is_counted_from_the_index(db):
+    db.files.create_index([("path", -1)])
+    db.files.insert_many({"path": f"{folder}/{n}"} for folder in ("a", "ab", "b") for n in range(60))
+    db.files.insert_many({"path": path} for path in ("a", "a/", "a/\0", "A/1", Regex("^a/"), Regex("^a/", "i"), None))
+    for pattern, count in [("^a/", 63), ("^a/.*", 62), ("^a/?", 123), ("^a/$", 1), ("^a/.+", 61)]:
+        assert db.files.count_documents({"path": Regex(pattern)}) == count, pattern
+    assert explain(db.files, "count", query={"path": Regex("^a/")})["executionStats"]["totalDocsExamined"] < 20
+
+
+def test_a_short_merge_of_nothing_but_matches_has_no_rival(posts):
+    planner = explain(posts, filter={"room": {"$in": [1, 2]}}, sort={"at": -1}, limit=3)["queryPlanner"]
+    assert (leaves(planner["winningPlan"]), planner["rejectedPlans"]) == (["room_1_at_-1_odd_1"] * 2, [])
+
+
+def test_a_projection_does_not_keep_a_count_from_its_index(posts):
+    shown = {"$project": {"_id": 0, "n": 1}}
+    stages = [{"$match": {"room": 1}}, {"$project": {"_id": 1}}, {"$group": {"_id": None, "n": {"$sum": 1}}}, shown]
+    assert list(posts.aggregate(stages)) == [{"n": COUNT // 6}]
+    first, *_, last = explain(posts, "aggregate", pipeline=stages, cursor={})["stages"]
+    assert first["$cursor"]["executionStats"]["totalDocsExamined"] < 80 and last["$project"] == shown["$project"]
+
+
+@pytest.mark.parametrize("common", [None, 0, 20])
+def test_a_join_finds_the_first_matches_of_rare_and_common_keys(db, common):
+    counts = [600 if key == common else key % 4 for key in range(40)]
+    db.posts.insert_many({"_id": key} for key in range(40))
+    db.comments.create_index([("post", 1), ("at", -1)])
+    db.comments.insert_many({"post": key, "at": at} for key, count in enumerate(counts) for at in range(count))
+    latest = {"from": "comments", "localField": "_id", "foreignField": "post", "as": "latest"}
+    joined = db.posts.aggregate([{"$lookup": latest | {"pipeline": [{"$sort": {"at": -1}}, {"$limit": 2}]}}])
+    assert [[each["at"] for each in post["latest"]] for post in joined] == [list(range(count))[::-1][:2] for count in counts]
 
 
 def test_pages_without_a_sort_fit_together(posts):

@@ -82,9 +82,14 @@ struct Summation {
             return hasInt64 ? .int64(exact) : .integer(Int(exact))
         }
         var all = self
-        let high = Double(integers)
-        all.add(double: high)
-        all.add(double: Double(integers - Int128(high)))
+        // Conversions between a double and 128 bits are slow.
+        if integers.magnitude < 1 << 53 {
+            all.add(double: Double(Int64(truncatingIfNeeded: integers)))
+        } else {
+            let high = Double(integers)
+            all.add(double: high)
+            all.add(double: Double(integers - Int128(high)))
+        }
         guard let decimals else { return .double(all.doubles + all.compensation) }
         return .decimal(decimals + (Decimal128(precisely: all.doubles) + Decimal128(precisely: all.compensation)))
     }

@@ -76,13 +76,15 @@ struct ExpressionPath: Sendable {
 extension Document {
     /// Replaces a field where it stands, appends it, or removes it if `value` is nil.
     func settingField(_ name: String, to value: Value?) -> Document {
-        var builder = DocumentBuilder()
-        var pending = value
-        for field in self {
-            if !field.nameBytes.buffer.elementsEqual(name.utf8) {
-                builder.append(field)
-            } else if let value = pending.take() {
-                builder.append(name, value)
+        var builder = DocumentBuilder(capacity: Swift.min(size + 64, 4096))
+        var (pending, text) = (value, name)
+        text.withUTF8 { wanted in
+            forEachFieldRange { own, range in
+                if !own.equals(ByteView(UnsafeRawBufferPointer(wanted))) {
+                    builder.append(fieldsOf: self, in: range)
+                } else if let value = pending.take() {
+                    builder.append(name, value)
+                }
             }
         }
         if let pending { builder.append(name, pending) }

@@ -203,11 +203,13 @@ package final class RegularExpression: @unchecked Sendable {  // PCRE2 only read
     }
 
     /// Bytes that every matching text begins with; none if the pattern does not make that plain.
-    var literalPrefix: [UInt8] {
+    ///
+    /// `isExact` tells that every text which begins with them matches.
+    var literalPrefix: (bytes: [UInt8], isExact: Bool) {
         var rest = Array(pattern.utf8)[...]
-        guard flags & (PCRE2_CASELESS | PCRE2_EXTENDED) == 0 else { return [] }
+        guard flags & (PCRE2_CASELESS | PCRE2_EXTENDED) == 0 else { return ([], false) }
         let anchors = flags & PCRE2_MULTILINE == 0 ? ["\\A", "^"] : ["\\A"]
-        guard let anchor = anchors.first(where: { rest.starts(with: $0.utf8) }) else { return [] }
+        guard let anchor = anchors.first(where: { rest.starts(with: $0.utf8) }) else { return ([], false) }
         rest.removeFirst(anchor.utf8.count)
         var prefix: [UInt8] = []
         var isQuoted: Bool = false
@@ -224,12 +226,12 @@ package final class RegularExpression: @unchecked Sendable {  // PCRE2 only read
                 break
             }
         }
-        guard !rest.contains(UInt8(ascii: "|")) else { return [] }
+        guard !rest.contains(UInt8(ascii: "|")) else { return ([], false) }
         // A quantifier may make the last character optional, also across a comment.
         if ["*", "?", "{", "(?#"].contains(where: { rest.starts(with: $0.utf8) }) {
             while let last = prefix.popLast(), UTF8.isContinuation(last) {}
         }
-        return prefix
+        return (prefix, rest.isEmpty || rest.elementsEqual(".*".utf8))
     }
 
     /// The byte that an escape at the start of `text` stands for, and the escape's length; nil for NUL and for other items.

@@ -80,6 +80,12 @@ struct FieldUse: Sendable {
         }
     }
 
+    /// The names of the fields that are read; nil unless they are few, and each is read whole.
+    var wholeFields: NameList? {
+        var names: NameList = NameList()
+        return excluded == nil && parts.allSatisfy { $0.value.isAll && names.add($0.key) } ? names : nil
+    }
+
     /// The document without the fields that are not read.
     ///
     /// Arrays stay whole.

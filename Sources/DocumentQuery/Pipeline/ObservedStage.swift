@@ -63,7 +63,12 @@ package final class ObservedStage: DocumentStream {
         case let skip as SkipStage: return ["$skip": .integer(skip.count)]
         case let group as GroupStage where group.source != nil: return ["$group": group.source ?? .null]
         case is GroupStage: names = ["$bucket"]
-        case is TransformStage: names = ["$project", "$addFields", "$set", "$unset", "$replaceRoot", "$replaceWith", "$fill"]
+        case let transform as TransformStage:
+            // An earlier projection may have been dropped.
+            if let own = transform.fields?.array, let place = unused.firstIndex(where: { $0.first?.container?.array == own }) {
+                if unused[place].first?.name == "$project", transform.dropsFields { return unused.remove(at: place) }
+            }
+            names = ["$project", "$addFields", "$set", "$unset", "$replaceRoot", "$replaceWith", "$fill"]
         case is WindowStage: names = ["$setWindowFields", "$fill"]
         case is UnionStage: names = ["$unionWith"]
         default:

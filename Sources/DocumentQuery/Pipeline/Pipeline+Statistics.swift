@@ -11,22 +11,25 @@ extension Pipeline {
     }
 
     /// Whether the first stage after the leading ones only counts, as that of drivers' `countDocuments` does.
-    package var onlyCounts: Bool { countResult(1) != nil }
+    package var onlyCounts: Bool { fold?.onlyCounts == true }
 
     /// Runs a pipeline that `onlyCounts`, given how many documents its leading stages yield.
     package func stream(counted count: Int, access: any CollectionAccess) -> any DocumentStream {
-        let results: [Document] = count > 0 ? countResult(count).map { [$0] } ?? [] : []
-        return stream(from: laterStages.startIndex + 1, over: ArrayStream(results), access: access)
+        stream(over: CountedStream(count), access: access)
+    }
+}
+
+/// Stands for a number of documents before a group that only counts them.
+private final class CountedStream: FoldableStream {
+    private let count: Int
+    private var partials: [Document]?
+
+    init(_ count: Int) { self.count = count }
+
+    func start(folding fold: GroupFold) -> Bool {
+        if count > 0 { partials = [fold.partial(counting: count)] }
+        return true
     }
 
-    private func countResult(_ count: Int) -> Document? {
-        if let stage = laterStages.first as? CountStage { return [stage.name: .integer(count)] }
-        guard let group = laterStages.first as? GroupStage, let source = group.source?.asDocument, let id = source["_id"],
-            id.isNumber || id.type == .null || id.asString?.startsWithDollar == false
-        else { return nil }
-        let fields: Document = source.settingField("_id", to: nil)
-        let counters: [Document] = [["$sum": .int32(1)], ["$count": [:]]]
-        guard fields.allSatisfy({ field in counters.contains { $0.array == field.value.asDocument?.array } }) else { return nil }
-        return Document([("_id", id)] + fields.map { ($0.name, .integer(count)) })
-    }
+    func next(wanted: Int) -> [Document]? { partials.take() }
 }

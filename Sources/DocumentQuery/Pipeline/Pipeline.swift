@@ -49,6 +49,7 @@ package struct Pipeline: Sendable {
         source = try fields.first.flatMap { try SourceStage.parsers[$0.name]?($0.value, context) }
         let parsed = try MetadataFlow.stages(fields.dropFirst(source == nil ? 0 : 1), context, carried: source?.carries)
         stages = try SortPushdown.apply(to: MatchPushdown.apply(to: parsed), context)
+        dropProjectionsBeforeCounts()
         limitSorts()
         try planUnwinds()
         if source == nil { try takeLeadingStages() }
@@ -115,6 +116,13 @@ package struct Pipeline: Sendable {
                 try await access.find(in: collection ?? "", filter: filter)
             }
         return stream(from: stages.prefix { $0 is MatchStage }.count, over: input, access: access)
+    }
+
+    /// Such a projection changes no count, and would keep an index from giving it.
+    private mutating func dropProjectionsBeforeCounts() {
+        for index in stages.indices.dropLast().reversed() where (stages[index] as? TransformStage)?.onlySelects == true {
+            if stages[index + 1].fold?.onlyCounts == true { stages.remove(at: index) }
+        }
     }
 
     /// Tells each sort how many documents a later limit lets through.

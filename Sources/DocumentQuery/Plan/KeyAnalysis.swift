@@ -69,7 +69,13 @@ struct KeyAnalysis {
             return Bounded(field: found.field, bounds: found.bounds, isExact: found.isExact && found.suffices, suffices: false)
         default: return nil
         }
-        guard let field = field(of: test), !(test.condition is RegexCondition) else { return nil }
+        guard let field = field(of: test) else { return nil }
+        if let regex = test.condition as? RegexCondition {
+            guard !isNegated, collator == nil, collation(of: field) == nil, regex.expression.literalPrefix.isExact else {
+                return nil
+            }
+            return Bounded(field: field, bounds: ValueBounds(regex.intervals(usingPrefix: true)), isExact: true, suffices: true)
+        }
         if isNegated, test.condition is ExistsCondition {
             return Bounded(field: field, bounds: ValueBounds([ValueInterval(point: .null)]), isExact: false, suffices: false)
         }

@@ -23,9 +23,10 @@ package struct KeyGroups: Sendable {
 
     /// The length of the prefix that a document's run shares; nil if the document lacks the run's value.
     package func prefixLength(of term: ByteView, document: ByteView) -> Int? {
-        guard let start = layout.offset(of: field, in: term), let end = layout.offset(of: field + 1, in: term) else { return nil }
+        var fields: KeyFields = KeyFields(term, layout)
+        guard let start = fields.offset(of: field), let end = fields.offset(of: field + 1) else { return nil }
         guard let distinctPath else { return end }
-        switch layout.isDescending[field] ? ~term[start] : term[start] {
+        switch layout.isDescending(field) ? ~term[start] : term[start] {
         case BSONType.undefined.rank: return nil
         case BSONType.null.rank:
             guard case .null = distinctPath.value(in: document) else { return nil }

@@ -24,6 +24,22 @@ package struct TermRange: Equatable, Sendable {
         }
         return result
     }
+
+    /// The terms of some ranges that others lack. All are ascending and disjoint.
+    static func subtracting(_ others: [TermRange], from ranges: [TermRange]) -> [TermRange] {
+        var (result, others): ([TermRange], ArraySlice<TermRange>) = ([], others[...])
+        for range in ranges {
+            var lower: [UInt8] = range.lower
+            while let other = others.first, other.lower.lexicographicallyPrecedes(range.upper) {
+                if lower.lexicographicallyPrecedes(other.lower) { result.append(TermRange(lower: lower, upper: other.lower)) }
+                if lower.lexicographicallyPrecedes(other.upper) { lower = other.upper }
+                guard other.upper.lexicographicallyPrecedes(range.upper) else { break }
+                others.removeFirst()
+            }
+            if lower.lexicographicallyPrecedes(range.upper) { result.append(TermRange(lower: lower, upper: range.upper)) }
+        }
+        return result
+    }
 }
 
 /// A scan of an index that gives each document once, at its first term in the ranges.
@@ -69,6 +85,8 @@ package final class QueryPlan: @unchecked Sendable {  // Owner: its query; nothi
     package let isSorted: Bool
     let filter: Filter
     let sort: SortOrder?
+    /// Whether the scans of a union prove the whole filter.
+    package internal(set) var givesOnlyMatches: Bool = false
     /// Whether the query prescribes it, so that no collection scan may take its place.
     var isForced: Bool = false
     /// The index and the alternatives of bounds behind `access`, for `explain`.
@@ -123,6 +141,33 @@ package final class QueryPlan: @unchecked Sendable {  // Owner: its query; nothi
         guard !isForced, let index = origin?.index.definition, !index.pattern.hasDerivedParts else { return nil }
         let order: SortOrder? = sort ?? (keepsOrder ? SortOrder(by: index) : nil)
         return QueryPlan(access: .collection, isSorted: order == nil, filter: filter, sort: order)
+    }
+
+    /// Whether it scans one index for a few branches of an `$or`, with one term for each document.
+    package var mayBePartlyProven: Bool {
+        guard let scan = indexScan, scan.provingFields == nil, let origin else { return false }
+        return (2...32).contains(origin.bounds.count) && origin.index.multikeyFields == 0 && !scan.index.pattern.hasDerivedParts
+    }
+
+    /// Divides such a scan into the ranges that prove a branch, and the rest; nil if there are none of the first kind.
+    package func dividedByProof() -> (proven: IndexScan, rest: IndexScan?)? {
+        guard let scan = indexScan, let index = origin?.index, case let analyzed = AnalyzedFilter(filter),
+            analyzed.choices.count == 1, analyzed.choices[0].count <= 32
+        else { return nil }
+        let proven: [TermRange] = TermRange.merged(
+            analyzed.choices[0].indices.flatMap { number -> [TermRange] in
+                let branch: AnalyzedFilter = analyzed.branch(number, of: 0).filter
+                let plan: QueryPlan = QueryPlan(IndexCandidate(index, filter: branch, sort: nil), branch, sort: nil)
+                return plan.isExact ? plan.indexScan?.ranges ?? [] : []
+            }
+        )
+        guard !proven.isEmpty, spend(16 * (proven.count + scan.ranges.count)) else { return nil }
+        // A document with an array could have terms in both.
+        func part(_ ranges: [TermRange], keyFilter: KeyFilter?) -> IndexScan {
+            IndexScan(index: scan.index, ranges: ranges, isReversed: false, singleValuedFields: .max, keyFilter: keyFilter)
+        }
+        let rest: [TermRange] = TermRange.subtracting(proven, from: scan.ranges)
+        return (part(proven, keyFilter: nil), rest.isEmpty ? nil : part(rest, keyFilter: scan.keyFilter))
     }
 
     /// The fields of the index key by which the plan finds a document, for `returnKey`; none in a collection scan.

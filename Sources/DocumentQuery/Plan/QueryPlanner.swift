@@ -26,6 +26,8 @@ package struct PlannerIndex: Sendable {
 package struct QueryPlanner {
     /// The most indexes that compete.
     private static let candidatesMax: Int = 16
+    /// To start so few scans costs about as much as to look for a better plan.
+    private static let obviousMergeMax: Int = 16
 
     private let filter: Filter
     private let sort: SortOrder?
@@ -75,7 +77,11 @@ package struct QueryPlanner {
             let plan: QueryPlan = QueryPlan(candidate, analyzed, sort: sort)
             if plan.isExact || candidate.isUniqueLookup { return [plan] }
             plans.append(plan)
-            if let merge = unions.merge(of: candidate, analyzed) { plans.append(merge) }
+            guard let merge = unions.merge(of: candidate, analyzed) else { continue }
+            let parts: [QueryPlan] = merge.scans
+            merge.givesOnlyMatches = parts.allSatisfy { $0.indexScan?.provesFilter == true }
+            if hasLimit, parts.count <= Self.obviousMergeMax, parts.allSatisfy(\.isExact) { return [merge] }
+            plans.append(merge)
         }
         plans += unions.unions
         return candidates.isEmpty ? plans + [naturalPlan(isReversed: false)] : plans

@@ -30,9 +30,11 @@ package struct Projection: Sendable {
     /// Whether it drops the fields that it does not name.
     var isInclusion: Bool { mode == .inclusion }
 
+    var computes: Bool { root.computes }
+
     package func apply(to document: Document) throws(DocumentError) -> Document {
         try withDocumentError {
-            var builder = DocumentBuilder()
+            var builder = DocumentBuilder(capacity: isInclusion ? 128 : min(document.size + 64, 4096))
             try root.write(document, mode, scope: Scope(root: document), to: &builder)
             var result = builder.finish()
             for selection in selections { result = try selection.apply(to: result, original: document) }

@@ -20,6 +20,8 @@ final class ProjectionNode: @unchecked Sendable {  // Only the parser that makes
     private var entries: [(name: String, bytes: [UInt8], action: Action)] = []
     /// Indexes of `entries`, sorted by name.
     private var byName: [Int] = []
+    /// The names of the fields that stay and of those that go, as long as there are few and no other actions.
+    private var selection: (kept: NameList, dropped: NameList)? = (NameList(), NameList())
     /// Whether a field is computed here or below.
     private(set) var computes = false
 
@@ -37,6 +39,10 @@ final class ProjectionNode: @unchecked Sendable {  // Only the parser that makes
             let child = path.count == 1 ? nil : ProjectionNode()
             byName.insert(entries.count, at: bytes.withView(position(of:)))
             entries.append((name, bytes, child.map(Action.descend) ?? action))
+            switch entries.last?.action {
+            case .keep? where selection?.kept.add(bytes) == true, .drop? where selection?.dropped.add(bytes) == true: break
+            default: selection = nil
+            }
             return child?.add(action, at: path.dropFirst())
         }
     }
@@ -67,6 +73,13 @@ final class ProjectionNode: @unchecked Sendable {  // Only the parser that makes
     /// Those that stay keep their order, and new ones follow.
     func write(_ document: Document, _ mode: Mode, scope: Scope, to builder: inout DocumentBuilder) throws {
         try charge(document.size / 8 + (computes ? 4 * entries.count : 0))
+        if let (kept, dropped) = selection {
+            return document.forEachFieldRange { name, range in
+                if mode == .inclusion ? kept.contains(name) : !dropped.contains(name) {
+                    builder.append(fieldsOf: document, in: range)
+                }
+            }
+        }
         for field in document {
             switch action(for: field.nameBytes) {
             case nil: if mode != .inclusion { builder.append(field) }

@@ -91,9 +91,12 @@ package final class PartialGroups {
 
 extension Pipeline {
     /// The first stage after the leading ones, if it is a group that shards can run.
-    package var fold: GroupFold? {
-        (laterStages.first as? GroupStage ?? (laterStages.first as? CountStage)?.group).flatMap(GroupFold.init)
-    }
+    package var fold: GroupFold? { laterStages.first?.fold }
+}
+
+extension Stage {
+    /// Nil unless it is a group that shards can run.
+    var fold: GroupFold? { (self as? GroupStage ?? (self as? CountStage)?.group).flatMap(GroupFold.init) }
 }
 
 extension DocumentStream {

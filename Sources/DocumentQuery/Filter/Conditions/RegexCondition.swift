@@ -53,7 +53,7 @@ final class RegexCondition: FieldCondition {
 
     /// A prefix says nothing about collation keys.
     func intervals(usingPrefix: Bool) -> [ValueInterval] {
-        let prefix = usingPrefix ? expression.literalPrefix : []
+        let prefix = usingPrefix ? expression.literalPrefix.bytes : []
         return [
             prefix.isEmpty ? ValueInterval(bracket: .string) : ValueInterval(stringPrefix: prefix), ValueInterval(point: literal),
         ]

@@ -88,7 +88,7 @@ final class GroupTable {
         if isPositioned, !OrderedKey.append(idPath.value(in: document.bytes), to: &position) {
             position.append(OrderedKey.encode(document["_id"] ?? .null))
         }
-        let group: Int = try find { try value ?? stage.key.finalValue(in: document) ?? .null }
+        let group: Int = try find { try value ?? stage.keyValue(in: document) }
         var index: Int = stopped?.column ?? 0
         do {
             while index < columns.count {

@@ -23,11 +23,12 @@ struct JoinTable {
         return others.isEmpty ? plain : ["$or": .array([.document(plain)] + others)]
     }
 
-    /// Nil if the documents take too much memory.
+    /// Nil if the documents take too much memory, or are more than `countMax`.
     init?(
         _ keys: ValueSet,
         at path: ExpressionPath,
         in collection: String,
+        countMax: Int? = nil,
         _ access: any CollectionAccess,
         _ context: QueryContext
     )
@@ -47,14 +48,14 @@ struct JoinTable {
             )
         }
         let stream = try await access.find(in: collection, filter: filter)
-        while var rest = try await stream.next(wanted: .max)?[...] {
+        while var rest = try await stream.next(wanted: countMax.map { $0 + 1 - documents.count } ?? .max)?[...] {
             try await context.compute {
                 while let document = rest.first {
                     try add(document, at: path, null: null, collator: context.collator)
                     rest.removeFirst()
                 }
             }
-            if !lease.allows(size) { return nil }
+            if documents.count > countMax ?? .max || !lease.allows(size) { return nil }
         }
     }
 

@@ -25,6 +25,8 @@ final class Lookup {
     }
 
     private static let keyCountMax: Int = 2000
+    /// A query of its own costs more than reading so many documents in vain.
+    private static let spareMatchesMax: Int = 16
     private static let cacheSizeMax: Int = 16 << 20
 
     private let stage: LookupStage
@@ -35,6 +37,8 @@ final class Lookup {
     ///
     /// It shrinks when their documents do not fit in memory.
     private var keyCount: Int = Lookup.keyCountMax
+    /// For how many further documents a query asks if only the first matches count; 0 once a key has had too many.
+    private var trialCount: Int = 3
     private var cache: [[UInt8]: Matches] = [:]
     private var cacheSize: Int = 0
     private let cacheLease: MemoryLease
@@ -115,9 +119,12 @@ final class Lookup {
         func filter() async throws -> Filter {
             try await context.compute { try Filter(JoinTable.condition(join.foreign, in: keys), context: context) }
         }
-        if try pipeline.ownInput(of: stage.collection, access: access) != nil || hasIndex(forFirstOf: pipeline.leading, join) {
-            return try await pipeline.stream(in: stage.collection, where: filter(), access: access)
+        var isDirect: Bool = try pipeline.ownInput(of: stage.collection, access: access) != nil
+        if !isDirect, found == nil, try hasIndex(forFirstOf: pipeline.leading, join) {
+            found = try await fewMatches(of: keys, upcoming: upcoming, join)
+            isDirect = found == nil
         }
+        if isDirect { return try await pipeline.stream(in: stage.collection, where: filter(), access: access) }
         while found == nil, keyCount > 0 {
             let kept: [Value] = table.take()?.keysToKeep ?? []
             let wanted: ValueSet = try await context.compute { try self.keys(keys + kept, andOf: upcoming, join) }
@@ -129,9 +136,21 @@ final class Lookup {
         return pipeline.stream(from: 0, over: input, access: access)
     }
 
+    /// All matches of some keys, by one query for ever more documents; nil if keys have too many matches for that.
+    private func fewMatches(of keys: [Value], upcoming: ArraySlice<Document>, _ join: LookupStage.Join) async throws -> [Document]?
+    {
+        guard trialCount > 0, upcoming.count >= 4 else { return nil }
+        table = nil
+        let wanted: ValueSet = try await context.compute { try self.keys(keys, andOf: upcoming.prefix(trialCount), join) }
+        let countMax: Int = wanted.values.count * Self.spareMatchesMax
+        table = try await JoinTable(wanted, at: join.foreign, in: stage.collection ?? "", countMax: countMax, access, context)
+        trialCount = table == nil ? 0 : min(8 * trialCount, Self.keyCountMax)
+        return try await context.compute { try table?.documents(for: keys) }
+    }
+
     /// Whether the pipeline wants only the first matches of a key, and an index finds them without reading the others.
     ///
-    /// Then a query for each document is cheaper than one for all matches of many.
+    /// Then a query for each document is cheaper than one for all matches of many, unless those are few.
     private func hasIndex(forFirstOf leading: Pipeline.Leading, _ join: LookupStage.Join) throws -> Bool {
         guard leading.limit != nil, leading.sort?.isPlain != false, leading.filter?.needsIndex != true else { return false }
         let wanted: [QueryPath] = [QueryPath(join.foreign)] + (leading.sort?.pattern.parts.prefix(1).map(\.path) ?? [])

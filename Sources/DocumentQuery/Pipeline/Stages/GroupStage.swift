@@ -13,6 +13,8 @@ struct GroupStage: Stage {
     var keyParts: [ExpressionNode] = []
     /// Their paths.
     var keyPaths: [FieldPath] = []
+    /// If the key is a document of a few top-level fields: their names in it and in the input.
+    var keyNames: [(own: String, source: String)] = []
     /// The operand of the stage that it was derived from.
     var origin: Value?
     var ordering: StageOrdering { fields.needsOrder ? .shows : .hides }
@@ -50,7 +52,24 @@ extension GroupStage {
         let nodes = parts.isEmpty ? [self.key] : try parts.map { try ExpressionParser(context).parse($0.value) }
         guard case let paths = nodes.compactMap(\.plainPath), paths.count == nodes.count else { return }
         keyPaths = paths
+        let names: [(own: String, source: String)] = zip(parts, nodes).compactMap { part, node in
+            if case .field(let path?) = node, path.parts.count == 1 { (part.name, path.parts[0]) } else { nil }
+        }
+        if names.count == nodes.count, names.count <= 4 { keyNames = names }
         keyParts = parts.count == 1 ? [try ExpressionParser(context).parse(["$ifNull": [parts[0].value, .null]])] : nodes
+    }
+
+    /// The value of `key`.
+    func keyValue(in document: Document) throws -> Value {
+        guard !keyNames.isEmpty, document.size <= 8 << 10 else { return try key.finalValue(in: document) ?? .null }
+        var builder: DocumentBuilder = DocumentBuilder()
+        for (own, source) in keyNames {
+            guard let field = document.field(source), field.type != .undefined, field.container == nil else {
+                return try key.finalValue(in: document) ?? .null
+            }
+            builder.append(own, valueOf: field)
+        }
+        return .document(builder.finish())
     }
 
     static func sortByCount(_ operand: Value, _ context: QueryContext) throws -> [any Stage] {

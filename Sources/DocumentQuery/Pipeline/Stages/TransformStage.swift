@@ -12,6 +12,8 @@ struct TransformStage: Stage {
     var fields: Document?
     /// Whether it is there to make documents smaller.
     var dropsFields: Bool = false
+    /// Whether it computes nothing, and so cannot fail.
+    var onlySelects: Bool = false
     /// `addFieldsRead`.
     var reads: @Sendable (inout FieldUse) -> Void = { $0 = .all }
     let transform: @Sendable (Document) throws -> Document
@@ -32,6 +34,7 @@ struct TransformStage: Stage {
         guard let fields = operand.asDocument else { throw DocumentError(15969, "$project", needs: "a document", got: operand) }
         let projection = try Projection(project: fields, context: context)
         var stage = TransformStage(context: context, fields: fields, dropsFields: true, transform: projection.apply)
+        stage.onlySelects = !projection.computes
         stage.reads = { use in
             if projection.isInclusion {
                 use = .nothing

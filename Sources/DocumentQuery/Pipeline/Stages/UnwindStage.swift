@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import BSON
+internal import Bytes
 
 struct UnwindStage: Stage {
     /// Smaller documents are not worth pruning.
@@ -8,9 +9,10 @@ struct UnwindStage: Stage {
 
     let path: ExpressionPath
     /// The fields that later stages read.
-    var kept = FieldUse.all
+    var kept = FieldUse.all { didSet { keptNames = kept.wholeFields } }
     /// Whether the `$lookup` before it does its work.
     var isAbsorbed = false
+    private var keptNames: NameList?
     private let indexPath: ExpressionPath?
     private let keepsEmpty: Bool
     private let context: QueryContext
@@ -47,22 +49,34 @@ struct UnwindStage: Stage {
 
     func stream(over input: any DocumentStream, access: any CollectionAccess) -> any DocumentStream {
         guard !isAbsorbed else { return input }
+        let shared: Shared = Shared(self)
         return FlatMapStream(input, context) { document -> Unwound in
             let field = path.nestedField(in: document)
             guard field?.type == .array, let array = field?.container else {
                 let isKept = keepsEmpty || (field != nil && field?.type != .null && field?.type != .undefined)
-                return Unwound(stage: self, whole: isKept ? indexed(document, .null) : nil)
+                return Unwound(shared: shared, whole: isKept ? indexed(document, .null) : nil)
             }
-            if array.isEmpty { return Unwound(stage: self, whole: result(withoutElements: document)) }
-            return Unwound(stage: self, template: try template(of: document, arraySize: array.size), elements: array.makeIterator())
+            if array.isEmpty { return Unwound(shared: shared, whole: result(withoutElements: document)) }
+            return Unwound(
+                shared: shared,
+                template: try template(of: document, arraySize: array.size),
+                elements: array.makeIterator()
+            )
         }
     }
 
     /// What the results of a document have in common: null stands in place of the array.
     func template(of document: Document, arraySize: Int = 0) throws -> Document {
-        let pruned = document.size - arraySize < Self.prunedSizeMin ? document : kept.pruned(document)
+        let pruned: Document = document.size - arraySize < Self.prunedSizeMin ? document : self.pruned(document)
         try allocate(pruned.size - arraySize)
         return path.setting(.null, in: pruned)
+    }
+
+    private func pruned(_ document: Document) -> Document {
+        guard let keptNames else { return kept.pruned(document) }
+        var builder: DocumentBuilder = DocumentBuilder()
+        document.forEachFieldRange { if keptNames.contains($0) { builder.append(fieldsOf: document, in: $1) } }
+        return builder.finish()
     }
 
     func result(_ element: Value, at index: Int64, in template: Document) -> Document {
@@ -76,9 +90,16 @@ struct UnwindStage: Stage {
 
     private func indexed(_ document: Document, _ index: Value) -> Document { indexPath?.setting(index, in: document) ?? document }
 
+    /// Spares each document a copy of the stage.
+    private final class Shared {
+        let stage: UnwindStage
+
+        init(_ stage: UnwindStage) { self.stage = stage }
+    }
+
     /// The results for one document.
     private struct Unwound: IteratorProtocol {
-        let stage: UnwindStage
+        let shared: Shared
         /// The only result, if there are no elements.
         var whole: Document?
         var template = Document()
@@ -89,7 +110,7 @@ struct UnwindStage: Stage {
             if let whole = whole.take() { return whole }
             guard let element = elements?.next() else { return nil }
             index += 1
-            return stage.result(element.value, at: index, in: template)
+            return shared.stage.result(element.value, at: index, in: template)
         }
     }
 }

@@ -26,7 +26,7 @@ final class GroupScan: PlanStream {
     /// - Parameter whole: the same query without groups, not yet opened.
     init(_ request: OrderedScan, _ groups: KeyGroups, _ scan: ScanContext, whole: QueryStream) {
         (self.request, self.scan, self.whole) = (request, scan, whole)
-        self.request?.rowsMax = 32
+        self.request?.rowsMax = scan.operation.proxy.isAlone ? 256 : 32
         self.request?.grouping = { term, fragment in
             DocumentRow.bytes(in: fragment).flatMap { groups.prefixLength(of: term, document: $0) }
         }

@@ -40,7 +40,7 @@ final class IndexStream: PlanStream {
     private var request: OrderedScan?
     private let scan: ScanContext
     private var page: [Document]?
-    /// How many more documents the caller drops, so that empty ones may stand for them. The terms must prove the filter.
+    /// How many more documents the caller drops or counts, so that empty ones may stand for them. The terms must prove the filter.
     var skipCount: Int = 0
     /// Between how many streams the bytes of a page are divided.
     var share: Int = 1
@@ -98,5 +98,24 @@ final class IndexStream: PlanStream {
     func next(wanted: Int) async throws(DocumentError) -> [Document]? {
         guard page == nil, request != nil, try await start(wanted: wanted) != nil else { return page.take() }
         throw IndexRefusal.error
+    }
+}
+
+/// Reads scans that share no document, one after the other.
+final class ChainedStream: PlanStream {
+    private var streams: [IndexStream]
+
+    init(_ streams: [IndexStream]) { self.streams = streams }
+
+    var isAtEnd: Bool { streams.allSatisfy(\.isAtEnd) }
+
+    func start(wanted: Int) async throws(DocumentError) -> IndexRefusal? {
+        for stream in streams { if let refusal = try await stream.start(wanted: wanted) { return refusal } }
+        return nil
+    }
+
+    func next(wanted: Int) async throws(DocumentError) -> [Document]? {
+        streams.removeAll(where: \.isAtEnd)
+        return try await streams.first?.next(wanted: wanted)
     }
 }

@@ -42,6 +42,12 @@ struct PlanOpener {
     @inline(__always)
     func stream(for plan: QueryPlan, _ scan: ScanContext) async throws(DocumentError) -> any PlanStream {
         guard case .index(let access) = plan.access else { return try await lookupOrUnion(plan, scan) }
+        if plan.mayBePartlyProven, fold?.onlyCounts == true, let parts = try await query.context.compute(plan.dividedByProof) {
+            let proven: IndexStream = IndexStream(try await request(for: parts.proven), scan, appliesFilter: false)
+            proven.skipCount = .max
+            guard let rest = parts.rest else { return proven }
+            return ChainedStream([proven, IndexStream(try await request(for: rest), scan)])
+        }
         var request: OrderedScan = try await request(for: access)
         if let groups = access.groups {
             var whole: Query = query
@@ -66,7 +72,10 @@ struct PlanOpener {
             isReversed = access.isReversed
         }
         guard case .union = plan.access else { return streams[0] }
-        return UnionStream(streams, order: plan.isSorted ? query.sort : nil, isReversed: isReversed, scan, query.context)
+        let union: UnionStream =
+            UnionStream(streams, order: plan.isSorted ? query.sort : nil, isReversed: isReversed, scan, query.context)
+        union.appliesFilter = !plan.givesOnlyMatches
+        return union
     }
 
     @inline(__always)

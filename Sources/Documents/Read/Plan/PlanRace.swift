@@ -26,6 +26,8 @@ struct PlanRace {
     private var evidence: PlanTrial.Evidence = PlanTrial.Evidence()
     /// By trial; empty before the estimates.
     private var costs: [Double] = []
+    /// The postings in the samples of ranges, which a merge shares with the plain scan of its index.
+    private var estimates: [(index: IndexDefinition, sample: [TermRange], count: Double)] = []
     private var leader: Int = 0
     private var rejected: [RejectedPlan] = []
 
@@ -152,13 +154,15 @@ struct PlanRace {
 
     private mutating func keyCount(in ranges: [TermRange], of index: IndexDefinition) async -> Double {
         let count: Int = min(ranges.count, Self.sampledRangesMax)
-        let sample: [KeyBounds] = (0..<count).map { ranges[(2 * $0 + 1) * ranges.count / (2 * count)] }.map {
-            KeyBounds(lower: $0.lower, upper: $0.upper)
-        }
+        let sample: [TermRange] = (0..<count).map { ranges[(2 * $0 + 1) * ranges.count / (2 * count)] }
+        let scale: Double = Double(ranges.count) / Double(count)
+        if let known = estimates.first(where: { $0.index === index && $0.sample == sample }) { return known.count * scale }
+        let bounds: [KeyBounds] = sample.map { KeyBounds(lower: $0.lower, upper: $0.upper) }
         guard let id = opener.collection.index(named: index.name)?.schema.id,
-            let estimate = await opener.operation.proxy.estimate(sample, of: id, in: opener.collection.table)
+            let estimate = await opener.operation.proxy.estimate(bounds, of: id, in: opener.collection.table)
         else { return 0 }
         evidence.rowCount = estimate.rowCount
-        return estimate.postingCount * Double(ranges.count) / Double(count)
+        estimates.append((index, sample, estimate.postingCount))
+        return estimate.postingCount * scale
     }
 }

@@ -34,6 +34,8 @@ final class UnionStream: PlanStream {
 
     private static let concurrentPagesMax: Int = 32
 
+    /// False if the scans prove the filter.
+    var appliesFilter: Bool = true
     /// Those that must read a page before the next document is known, the first one last.
     private var empty: [Branch]
     /// The others, the one with the next document last.
@@ -104,9 +106,9 @@ final class UnionStream: PlanStream {
     private func fill(_ branch: Branch) async throws(DocumentError) {
         let documents: [Document] = try await branch.stream.next(wanted: branch.pageCount) ?? []
         branch.pageCount = min(2 * branch.pageCount + 2, 1024)
-        let (filter, order): (Filter, SortOrder?) = (scan.filter, order)
+        let (filter, order): (Filter?, SortOrder?) = (appliesFilter ? scan.filter : nil, order)
         let matches: [Match] = try await scan.operation.context.compactMap(documents) { document in
-            guard try filter.matches(document) else { return nil }
+            guard try filter?.matches(document) ?? true else { return nil }
             return Match(key: try order?.key(of: document) ?? [], id: DocumentRow.id(of: document), document: document)
         }
         branch.matches = matches[...]
