@@ -137,16 +137,30 @@ def test_a_stream_resumes_after_any_event_of_an_ordered_batch(db):
         end = stream.resume_token
     assert keys(events) == list(range(60))
     assert start["_data"] < events[0]["_id"]["_data"] < events[-1]["_id"]["_data"] <= end["_data"]
+    times = [event["clusterTime"] for event in events]
     db.c.insert_one({"_id": 60})
     for options, first in [
         ({"resume_after": start}, 0),
         ({"resume_after": events[9]["_id"]}, 10),
         ({"start_after": events[57]["_id"]}, 58),
-        ({"start_at_operation_time": events[30]["clusterTime"]}, 30),
+        ({"start_at_operation_time": times[-1]}, times.index(times[-1])),
         ({"resume_after": end}, 60),
     ]:
         with db.c.watch([{"$unset": "fullDocument"}], **options) as stream:
             assert keys(take(stream, 61 - first)) == list(range(first, 61))
+
+
+def test_an_ordered_batch_stops_at_its_failure_and_is_retried_once(client, db):
+    db.c.create_index("u", unique=True)
+    with db.c.watch() as stream, client.start_session() as session:
+        documents = [{"_id": -n, "u": n % 12} for n in range(20)]
+        updates = [{"q": {"_id": -n}, "u": {"$inc": {"u": 100 * (n % 4)}}} for n in range(12)]
+        for number, command in enumerate([{"insert": "c", "documents": documents}, {"update": "c", "updates": updates}]):
+            first, second = (db.command(command | {"txnNumber": Int64(number + 1)}, session=session) for _ in range(2))
+            assert (first["n"], second["n"], first.get("writeErrors")) == (12, 12, second.get("writeErrors"))
+        db.c.insert_one({"_id": "end", "u": 1})
+        assert keys(take(stream, 22)) == [-n for n in range(12)] + [-n for n in range(12) if n % 4] + ["end"]
+    assert db.c.find_one({"_id": -3})["u"] == 303
 
 
 def test_a_short_batch_ends_at_its_last_event(db):
@@ -312,15 +326,15 @@ def test_a_token_resumes_on_another_node_after_a_kill(cluster):
             events = take(stream, 6)
         cluster[2].kill()
         try:
-            first.followed.c.insert_many({"_id": key} for key in range(6, 10))
+            first.followed.c.insert_many({"_id": key} for key in range(6, 12))
             with second.followed.c.watch(resume_after=events[2]["_id"]) as stream:
-                first.followed.c.insert_one({"_id": 10})
+                first.followed.c.insert_one({"_id": 12})
                 first.drop_database("followed")
-                resumed = take(stream, 10)
+                resumed = take(stream, 12)
         finally:
             cluster[2].start()
             for each in cluster:
                 wait_for(lambda each=each: each.admin("status").count("\nUN ") == 3, "three nodes that are up")
     assert resumed[:3] == events[3:]
-    assert keys(events + resumed[3:8]) == list(range(11))
-    assert summary(resumed[8:]) == [("drop", "c"), ("invalidate", None)]
+    assert keys(events + resumed[3:10]) == list(range(13))
+    assert summary(resumed[10:]) == [("drop", "c"), ("invalidate", None)]

@@ -100,6 +100,23 @@ struct ChangeUpdate: Sendable {
         return update
     }
 
+    /// The planned change as a part of a group, which holds if a compare-and-set would apply that plan; nil if it cannot be one.
+    ///
+    /// - Parameters:
+    ///   - row: what it was planned on.
+    ///   - group: the group's id, and the change's place in it.
+    ///   - now: decides only when receipts and tombstones expire.
+    func part(on row: DocumentRow, of group: (id: [UInt8], index: Int), now: Int64) -> GroupPart? {
+        guard let plan, plan.version == row.version, !needsClaims, duplicate == nil else { return nil }
+        return GroupPart(rows: target.rows, mutation: mutation(plan, row, now, group: group) ?? []) { fragments in
+            guard let current = try? DocumentRow(fragments[0], knownVersion: plan.version), current.version == plan.version,
+                let receipt = try? DocumentRow(fragments.count == 1 ? nil : fragments[1]),
+                case .decided? = try? evaluate(current, receipt: receipt.document)
+            else { return false }
+            return true
+        }
+    }
+
     private func decide(_ row: DocumentRow, receipt: Document?, _ timestamp: Int64) -> UpdateDecision<StorageProxy.Boxed> {
         do throws(DocumentError) {
             let verdict: Verdict = try evaluate(row, receipt: receipt)
@@ -144,7 +161,12 @@ struct ChangeUpdate: Sendable {
         return plan.gained.isEmpty ? .decided(plan) : .needsClaims(plan)
     }
 
-    private func mutation(_ plan: PlannedChange, _ row: DocumentRow, _ timestamp: Int64) -> [UInt8]? {
+    private func mutation(
+        _ plan: PlannedChange,
+        _ row: DocumentRow,
+        _ timestamp: Int64,
+        group: (id: [UInt8], index: Int)? = nil
+    ) -> [UInt8]? {
         let (attempt, isInsert, collection) = (target.change.attempt, target.change.isInsert, target.collection)
         var size: Int = plan.result.image?.size ?? 0
         switch plan.effect {
@@ -172,7 +194,7 @@ struct ChangeUpdate: Sendable {
         if collection.history != nil {
             let after: Document? = if case .put(let document) = plan.effect { document } else { nil }
             let kind: HistoryRecord.Kind = change.kind(before: row.document, after: after)
-            mutation.record(kind, before: row.document, after: after, besides: key, in: collection)
+            mutation.record(kind, before: row.document, after: after, group: group, besides: key, in: collection)
             target.operation.noteTime(timestamp)
         }
         if let attempt, !isInsert {

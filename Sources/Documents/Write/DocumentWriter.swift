@@ -31,6 +31,11 @@ final class DocumentWriter {
     private let operation: Operation
     /// Whether the next change is known to need a plan.
     private var needsPlan: Bool = false
+    /// How many ordered changes go one by one before another group is tried.
+    private var singleCount: Int = 0
+    /// A group takes about as long as this many writes in a row.
+    private static let groupCountMin: Int = 5
+    private static let groupSizeMax: Int = 1 << 20
     static let batchMax = 1024
     /// The bytes of old and new documents at which a batch ends.
     private static let batchSizeMax = 32 << 20
@@ -130,8 +135,10 @@ final class DocumentWriter {
     /// Applies at least the first change, and returns the outcomes of those that it took.
     private func applyBatch(_ changes: ArraySlice<DocumentChange>, isOrdered: Bool) async throws(DocumentError) -> [Outcome] {
         if !collection.isWritable { collection = try await operation.service.catalog.makeWritable(collection) }
-        // Changes that are sent together get their timestamps, and so their events, in any order.
-        var updates = independentUpdates(of: isOrdered && collection.history != nil ? changes.prefix(1) : changes)
+        // Separate changes that are sent together get their timestamps, and so their events, in any order.
+        let ordersEvents: Bool = isOrdered && collection.history != nil
+        if ordersEvents, let outcomes = try await applyAsGroup(changes) { return outcomes }
+        var updates = independentUpdates(of: ordersEvents ? changes.prefix(1) : changes)
         updates[0].needsPlan = exchange(&self.needsPlan, with: false)
         let (isUnique, isInsert) = (!collection.uniqueIndexes.isEmpty, changes[changes.startIndex].isInsert)
         let planted = operation.service.planted
@@ -161,6 +168,59 @@ final class DocumentWriter {
         return outcomes.compactMap { $0 }
     }
 
+    /// Applies leading changes as one group, whose events keep their order; nil if the first change must go alone.
+    private func applyAsGroup(_ changes: ArraySlice<DocumentChange>) async throws(DocumentError) -> [Outcome]? {
+        singleCount -= 1
+        // A group cannot tell a write concern that was not met from an unknown outcome.
+        guard singleCount < 0, changes.count >= Self.groupCountMin, operation.commitLevel != .all else { return nil }
+        singleCount = Self.groupCountMin
+        var updates: [ChangeUpdate] = independentUpdates(of: changes)
+        guard updates.count >= Self.groupCountMin else { return nil }
+        let id: [UInt8] = operation.service.catalog.newID().bytes
+        let now: Int64 = operation.service.clock.microsecondsSinceEpoch()
+        var fragments: [[UInt8]?] = []
+        do throws(DocumentError) {
+            try await plan(&updates, isOrdered: true, sizeMax: Self.groupSizeMax) { fragments.append($0) }
+            updates = Array(updates.prefix { $0.plan != nil })
+            guard updates.count >= Self.groupCountMin else { return nil }
+            var outcomes: [Outcome?] = Array(repeating: nil, count: updates.count)
+            if !collection.uniqueIndexes.isEmpty { try await claim(&updates, &outcomes, isOrdered: true) }
+        } catch {
+            guard error.code == .queryPlanKilled else { throw error }
+            return nil
+        }
+        let parts: [GroupPart] = try await operation.run { () throws(DocumentError) in
+            var parts: [GroupPart] = []
+            for (update, fragment) in zip(updates, fragments) {
+                try charge(256 + (fragment?.count ?? 0) / 16)
+                guard let part = update.part(on: try DocumentRow(fragment), of: (id, parts.count), now: now) else { break }
+                parts.append(part)
+            }
+            return parts
+        }
+        guard !parts.isEmpty else { return nil }
+        let home: String = collection.namespace.database
+        switch await operation.proxy.commit(parts, id: id, home: home, age: now, options: operation.updateOptions) {
+        case .committed(let time): operation.noteTime(time)
+        case .aborted: return nil
+        case .unknown(let error):
+            noteWrite()
+            // Sent alone, each change waits for the group's lock, and finds its receipt if the group has committed.
+            guard updates.allSatisfy({ $0.change.attempt != nil }) else { throw DocumentError(.hostUnreachable, error.description) }
+            return nil
+        }
+        noteWrite()
+        singleCount = 0
+        var (outcomes, lost): ([Outcome], [Claims.Request]) = ([], [])
+        for update in updates.prefix(parts.count) {
+            guard let plan = update.plan else { break }
+            outcomes.append(.done(plan.result))
+            lost += plan.lost.map { Claims.Request(claim: $0, owner: update.change.id, version: plan.version) }
+        }
+        if !lost.isEmpty { Claims(collection: collection, operation: operation).release(lost) }
+        return outcomes
+    }
+
     /// The updates of the leading changes that concern different documents.
     private func independentUpdates(of changes: ArraySlice<DocumentChange>) -> [ChangeUpdate] {
         guard changes.count > 1 else { return [ChangeUpdate(changes[changes.startIndex], in: collection, operation)] }
@@ -180,18 +240,24 @@ final class DocumentWriter {
     /// Decides the changes on a plain read, and cuts the batch where it grows large or later changes depend on earlier ones.
     ///
     /// It only predicts: each outcome comes from the compare-and-set.
-    private func plan(_ updates: inout [ChangeUpdate], isOrdered: Bool) async throws(DocumentError) {
+    private func plan(
+        _ updates: inout [ChangeUpdate],
+        isOrdered: Bool,
+        sizeMax: Int = batchSizeMax,
+        noteRow: ([UInt8]?) -> Void = { _ in }
+    ) async throws(DocumentError) {
         var terms: Set<Claim> = []
         var fragments: ArraySlice<[UInt8]?> = []
         var size = 0
         for index in updates.indices {
-            guard size < Self.batchSizeMax, operation.mayHold(size) else { return updates.removeSubrange(index...) }
+            guard size < sizeMax, operation.mayHold(size) else { return updates.removeSubrange(index...) }
             if fragments.isEmpty {
                 // Pages grow only while the documents are small.
                 let keys = updates[index...].prefix(size < index << 16 ? min(index * 4, 256) : 8).map(\.key)
                 fragments = try await operation.read(leading: keys, of: collection.table, at: .quorum)[...]
             }
             let fragment = fragments.removeFirst()
+            noteRow(fragment)
             size += fragment?.count ?? 0
             let isLarge: Bool = fragment?.count ?? 0 > ChangeUpdate.decidedSizeMax
             var verdict: ChangeUpdate.Verdict? =
