@@ -22,6 +22,8 @@ struct TransactionWriter {
     /// Nil if the collection does not exist and is not to be created.
     init?(_ namespace: Namespace, creates: Bool, _ transaction: Transaction, _ operation: Operation) async throws(DocumentError) {
         let (catalog, snapshot): (Catalog, Snapshot) = (operation.service.catalog, transaction.snapshot)
+        // This brings the node's catalog up to the snapshot's time.
+        try await snapshot.begin(in: namespace.database, operation)
         let exists: Bool = try catalog.collection(namespace) != nil
         if !exists {
             guard creates else {
