@@ -249,6 +249,26 @@ def test_a_database_stream_ends_only_with_its_database(client, db):
     client.drop_database(db.name.upper())
 
 
+def test_expanded_events_show_definitions(db):
+    with db.watch(show_expanded_events=True) as stream, db.c.watch() as plain:
+        db.c.insert_one({"_id": 1, "a": [{"1": 1}]})
+        db.c.update_one({}, {"$set": {"a.0.1": 2}})
+        db.c.create_index("x")
+        db.command("collMod", "c", validationLevel="off")
+        db.c.drop_index("x_1")
+        db.command("create", "view", viewOn="c")
+        db.view.drop()
+        db.c.drop()
+        events, others = take(stream, 9), list(plain)
+    types = ["create", "insert", "update", "createIndexes", "modify", "dropIndexes"]
+    assert summary(events) == [(each, "c") for each in types] + [("create", "view"), ("drop", "view"), ("drop", "c")]
+    assert len({event["collectionUUID"] for event in events if event["ns"]["coll"] == "c"}) == 1
+    assert events[2]["updateDescription"]["disambiguatedPaths"] == {"a.0.1": ["a", 0, "1"]}
+    assert events[3]["operationDescription"]["indexes"][0]["name"] == "x_1"
+    assert [event["operationType"] for event in others] == ["insert", "update", "drop", "invalidate"]
+    assert not any("collectionUUID" in event for event in others)
+
+
 def test_no_write_crosses_the_event_of_a_drop(db):
     def write():
         for key in itertools.takewhile(lambda _: not is_done, itertools.count()):
@@ -279,7 +299,6 @@ def test_bad_requests_are_refused(client, db):
         (1, 6188500),
         ({"other": 1}, 40415),
         ({"fullDocument": "off"}, 2),
-        ({"showExpandedEvents": True}, 238),
         ({"allChangesForCluster": True}, 72),
         ({"resumeAfter": {}}, 40647),
         ({"resumeAfter": {"_data": "zz"}}, 9),

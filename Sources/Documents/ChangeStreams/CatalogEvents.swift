@@ -6,7 +6,7 @@ internal import Model
 internal import Node
 internal import Storage
 
-/// The events of one drop or rename in a tracked database, from the schema change until they are in the history.
+/// The events of one change of the catalog in a tracked database, from the schema change until they are in the history.
 ///
 /// The change itself lists them in the definition of `$locks`, so a crash cannot lose them. It refuses the writes that were planned
 /// before, and a dropped collection stays under a hidden name until those that were accepted have ended. Any node can then `finish`
@@ -53,17 +53,20 @@ struct CatalogEvents: Sendable {
         var databases: Set<String> = []
         for edit in edits {
             if case .dropTable(let database, _) = edit { databases.insert(database) }
+            if case .putTable(let table) = edit { databases.insert(table.keyspace) }
             if case .dropKeyspace(let database) = edit { databases.insert(database) }
         }
         for database in databases.sorted() {
             guard let locks = TrackedKeyspace(database, in: schema)?.locks else { continue }
             let isDropped: Bool = edits.contains { if case .dropKeyspace(database) = $0 { true } else { false } }
             if isDropped { edits = emptying(database, in: schema) }
+            let definitions: [Value] = DefinitionEvents.of(edits, in: database, schema)
             var (events, tables): ([Value], [Value]) = hideDropped(of: database, in: &edits, schema)
+            events += definitions
             if isDropped, schema.keyspaces[database]?.tables.values.allSatisfy(CollectionTables.isHidden) == false {
                 events.append(["operationType": "dropDatabase", "ns": ["db": .string(database)]])
             }
-            guard !events.isEmpty else { continue }
+            guard !events.isEmpty || !tables.isEmpty else { continue }
             let new: Document = ["id": .string(newID().digits), "events": .array(events), "tables": .array(tables)]
             edits.append(listing(pending(in: database, schema) + [CatalogEvents(stored: new)], in: locks))
         }
@@ -99,7 +102,11 @@ struct CatalogEvents: Sendable {
         for table in removed {
             if let (index, renamed) = put.first(where: { $0.table.id == table.id }) {
                 edits[index] = .putTable(renamed.changing(nextIndexID: renamed.nextIndexID + 1))
-                events.append(["operationType": "rename", "ns": namespace(table), "to": namespace(renamed)])
+                let target: [(String, Value)] = removed.filter { $0.name == renamed.name }.map { ("dropTarget", $0.uuid) }
+                events.append([
+                    "operationType": "rename", "collectionUUID": table.uuid, "ns": namespace(table), "to": namespace(renamed),
+                    "operationDescription": .document(Document([("to", namespace(renamed))] + target)),
+                ])
                 continue
             }
             let name: String = droppedPrefix + table.id.digits
@@ -108,7 +115,7 @@ struct CatalogEvents: Sendable {
             claims.formUnion(CollectionTables.claims(of: table, in: schema).map(\.name))
             // As in MongoDB, the event of a rename stands for the drop of its target too.
             guard !put.contains(where: { $0.table.name == table.name }) else { continue }
-            events.append(["operationType": "drop", "ns": namespace(table)])
+            events.append(["operationType": "drop", "collectionUUID": table.uuid, "ns": namespace(table)])
         }
         edits.removeAll { if case .dropTable(database, let name) = $0 { claims.contains(name) } else { false } }
         return (events, tables)

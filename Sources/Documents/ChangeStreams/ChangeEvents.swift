@@ -20,7 +20,7 @@ struct ChangeEvents {
     mutating func event(ofFirst entries: ArraySlice<ChangeLog.Entry>) async throws(DocumentError) -> Document {
         let entry: ChangeLog.Entry = entries[entries.startIndex]
         let record: HistoryRecord = entry.record
-        guard record.kind != .other else { return Self.event(record, token: .catalogEvent, fields: record.details ?? Document()) }
+        guard record.kind != .other else { return event(record, token: .catalogEvent, fields: record.details ?? Document()) }
         let postImage: Value? =
             if record.kind != .update {
                 record.after.map(Value.document)
@@ -34,11 +34,13 @@ struct ChangeEvents {
         return try await operation.run { () throws(DocumentError) in
             try charge(entry.size / 16)
             var event: DocumentBuilder = Self.begin(record, token: .position, type: Self.typeName(of: record.kind))
+            if request.isExpanded { event.append("collectionUUID", .binary(subtype: 4, record.table.bytes)) }
             if let postImage { event.append("fullDocument", postImage) }
             event.append("ns", ["db": .string(entry.database), "coll": .string(record.collection)])
             event.append("documentKey", ["_id": (record.after ?? record.before)?["_id"] ?? .null])
             if record.kind == .update, let before = record.before, let after = record.after {
-                event.append("updateDescription", .document(try UpdateDescription.between(before, after)))
+                let description: Document = try UpdateDescription.between(before, after, isExpanded: request.isExpanded)
+                event.append("updateDescription", .document(description))
             }
             if let preImage { event.append("fullDocumentBeforeChange", preImage) }
             event.append(contentsOf: record.details ?? Document())
@@ -48,19 +50,20 @@ struct ChangeEvents {
 
     /// The event that ends the stream after that of `entry`, which concerns it; nil if the stream goes on.
     func invalidation(after entry: ChangeLog.Entry) -> Document? {
-        guard entry.record.kind == .other, request.database != nil,
+        guard entry.record.kind == .other, !entry.isExpanded, request.database != nil,
             request.collection != nil || entry.record.details?["operationType"] == "dropDatabase"
         else { return nil }
-        return Self.event(entry.record, token: .invalidate, fields: ["operationType": "invalidate"])
+        return event(entry.record, token: .invalidate, fields: ["operationType": "invalidate"])
     }
 
     private static func typeName(of kind: HistoryRecord.Kind) -> Value {
         kind == .insert ? "insert" : kind == .update ? "update" : kind == .replace ? "replace" : "delete"
     }
 
-    private static func event(_ record: HistoryRecord, token: ResumeToken.Kind, fields: Document) -> Document {
-        var event: DocumentBuilder = begin(record, token: token, type: fields["operationType"] ?? .null)
-        for field in fields where field.name != "operationType" { event.append(field) }
+    private func event(_ record: HistoryRecord, token: ResumeToken.Kind, fields: Document) -> Document {
+        var event: DocumentBuilder = Self.begin(record, token: token, type: fields["operationType"] ?? .null)
+        let hidden: [String] = request.isExpanded ? [DefinitionEvents.mark] : ["collectionUUID", "operationDescription"]
+        for field in fields where field.name != "operationType" && !hidden.contains(field.name) { event.append(field) }
         return event.finish()
     }
 

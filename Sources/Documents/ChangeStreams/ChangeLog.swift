@@ -17,6 +17,9 @@ struct ChangeLog: Sendable {
         /// About the bytes that it takes in memory.
         var size: Int { 256 + 2 * position.count + (record.before?.size ?? 0) + (record.after?.size ?? 0) }
 
+        /// Whether only a stream with `showExpandedEvents` shows it.
+        var isExpanded: Bool { record.kind == .other && record.details?[DefinitionEvents.mark] != nil }
+
         /// Whether a stream on a collection, or on all if that is nil, shows it.
         func concerns(_ collection: String?) -> Bool {
             guard record.kind != .other else { return collection.map { CatalogEvents.names(record.details, $0) } ?? true }

@@ -137,6 +137,10 @@ final class ChangeStream: DocumentStream {
         var (events, size): ([Document], Int) = ([], 0)
         let sizeMax: Int = min(Self.chunkSize, operation.pageSize)
         while let entry = entries.first, size < sizeMax, !isInvalidated {
+            guard request.isExpanded || !entry.isExpanded else {
+                entries.removeFirst()
+                continue
+            }
             let event: Document = try await maker.event(ofFirst: entries)
             entries.removeFirst()
             events.append(event)

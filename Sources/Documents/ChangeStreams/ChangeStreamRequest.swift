@@ -30,6 +30,8 @@ struct ChangeStreamRequest {
     let start: Start
     let postImage: Image
     let preImage: Image
+    /// `showExpandedEvents`.
+    let isExpanded: Bool
     /// The stages after `$changeStream`.
     let pipeline: Pipeline
     let context: QueryContext
@@ -51,7 +53,8 @@ struct ChangeStreamRequest {
             "resumeAfter", "startAfter", "startAtOperationTime", "fullDocument", "fullDocumentBeforeChange",
             "allChangesForCluster", "showExpandedEvents",
         ])
-        try Self.refuseUnsupported(options, invocation.arguments)
+        try Self.refuseUnsupported(invocation.arguments)
+        isExpanded = try options.bool("showExpandedEvents") == true
         start = try Self.start(options)
         postImage = try Self.image("fullDocument", options, choices: ["default", "updateLookup", "whenAvailable", "required"])
         preImage = try Self.image("fullDocumentBeforeChange", options, choices: ["off", "whenAvailable", "required"])
@@ -73,12 +76,9 @@ struct ChangeStreamRequest {
     /// As replies show it.
     var namespace: String { "\(database ?? "admin").\(collection ?? "$cmd.aggregate")" }
 
-    private static func refuseUnsupported(_ options: Arguments, _ command: Arguments) throws(DocumentError) {
-        guard try options.bool("showExpandedEvents") != true else {
-            throw DocumentError(.notImplemented, "$changeStream: showExpandedEvents is not supported")
-        }
+    private static func refuseUnsupported(_ command: Arguments) throws(DocumentError) {
         guard command.value("hint") == nil else { throw DocumentError(.invalidOptions, "a change stream takes no hint") }
-        if let level = try command.document("readConcern")?["level"]?.asString, level != "majority", level != "local" {
+        if let level = try command.document("readConcern")?["level"]?.asString, level != "majority" {
             throw DocumentError(.invalidOptions, "a change stream reads with the concern 'majority', not '\(level)'")
         }
     }

@@ -12,22 +12,34 @@ struct UpdateDescription {
     private var removed: [Value] = []
     /// The bytes that the paths of nested fields may still take; long names would make them far larger than the document.
     private var room: Int
+    /// The parts of each path that has a name with a dot, or of digits.
+    private var ambiguous: DocumentBuilder = DocumentBuilder()
 
-    /// Run it under `compute`.
-    static func between(_ old: Document, _ new: Document) throws(DocumentError) -> Document {
-        var description: UpdateDescription = UpdateDescription(room: min(4096 + 2 * (old.size + new.size), 1 << 20))
-        try description.compare(old, new, prefix: "")
-        if description.room < 0 {
-            description = UpdateDescription(room: -1)
-            try description.compare(old, new, prefix: "")
-        }
-        return [
-            "updatedFields": .document(description.updated.finish()), "removedFields": .array(description.removed),
-            "truncatedArrays": [],
-        ]
+    /// Where two containers are.
+    private struct Parent {
+        /// Empty, or ends in a dot.
+        var prefix: String = ""
+        var parts: [Value] = []
+        var isArray: Bool = false
+        var isAmbiguous: Bool = false
     }
 
-    private mutating func compare(_ old: Document, _ new: Document, prefix: String) throws(DocumentError) {
+    /// Run it under `compute`.
+    static func between(_ old: Document, _ new: Document, isExpanded: Bool) throws(DocumentError) -> Document {
+        var description: UpdateDescription = UpdateDescription(room: min(4096 + 2 * (old.size + new.size), 1 << 20))
+        try description.compare(old, new, in: Parent())
+        if description.room < 0 {
+            description = UpdateDescription(room: -1)
+            try description.compare(old, new, in: Parent())
+        }
+        let fields: [(String, Value)] = [
+            ("updatedFields", .document(description.updated.finish())), ("removedFields", .array(description.removed)),
+            ("truncatedArrays", []), ("disambiguatedPaths", .document(description.ambiguous.finish())),
+        ]
+        return Document(fields.dropLast(isExpanded ? 0 : 1))
+    }
+
+    private mutating func compare(_ old: Document, _ new: Document, in parent: Parent) throws(DocumentError) {
         try charge((old.size + new.size) / 16)
         var unmatched: [[UInt8]: Field] = [:]
         for field in old {
@@ -37,24 +49,36 @@ struct UpdateDescription {
         for field in new {
             try charge(32)
             let before: Field? = unmatched.removeValue(forKey: field.nameBytes.array)
-            guard before?.bytes.equals(field.bytes) != true, let path = path(of: field, after: prefix) else { continue }
+            guard before?.bytes.equals(field.bytes) != true, let child = child(field, of: parent) else { continue }
             if room >= 0, let from = before?.container, let to = field.container, before?.type == field.type,
                 field.type == .array ? Self.isSmallEdit(from, to) : Self.hasPlainNames(from) && Self.hasPlainNames(to)
             {
-                try compare(from, to, prefix: path + ".")
+                try compare(from, to, in: child)
             } else {
-                updated.append(path, valueOf: field)
+                updated.append(parent.prefix + field.name, valueOf: field)
+                if child.isAmbiguous { ambiguous.append(parent.prefix + field.name, .array(child.parts)) }
             }
         }
         for field in unmatched.isEmpty ? Document() : old where unmatched[field.nameBytes.array] != nil {
-            if let path = path(of: field, after: prefix) { removed.append(.string(path)) }
+            guard let child = child(field, of: parent) else { continue }
+            removed.append(.string(parent.prefix + field.name))
+            if child.isAmbiguous { ambiguous.append(parent.prefix + field.name, .array(child.parts)) }
         }
     }
 
-    /// Nil if there is no room for it.
-    private mutating func path(of field: Field, after prefix: String) -> String? {
-        room -= prefix.utf8.count
-        return room >= 0 || prefix.isEmpty ? prefix + field.name : nil
+    /// Nil if there is no room for its path.
+    private mutating func child(_ field: Field, of parent: Parent) -> Parent? {
+        room -= parent.prefix.utf8.count
+        guard room >= 0 || parent.prefix.isEmpty else { return nil }
+        let name: String = field.name
+        let number: Int? = name.utf8.allSatisfy { (UInt8(ascii: "0")...UInt8(ascii: "9")).contains($0) } ? Int(name) : nil
+        let looksLikeIndex: Bool = number != nil && !parent.isArray && !parent.prefix.isEmpty
+        return Parent(
+            prefix: parent.prefix + name + ".",
+            parts: parent.parts + [parent.isArray ? .integer(number ?? 0) : .string(name)],
+            isArray: field.type == .array,
+            isAmbiguous: parent.isAmbiguous || looksLikeIndex || name.utf8.contains(UInt8(ascii: "."))
+        )
     }
 
     /// Whether elements were only appended, or a single one has changed: what `$push` and a positional update do.

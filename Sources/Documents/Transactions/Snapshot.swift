@@ -162,7 +162,7 @@ extension History {
 extension HistoryRecord {
     /// Whether it drops a collection of its database, or renames one from or to that name.
     func replaces(_ namespace: Namespace) -> Bool {
-        guard kind == .other else { return false }
+        guard kind == .other, details?[DefinitionEvents.mark] == nil else { return false }
         let name: Value = ["db": .string(namespace.database), "coll": .string(namespace.collection)]
         return details?["ns"] == name || details?["to"] == name
     }
