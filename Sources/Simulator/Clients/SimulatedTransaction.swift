@@ -49,7 +49,8 @@ final class SimulatedTransaction {
                 let abort = ClientRequest(command: ["abortTransaction": 1, "$db": "admin"])
                 return context.client.send(inSession(abort), to: machine) { _ in completion(nil) }
             }
-            if reply.integer("n") ?? 0 > 0 { hasWritten = true }
+            // An update that changes nothing is a read, and other nodes know nothing of a transaction that only reads.
+            if reply["upserted"] != nil || reply.integer("nModified") ?? reply.integer("n") ?? 0 > 0 { hasWritten = true }
             recoveryToken = reply["recoveryToken"] ?? recoveryToken
             completion(reply)
         }
