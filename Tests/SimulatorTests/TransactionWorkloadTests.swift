@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import Environment
+import Node
 import Simulator
 import Testing
 
@@ -14,5 +15,16 @@ import Testing
         #expect(result.violations == [])
         // A workload that has committed nothing is undecided.
         #expect(result.undecided == 0)
+    }
+
+    /// A slow disk keeps groups between their locks and their parts. `tools/planted-bugs` looks for the other bugs.
+    @Test func aCloseThatPassesALockIsFound() {
+        let isFound = (1...UInt64(20)).contains { seed in
+            var options = SimulationOptions(seed: seed, nodeCount: 1)
+            (options.duration, options.workloads, options.planted) = (9 * SimulatedTime.second, [.stream], .releaseWithLock)
+            options.schedule = FaultSchedule([Fault(time: 100, kind: .slowDisk, duration: 20_000, amount: 50)])
+            return Simulation.run(options).violations.contains { $0.workload == "stream" }
+        }
+        #expect(isFound)
     }
 }
