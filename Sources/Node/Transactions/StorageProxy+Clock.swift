@@ -65,14 +65,19 @@ extension StorageProxy {
     /// `ClockAnswer.oldestStart` of a node; `.max` if it does not answer.
     func oldestStart(of id: NodeID) async -> Int64 {
         guard id.uuid != node.hostID else { return node.transactions.oldestStart }
-        guard let coordinator = node.coordinator, coordinator.isReachable(id) else { return .max }
-        return await withUnsafeContinuation { continuation in
-            let round: Round = Round(of: [id], coordinator.view, coordinator, owner: node.shards[0]) { answers in
-                let body: [UInt8] = answers[id].flatMap { $0.message.kind == .clockAnswer ? $0.message.body : nil } ?? []
-                continuation.resume(returning: (try? ClockAnswer(decoding: body))?.oldestStart ?? .max)
+        // A node that sends a large write answers late, and settling that write would only make it start over.
+        for timeout in [500_000_000, 2_000_000_000, 4_000_000_000] as [UInt64] {
+            guard let coordinator = node.coordinator, coordinator.isReachable(id) else { break }
+            let start: Int64? = await withUnsafeContinuation { continuation in
+                let round: Round = Round(of: [id], coordinator.view, coordinator, owner: node.shards[0]) { answers in
+                    let body: [UInt8] = answers[id].flatMap { $0.message.kind == .clockAnswer ? $0.message.body : nil } ?? []
+                    continuation.resume(returning: (try? ClockAnswer(decoding: body))?.oldestStart)
+                }
+                round.ask(.clock, ClockMessage.read.bytes, timeout: timeout)
             }
-            round.ask(.clock, ClockMessage.read.bytes, timeout: 500_000_000)
+            if let start { return start }
         }
+        return .max
     }
 }
 
