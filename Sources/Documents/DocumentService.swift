@@ -133,7 +133,10 @@ package final class DocumentService: Sendable {
     /// Only a session has a use for the time. The connection adds it as it encodes the reply, which saves a copy.
     private func noteReplyTime(of request: CommandRequest, _ invocation: Invocation?, on connection: ConnectionState) {
         guard invocation.map({ $0.session != nil }) ?? (request.body.field("lsid") != nil) else { return }
-        connection.replyTime.store(max(node.clock.now(), invocation?.operation.operationTime ?? 0), ordering: .relaxed)
+        let time: Int64 = invocation?.operation.operationTime ?? 0
+        // A change stream that starts at a write's time must have its event.
+        let isExact: Bool = time > 0 && invocation?.command.isWrite == true
+        connection.replyTime.store(isExact ? time : max(node.clock.now(), time), ordering: .relaxed)
     }
 
     /// Nil if the node presents itself as a router.

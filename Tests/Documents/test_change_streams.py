@@ -163,6 +163,14 @@ def test_an_ordered_batch_stops_at_its_failure_and_is_retried_once(client, db):
     assert db.c.find_one({"_id": -3})["u"] == 303
 
 
+def test_a_stream_from_the_time_of_a_write_has_its_event(client, db):
+    db.c.watch().close()
+    with client.start_session() as session:
+        db.c.insert_one({"_id": 1}, session=session)
+        with db.c.watch(start_at_operation_time=session.operation_time) as stream:
+            assert keys(take(stream, 1)) == [1]
+
+
 def test_a_short_batch_ends_at_its_last_event(db):
     start = open_cursor(db, {})["postBatchResumeToken"]
     db.c.insert_many({"_id": n} for n in range(3))
