@@ -80,7 +80,8 @@ enum OperationCommands {
         var result: DocumentBuilder = DocumentBuilder()
         result.append(contentsOf: [
             "type": isActive ? "op" : "idleSession", "host": .string(service.settings.process.host),
-            "client": .string(summary.requester.client), "active": .bool(isActive), "opid": .integer(entry.id), "ns": .string(summary.table),
+            "client": .string(summary.requester.client), "active": .bool(isActive), "opid": .integer(entry.id),
+            "ns": .string(summary.table),
             "secs_running": .long(microseconds / 1_000_000), "microsecs_running": .long(microseconds), "waitingForLock": false,
         ])
         if let (database, user) = summary.requester.role.flatMap({ service.node.schema.roles[$0] })?.documentUser {

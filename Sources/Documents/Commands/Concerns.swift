@@ -77,7 +77,9 @@ enum ReadConcern {
                 throw concern.wrongType(name, time, expected: "timestamp")
             }
         }
-        let (level, time): (String, Int64?) = (try concern.string("level") ?? "local", concern.value("atClusterTime")?.asClusterTime)
+        let (level, time): (String, Int64?) = (
+            try concern.string("level") ?? "local", concern.value("atClusterTime")?.asClusterTime
+        )
         guard time == nil || level == "snapshot" && concern.value("afterClusterTime") == nil else {
             throw DocumentError(.invalidOptions, "atClusterTime needs the read concern 'snapshot', and no afterClusterTime")
         }

@@ -83,7 +83,8 @@ final class CatalogMaintenance: Sendable {
             }
         }
         for database in CatalogEvents.unfinished(in: service.node.schema) {
-            await attempt("write the events of catalog changes in \(ExtendedJSON.quoted(database))") { () async throws(DocumentError) in
+            await attempt("write the events of catalog changes in \(ExtendedJSON.quoted(database))") {
+                () async throws(DocumentError) in
                 try await CatalogEvents.finish(in: database, service.catalog)
             }
         }

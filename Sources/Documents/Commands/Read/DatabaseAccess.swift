@@ -36,7 +36,12 @@ struct DatabaseAccess: CollectionAccess {
     private func stream(of query: Query, in collection: String) throws(DocumentError) -> any DocumentStream {
         try invocation.permissions?.require(.read, on: collection, in: database)
         let namespace: Namespace = try Namespace(database: database, collection: collection)
-        let stream = QueryStream(query, on: try invocation.service.catalog.source(namespace), named: namespace, invocation.operation)
+        let stream = QueryStream(
+            query,
+            on: try invocation.service.catalog.source(namespace),
+            named: namespace,
+            invocation.operation
+        )
         stream.observer = observer
         return stream
     }
