@@ -157,9 +157,14 @@ struct TransactionWriter {
             try charge(16 * plan.lost.count)
             return plan.lost.map(WriteBuffer.Term.init)
         }
-        for term in lost {
-            if buffer.gained[term] == id { buffer.gained[term] = nil } else { buffer.lost[term] = id }
-            transaction.heldSize += term.bytes.count + 128
+        var rest: ArraySlice<WriteBuffer.Term> = lost[...]
+        try await operation.context.compute {
+            while let term = rest.first {
+                try charge(32)
+                if buffer.gained[term] == id { buffer.gained[term] = nil } else { buffer.lost[term] = id }
+                transaction.heldSize += term.bytes.count + 128
+                rest.removeFirst()
+            }
         }
         for claim in plan.gained {
             let term: WriteBuffer.Term = WriteBuffer.Term(claim)
