@@ -46,8 +46,8 @@ final class Operation: MeteredRequest {
     let isSpeculative: Bool
     let memory: OperationMemory
     /// What it reads instead of the stored documents, and where it buffers its writes. Both are set before its command runs.
-    nonisolated(unsafe) var snapshot: Snapshot?
-    nonisolated(unsafe) var transaction: Transaction?
+    nonisolated(unsafe) var snapshot: Snapshot?  // Owner: the task of its command.
+    nonisolated(unsafe) var transaction: Transaction?  // Owner: the task of its command.
     private let written: Atomic<Bool> = Atomic(false)
     private let latestTime: Atomic<Int64> = Atomic(0)
     private let unconfirmed = Mutex<DocumentError?>(nil)
