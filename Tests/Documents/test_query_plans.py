@@ -9,7 +9,7 @@ from datetime import datetime
 
 import pytest
 from bson import Decimal128, Int64, ObjectId, encode
-from nodes import wait_for
+from nodes import wait_for, without_times
 from random_queries import NATURAL, Checker, Generator, Query
 
 IS_THOROUGH = "THOLOS_THOROUGH" in os.environ
@@ -115,7 +115,7 @@ def test_a_read_by_id_answers_as_the_general_path_does(db):
     db.items.delete_one({"_id": 2.5})
     found = 0
     for id in [*ids, 1.0, Int64(1), 7, float(2**53), "A", "$n"]:
-        replies = [db.command("find", "items", filter={"_id": test}, limit=1) for test in (id, {"$eq": id})]
+        replies = [without_times(db.command("find", "items", filter={"_id": test}, limit=1)) for test in (id, {"$eq": id})]
         assert encode(replies[0]) == encode(replies[1]), id
         found += len(replies[0]["cursor"]["firstBatch"])
     assert found == 12
