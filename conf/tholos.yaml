@@ -199,6 +199,10 @@
 # Values: a duration from 0ms to 1d.
 # document_slow_query_threshold: 100ms
 
+# Whether clients may use configureFailPoint, as with MongoDB's enableTestCommands. Only for tests.
+# Values: true or false.
+# document_test_commands: false
+
 ## Administration
 
 # The address for tholos admin. loopback is as for document_address.

@@ -22,6 +22,8 @@ package struct DocumentSettings: Sendable {
     package var process = ServerProcess()
     /// The replica set at the start; nil if the node presents itself as a router.
     package var replicaSet: ReplicaSetStatus?
+    /// Whether clients may set `FailPoints`.
+    package var hasTestCommands: Bool = false
     /// Writes a line to the node's log.
     package var notice: @Sendable (String) -> Void = { _ in }
 
@@ -39,6 +41,7 @@ package final class DocumentService: Sendable {
     package let settings: DocumentSettings
     package let activity: Activity
     package let quiesce: Quiesce
+    package let failPoints: FailPoints?
     // Parts of the node's environment, which is costly to copy for each request.
     let clock: any Clock
     let random: any RandomSource
@@ -61,6 +64,7 @@ package final class DocumentService: Sendable {
     package init(node: Node, settings: DocumentSettings = DocumentSettings(), admission: AdmissionControl? = nil) {
         self.node = node
         self.settings = settings
+        failPoints = settings.hasTestCommands ? FailPoints() : nil
         replicaSetStatus = Mutex(settings.replicaSet)
         (clock, random, planted) = (node.environment.clock, node.environment.random, node.environment.planted)
         pool = node.computePool

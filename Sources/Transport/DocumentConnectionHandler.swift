@@ -305,6 +305,7 @@ final class DocumentConnectionHandler: ChannelDuplexHandler, ServedConnection, @
 
     func sendReply() {
         guard let (request, reply) = due.take() else { return }
+        guard !reply.isEmpty else { return endCommand { isDraining = true } }
         let envelope: Envelope = envelope(answering: request)
         endCommand { if !request.isMoreToCome { send(reply, in: envelope) } }
     }

@@ -6,7 +6,7 @@ internal import NIOCore
 
 /// Answers the commands of one connection.
 package protocol DocumentRequestHandler: AnyObject, Sendable {
-    /// Runs a command and returns its reply.
+    /// Runs a command and returns its reply. An empty one closes the connection instead.
     ///
     /// Called for one command at a time, in a task that prefers the connection's shard. The task is cancelled when the client
     /// closes the connection instead of waiting for the reply.

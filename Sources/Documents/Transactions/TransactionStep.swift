@@ -11,7 +11,7 @@ struct TransactionStep: Sendable {
     static let statements: Set<String> = definitions.union([
         "find", "aggregate", "distinct", "insert", "update", "delete", "findAndModify", "bulkWrite",
     ])
-    private static let endings: Set<String> = ["commitTransaction", "abortTransaction"]
+    static let endings: Set<String> = ["commitTransaction", "abortTransaction"]
     /// They may be sent in a transaction, but cannot start one.
     private static let others: Set<String> = ["getMore", "killCursors", "hello", "isMaster", "buildInfo", "connectionStatus"]
     /// They write, or read something other than documents.

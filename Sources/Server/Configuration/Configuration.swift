@@ -74,6 +74,7 @@ package struct Configuration: Sendable, Equatable {
     package var documentHistoryRetention: Duration = .seconds(86_400)
     /// Nil to have it follow from the disk's size.
     package var documentHistorySpace: Int?
+    package var documentTestCommands: Bool = false
 
     /// Where operators' requests are taken.
     /// Nil for `rpcAddress` if that is a loopback address, and for 127.0.0.1 if not.

@@ -301,6 +301,11 @@ extension Setting {
                     .seconds(0)...(.seconds(86_400)),
                     "Document queries that take longer are logged; 0 logs none."
                 ),
+                .flag(
+                    "document_test_commands",
+                    \.documentTestCommands,
+                    "Whether clients may use configureFailPoint, as with MongoDB's enableTestCommands. Only for tests."
+                ),
             ]
         ),
         Section(

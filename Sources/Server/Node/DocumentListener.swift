@@ -99,7 +99,12 @@ private final class DocumentConnection: DocumentRequestHandler {
     func run(_ request: CommandRequest) async -> Document {
         let start: UInt64 = latencies.clock.monotonicNanoseconds()
         service.quiesce.note(request, on: state)
-        let reply = await service.run(request, connection: state)
+        let reply: Document =
+            if let points = service.failPoints {
+                await points.run(request, connection: state, on: service)
+            } else {
+                await service.run(request, connection: state)
+            }
         if let operation = RequestOperation(command: request.body.first?.name ?? "") {
             latencies.end(operation, error: RequestErrorKind(reply: reply, to: operation), since: start)
         }

@@ -92,6 +92,8 @@ package final class NodeServer: Sendable {
         languages.documents.process = process
         languages.documents.notice = notice
         languages.documents.replicaSet = replicaSet
+        languages.documents.hasTestCommands = configuration.documentTestCommands
+        if configuration.documentTestCommands { notice("document_test_commands is on: clients can make commands fail") }
         languages.documents.stageMemory = configuration.documentStageMemory
         languages.documents.spillLimit = configuration.documentSpillLimit
         languages.documents.historyRetention = configuration.documentHistoryRetention.nanoseconds

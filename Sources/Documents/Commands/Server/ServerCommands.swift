@@ -31,7 +31,8 @@ enum ServerCommands {
         Command("getParameter", needs: .monitorNode, isAdminOnly: true, run: getParameter),
         Command("setParameter", needs: .manageNode, isAdminOnly: true, run: setParameter),
         Command("getDefaultRWConcern", needs: .monitorNode, fields: ["inMemory"], isAdminOnly: true) { _ in defaultConcerns },
-        Command("listCommands", needs: .nothing) { listCommands(isRouter: $0.service.replicaSet == nil) },
+        Command("listCommands", needs: .nothing) { listCommands(of: $0.service) },
+        FailPoints.command,
     ]
 
     /// By default a node presents itself as a router, so drivers send any request to any node and wait for no election.
@@ -89,13 +90,14 @@ enum ServerCommands {
         let parameters: Document = [
             "authenticationMechanisms": [.string(LoginCommands.mechanism)],
             "cursorTimeoutMillis": .int64(Int64(invocation.service.settings.cursorTimeout / 1_000_000)),
-            "enableTestCommands": false,
+            "enableTestCommands": .bool(invocation.service.failPoints != nil),
             "featureCompatibilityVersion": ["version": "\(version[0]).\(version[1])"],
             "localLogicalSessionTimeoutMinutes": SessionCommands.timeoutMinutes,
             "logLevel": 0,
             "maxBSONDepth": .integer(Validator.depthMax),
             "quiet": false,
             "requireApiVersion": false,
+            "transactionLifetimeLimitSeconds": .integer(Int(Transaction.lifetime / 1_000_000_000)),
             ttlInterval: .integer(invocation.service.indexMaintenance.intervalSeconds),
         ]
         let options = Arguments(invocation.subject.asDocument ?? Document(), of: "getParameter")
@@ -133,10 +135,11 @@ enum ServerCommands {
         return ["was": .integer(maintenance.intervalSeconds)]
     }
 
-    private static func listCommands(isRouter: Bool) -> Document {
-        let refused: Set<String> = UnsupportedCommands.names.union(
-            isRouter ? ReplicaSetCommands.all.flatMap(\.names) : ["isdbgrid"]
+    private static func listCommands(of service: DocumentService) -> Document {
+        var refused: Set<String> = UnsupportedCommands.names.union(
+            service.replicaSet == nil ? ReplicaSetCommands.all.flatMap(\.names) : ["isdbgrid"]
         )
+        if service.failPoints == nil { refused.formUnion(FailPoints.command.names) }
         let commands = Command.all.filter { !refused.contains($0.names[0]) }.sorted { $0.names[0] < $1.names[0] }
         let described = commands.map { command -> (String, Value) in
             let (needsLogin, isAdminOnly) = (Value.bool(command.needs.needsLogin), Value.bool(command.isAdminOnly))
