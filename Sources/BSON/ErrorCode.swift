@@ -112,5 +112,9 @@ package struct ErrorCode: Hashable, Sendable, ExpressibleByIntegerLiteral {
         352: "UnsupportedOpQueryCommand", 365: "TemporarilyUnavailable", 10334: "BSONObjectTooLarge", 11000: "DuplicateKey",
         11601: "Interrupted", 13297: "DatabaseDifferCase", 14031: "OutOfDiskSpace", 17280: "KeyTooLong",
         40413: "IDLDuplicateField", 40414: "IDLFailedToParse", 40415: "IDLUnknownField",
+        47: "NoMatchingDocument", 125: "CommandFailed", 136: "CappedPositionLost", 239: "SnapshotTooOld",
+        244: "TransactionAborted", 246: "SnapshotUnavailable", 256: "TransactionCommitted", 257: "TransactionTooLarge",
+        260: "InvalidResumeToken", 263: "OperationNotSupportedInTransaction", 280: "ChangeStreamFatalError",
+        286: "ChangeStreamHistoryLost",
     ]
 }

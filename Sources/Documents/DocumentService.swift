@@ -192,7 +192,7 @@ extension DocumentError {
         var fields = DocumentBuilder()
         fields.append("errmsg", .string(shortMessage))
         fields.append("code", .int32(code.number))
-        fields.append("codeName", .string(code.replyName))
+        fields.append("codeName", .string(code.name))
         fields.append(contentsOf: details)
         return fields.finish()
     }

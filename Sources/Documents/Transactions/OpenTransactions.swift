@@ -154,7 +154,7 @@ final class OpenTransactions: Sendable {
     /// - Returns: why the transaction was aborted while the statement ran, if it was.
     @discardableResult
     func endTurn(of transaction: Transaction, failure: DocumentError?) -> String? {
-        let failed: String? = failure.map { "a statement failed with error \($0.code.number) (\($0.code.replyName))" }
+        let failed: String? = failure.map { "a statement failed with error \($0.code.number) (\($0.code.name))" }
         let interruption: String? = state.withLock { state in
             let reason: String? = state.open[transaction.id.session]?.abortReason
             if reason == nil, failed == nil { state.open[transaction.id.session]?.holder = nil }

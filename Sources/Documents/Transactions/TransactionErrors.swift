@@ -11,24 +11,6 @@ extension ErrorCode {
     static let transactionCommitted: ErrorCode = 256
     static let transactionTooLarge: ErrorCode = 257
     static let notSupportedInTransaction: ErrorCode = 263
-
-    /// `name`, which also knows the codes of transactions and change streams.
-    var replyName: String {
-        switch self {
-        case 47: "NoMatchingDocument"
-        case 125: "CommandFailed"
-        case 260: "InvalidResumeToken"
-        case 280: "ChangeStreamFatalError"
-        case 286: "ChangeStreamHistoryLost"
-        case .snapshotTooOld: "SnapshotTooOld"
-        case .transactionAborted: "TransactionAborted"
-        case .snapshotUnavailable: "SnapshotUnavailable"
-        case .transactionCommitted: "TransactionCommitted"
-        case .transactionTooLarge: "TransactionTooLarge"
-        case .notSupportedInTransaction: "OperationNotSupportedInTransaction"
-        default: name
-        }
-    }
 }
 
 extension DocumentError {
