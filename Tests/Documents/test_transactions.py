@@ -215,6 +215,14 @@ def test_validators_and_changes_of_the_catalog_stop_a_transaction(db, session):
         assert db.c.find_one() is None
 
 
+def test_create_takes_only_an_empty_collection_that_an_abort_may_have_left(db, session):
+    for end in session.abort_transaction, session.commit_transaction:
+        db.create_collection("c", session=session).insert_one({}, session=session)
+        end()
+        session.start_transaction()
+    assert failure(db.create_collection, "c", session=session) == (48, [])
+
+
 def test_the_rules_of_the_protocol(client, db):
     raw = Raw()
     assert raw.insert(db.c, {})["code"] == 251

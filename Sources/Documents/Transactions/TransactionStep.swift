@@ -94,7 +94,7 @@ extension Invocation {
         if isFirst { try transaction.reserve() }
         operation.snapshot = nil
         if TransactionStep.definitions.contains(arguments.owner) {
-            try checkDefinition(in: transaction)
+            try await checkDefinition(in: transaction)
         } else {
             (operation.transaction, operation.snapshot) = (transaction, transaction.snapshot)
             if !command.isWrite, TransactionStep.statements.contains(arguments.owner) {
@@ -106,12 +106,19 @@ extension Invocation {
     }
 
     /// As in MongoDB, a transaction may add indexes only to a collection that it has created.
-    private func checkDefinition(in transaction: Transaction) throws(DocumentError) {
+    private func checkDefinition(in transaction: Transaction) async throws(DocumentError) {
         let namespace: Namespace = try namespace()
         guard arguments.value("viewOn") == nil else {
             throw DocumentError(.notSupportedInTransaction, "a view cannot be created in a transaction")
         }
-        // An earlier attempt of the same transaction may have left the collection.
+        // An earlier attempt of the same transaction may have left the collection, but only an empty one.
+        if arguments.owner == "create", let source = try service.catalog.source(namespace) {
+            var query: Query = try Query(filter: nil, context: operation.context)
+            (query.limit, query.needsOrder) = (1, false)
+            guard try await QueryStream(query, on: source, operation).count(context: query.context) == 0 else {
+                throw DocumentError(.namespaceExists, "\(namespace) exists, so a transaction cannot create it")
+            }
+        }
         guard arguments.owner == "createIndexes", let table = Catalog.table(namespace, in: service.node.schema) else {
             transaction.created.insert(namespace)
             return
