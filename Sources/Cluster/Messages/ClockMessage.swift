@@ -4,14 +4,14 @@ package import Bytes
 
 /// A request about a node's hybrid clock or its open writes (docs/internals/transactions.md).
 ///
-///     body = 01 | 02 time (8) keyspace (UTF-8) | 03 storage-id (16) partition (length-prefixed) ballot (16)
+///     body = 01 | 02 time (8) keyspace (UTF-8) | 03 storage-id (16) partition (length-prefixed) 2 ballots (16 each)
 package enum ClockMessage: MessageBody, Hashable {
     /// Asks for a `ClockAnswer` at once.
     case read
     /// Asks for one when the node has no open write in the keyspace that could get this timestamp or an earlier one.
     case close(time: Int64, keyspace: String)
-    /// Ends the open writes of a partition up to a ballot. It has no answer.
-    case release(TablePartition, upTo: Ballot)
+    /// Ends the open writes of a partition with some ballots. It has no answer.
+    case release(TablePartition, ClosedRange<Ballot>)
 
     package func append(to writer: inout ByteWriter) {
         switch self {
@@ -20,10 +20,11 @@ package enum ClockMessage: MessageBody, Hashable {
             writer.append(2)
             writer.appendBigEndian(time)
             writer.append(utf8: keyspace)
-        case .release(let partition, let ballot):
+        case .release(let partition, let ballots):
             writer.append(3)
             partition.append(to: &writer)
-            writer.append(ballot)
+            writer.append(ballots.lowerBound)
+            writer.append(ballots.upperBound)
         }
     }
 
@@ -33,7 +34,11 @@ package enum ClockMessage: MessageBody, Hashable {
         case 2:
             let time: Int64 = try reader.readBigEndian()
             self = .close(time: time, keyspace: String(decoding: try reader.readView(reader.remaining).buffer, as: UTF8.self))
-        case 3: self = .release(try TablePartition(from: &reader), upTo: try reader.readBallot())
+        case 3:
+            let partition: TablePartition = try TablePartition(from: &reader)
+            let (first, last): (Ballot, Ballot) = (try reader.readBallot(), try reader.readBallot())
+            guard first <= last else { throw MalformedBytes(offset: reader.offset - 16, expected: "a later ballot") }
+            self = .release(partition, first...last)
         default: throw MalformedBytes(offset: reader.offset - 1, expected: "a request about the clock")
         }
     }

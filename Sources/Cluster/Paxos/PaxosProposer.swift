@@ -267,6 +267,14 @@ package struct PaxosProposer: Sendable {
         return takeActions()
     }
 
+    /// Begins with the commit of a follow-up, unless that is so old that it could bring back what was deleted.
+    package mutating func start(with followUp: PaxosVote, at moment: PaxosMoment) -> [PaxosAction] {
+        guard isMajority(request.alive.contains), followUp.ballot.micros >= request.floor else { return start(at: moment) }
+        hasProposed = true
+        commitOwn(followUp, moment)
+        return takeActions()
+    }
+
     /// Takes a replica's answer.
     package mutating func receive(
         _ answer: PaxosAnswer,

@@ -29,6 +29,14 @@ package struct PaxosVote: Hashable, Sendable {
         self.ballot = ballot
         self.value = value
     }
+
+    /// A follow-up: the only value that can be decided after the one that a majority has committed under `ballot`.
+    ///
+    /// It needs no prepare and no proposal. Its ballot is below that of any later proposal, so it hides none if it arrives late.
+    package init(following ballot: Ballot, with bytes: [UInt8]) {
+        let next: Ballot = Ballot(micros: ballot.micros + 1, tag: 0)
+        self.init(ballot: next, value: PaxosValue(origin: next, bytes: bytes))
+    }
 }
 
 /// What a replica keeps of a partition for Paxos; durable before any answer that follows from it.

@@ -46,16 +46,20 @@ package struct OpenWrites: Hashable, Sendable {
         return true
     }
 
-    /// Removes and returns the writes of a partition up to a ballot.
+    /// Removes and returns the writes of a partition with some ballots.
     @discardableResult
-    package mutating func release(_ partition: TablePartition, upTo ballot: Ballot) -> [Write] {
+    package mutating func release(_ partition: TablePartition, _ ballots: ClosedRange<Ballot>) -> [Write] {
         guard let writes = partitions.removeValue(forKey: partition) else { return [] }
-        let later: [Write] = writes.filter { $0.ballot > ballot }
-        guard !later.isEmpty else { return writes }
-        partitions[partition] = later
-        return writes.filter { $0.ballot <= ballot }
+        let others: [Write] = writes.filter { !ballots.contains($0.ballot) }
+        guard !others.isEmpty else { return writes }
+        partitions[partition] = others
+        return writes.filter { ballots.contains($0.ballot) }
     }
 
     /// How many writes may get a timestamp of `time` or earlier.
     package func count(blocking time: Int64) -> Int { partitions.values.reduce(0) { $0 + $1.count { $0.clock < time } } }
+}
+
+extension Ballot {
+    package var andEarlier: ClosedRange<Ballot> { Ballot(micros: 0, tag: 0)...self }
 }

@@ -36,8 +36,10 @@ package struct PaxosOperation: Sendable {
     var onPromises: (@Sendable (Ballot, Int64) -> Void)?
     /// Its ballots are later than this one.
     var knownBallot: Ballot?
-    /// Called with the time that `decide` was given for a value, when that value is committed.
-    var onCommit: (@Sendable (Int64) -> Void)?
+    /// Is committed at once, without a call of `decide`.
+    var followUp: PaxosVote?
+    /// Called before a request is sent.
+    var onSend: (@Sendable (PaxosRequest) -> Void)?
 
     /// - Parameter decide: nil gives up: the caller knows why.
     package init(
@@ -187,7 +189,7 @@ final class PaxosDriver: @unchecked Sendable {  // Owner: the shard's executor.
 
     func start() {
         number = requests.add(timeout: operation.timeout + 1_000_000_000) { [self] in hear($0) }
-        perform(proposer.start(at: moment))
+        perform(operation.followUp.map { proposer.start(with: $0, at: moment) } ?? proposer.start(at: moment))
     }
 
     private var moment: PaxosMoment {
@@ -293,10 +295,8 @@ final class PaxosDriver: @unchecked Sendable {  // Owner: the shard's executor.
         for action in actions where !isOver {
             switch action {
             case .send(let request, let ids):
-                if case .commit(let vote) = request {
-                    note(vote, ids)
-                    operation.onCommit?(Int64(vote.value.origin.micros))
-                }
+                if case .commit(let vote) = request { note(vote, ids) }
+                operation.onSend?(request)
                 send(request, to: ids)
             case .decide(let reads): decide(reads)
             case .finish(let outcome): finish(outcome)
@@ -449,7 +449,7 @@ final class PaxosDriver: @unchecked Sendable {  // Owner: the shard's executor.
             for (request, answers) in zip(operation.reads, answers) {
                 merged.append(
                     try AnswerMerge.merge(
-                        answers,
+                        try lastLock(in: request).map { [(view.local, $0)] } ?? answers,
                         ReplicaRead.Run(request).unlimited,
                         operation.table(of: request)
                     )
@@ -462,6 +462,19 @@ final class PaxosDriver: @unchecked Sendable {  // Owner: the shard's executor.
             completion(.refused(.malformed(current, error)))
             return false
         }
+    }
+
+    /// The lock that the last decision has written, if a read is of that.
+    ///
+    /// It holds until a later decision is seen: a repair may have spread a follow-up's deletion of the lock without its other rows.
+    private func lastLock(in read: ReadRequest) throws(MalformedBytes) -> ReadAnswer.Data? {
+        guard case let table = operation.table(of: read), table.collection != nil, table.name == TrackedKeyspace.locksName else { return nil }
+        var isLock: Bool = false
+        try MutationReader.forEachEntry(of: proposer.lastDecision) { (id, key, value) throws(MalformedBytes) in
+            if id == read.storageID, key.array == read.bounds.lower { isLock = try TrackedKeyspace.value(in: value) != nil }
+        }
+        guard isLock else { return nil }
+        return ReadAnswer.Data(horizon: nil, rowCount: 1, mutation: try MutationReader.entries(of: proposer.lastDecision, for: read.storageID))
     }
 
     private func finish(_ outcome: PaxosOutcome) {

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import Bytes
+internal import Cluster
 package import Model
 internal import Storage
 
@@ -22,6 +23,8 @@ package struct UpdateDecision<Value: Sendable>: Sendable {
     let value: Value
     /// Whether the partition has a lock afterwards. Only an update that `managesLocks` sets it.
     var leavesLock: Bool = false
+    /// Whether that lock may have been abandoned. The update's own open writes then stay, so that replicas have it resolved.
+    var doubtsLock: Bool = false
 
     /// Writes a mutation (`MutationWriter`).
     ///
@@ -39,6 +42,17 @@ package struct UpdateResult<Value: Sendable>: Sendable {
     package let value: Value
     /// Set if the write is applied, but fewer replicas than `UpdateOptions.commit` confirmed it in time.
     package internal(set) var unconfirmed: ProxyError?
+    /// The ballot under which Paxos has committed the write.
+    var ballot: Ballot?
+}
+
+/// The only write that can come after a confirmed one, such as the end of a lock whose group has committed.
+///
+/// In a cluster it takes one round instead of three.
+package struct FollowUp<Value: Sendable>: Sendable {
+    /// The confirmed write's `UpdateResult.ballot`.
+    let ballot: Ballot
+    let decision: UpdateDecision<Value>
 }
 
 /// How `StorageProxy.compareAndSet` runs its updates.
@@ -81,6 +95,8 @@ package protocol PartitionUpdate: Sendable {
     var isDeletion: Bool { get }
     /// Whether it reads the partition's lock itself. In a tracked keyspace, any other fails with `ProxyError.locked` at a lock.
     var managesLocks: Bool { get }
+    /// What `decide` is known to decide, unless that has been written already.
+    var followUp: FollowUp<Value>? { get }
 
     /// All rows that `decide` may look at.
     func rowKeys() throws(Failure) -> [RowKey]
@@ -96,6 +112,7 @@ package protocol PartitionUpdate: Sendable {
 
 extension PartitionUpdate {
     package var managesLocks: Bool { false }
+    package var followUp: FollowUp<Value>? { nil }
 }
 
 /// An update that names its rows in advance and decides on their fragments.
@@ -111,6 +128,7 @@ package struct CompareAndSet<Value: Sendable>: PartitionUpdate {
     package var knownTimestamp: Int64?
     /// Set by the steps of groups: the table whose partition's lock is among the rows.
     var lockedTable: TableSchema?
+    package internal(set) var followUp: FollowUp<Value>?
     private let rows: [RowKey]
     private let body: Decide
 

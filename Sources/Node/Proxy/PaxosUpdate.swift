@@ -53,7 +53,11 @@ final class PaxosUpdate<Update: PartitionUpdate>: @unchecked Sendable {  // Owne
     private var releasable: Ballot?
     /// The update's number in `TransactionRegistry`.
     private var registration: UInt64?
-    private var committedTime: Int64?
+    /// The last commit that was sent: the time that its value was decided at, and its ballot.
+    private var committed: (time: Int64, ballot: Ballot)?
+    /// In a tracked keyspace: the ballots of its attempts, and whether one has met a lock that may be abandoned.
+    private var ballots: [Ballot] = []
+    private var doubtsLock: Bool = false
     /// Whether it waits behind other updates, and its caller has no answer yet.
     private var isQueued: Bool = false
 
@@ -142,7 +146,15 @@ final class PaxosUpdate<Update: PartitionUpdate>: @unchecked Sendable {  // Owne
         operation.commitTimeout = options.commitTimeout
         operation.fencesIndexes = options.fencesIndexes
         operation.isDeletion = update.isDeletion
-        operation.onCommit = { [self] in committedTime = $0 }
+        operation.onSend = { [self] request in
+            if case .commit(let vote) = request { committed = (Int64(vote.value.origin.micros), vote.ballot) }
+            if case .prepare(let ballot, _) = request, tracked != nil { ballots.append(ballot) }
+        }
+        if let followUp = update.followUp {
+            let vote: PaxosVote = PaxosVote(following: followUp.ballot, with: followUp.decision.mutation)
+            operation.followUp = vote
+            proposals.append((Int64(vote.ballot.micros), followUp.decision.value, vote.ballot))
+        }
         if tracked != nil {
             operation.onPromises = { [self] in attempt = ($0, $1) }
             // Otherwise the release would miss a write that only this replica has promised to a node whose clock is ahead.
@@ -164,18 +176,20 @@ final class PaxosUpdate<Update: PartitionUpdate>: @unchecked Sendable {  // Owne
         let ballot: Ballot? =
             switch result {
             case .finished(.applied, _) where [.quorum, .all].contains(options.commit):
-                proposals.last { $0.time == committedTime }?.release
+                proposals.last { $0.time == committed?.time }?.release
             case .finished(.notApplied, _): releasable
             default: nil
             }
+        if let ballot { return release(ballot.andEarlier) }
+        // No write depends on attempts that have proposed nothing, and the follow-up of a lock would not release them.
+        if proposals.isEmpty, !doubtsLock { for ballot in ballots { release(ballot...ballot) } }
+    }
+
+    private func release(_ ballots: ClosedRange<Ballot>) {
         let view: ClusterView = coordinator.view
-        guard let ballot, let placement = view.placement(of: update.table.keyspace) else { return }
-        shard.openWrites.release(partition, upTo: ballot, shard, proxy.node)
-        let message: InternodeMessage = InternodeMessage(
-            .clock,
-            epoch: 0,
-            body: ClockMessage.release(partition, upTo: ballot).bytes
-        )
+        guard let placement = view.placement(of: update.table.keyspace) else { return }
+        shard.openWrites.release(partition, ballots, shard, proxy.node)
+        let message: InternodeMessage = InternodeMessage(.clock, epoch: 0, body: ClockMessage.release(partition, ballots).bytes)
         let replicas: ReplicaSet = placement.map.replicas(of: update.partition.withView { Key.token(of: $0) })
         for id in replicas.natural + replicas.pending where id != view.local && coordinator.isReachable(id) {
             coordinator.send(message, to: id, view)
@@ -189,6 +203,7 @@ final class PaxosUpdate<Update: PartitionUpdate>: @unchecked Sendable {  // Owne
             planted.contains(.promiseWithoutClock) ? time : max(time, attempt.clock + 1, proxy.node.clock.now() + 1)
         releasable = nil
         let decision: UpdateDecision<Update.Value> = try tracked.decide(update, lookup, timestamp: timestamp, planted: planted)
+        doubtsLock = decision.doubtsLock
         if !decision.leavesLock || planted.contains(.releaseWithLock) { releasable = attempt.ballot }
         // The next write of this node comes later, whichever replicas it has.
         proxy.node.clock.raise(to: TrackedKeyspace.latestTimestamp(in: decision.mutation))
@@ -226,10 +241,10 @@ final class PaxosUpdate<Update: PartitionUpdate>: @unchecked Sendable {  // Owne
     }
 
     private var applied: UpdateResult<Update.Value> {
-        guard let proposal = proposals.last(where: { $0.time == committedTime }) else {
+        guard let proposal = proposals.last(where: { $0.time == committed?.time }) else {
             invariantFailure("a conditional write was applied without a proposal")
         }
-        return UpdateResult(isApplied: true, value: proposal.value)
+        return UpdateResult(isApplied: true, value: proposal.value, ballot: committed?.ballot)
     }
 
     private func finish(_ outcome: Update.Outcome) {

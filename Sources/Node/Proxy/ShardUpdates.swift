@@ -245,7 +245,7 @@ final class ShardUpdates<Update: PartitionUpdate>: Sendable {
         return { [self, unlocked = chunk.unlocked, time = chunk.trackedTime] error in
             guard error == nil else { return report(error) }
             if !unlocked.isEmpty {
-                shard.run { shard in for partition in unlocked { shard.openWrites.release(partition, upTo: earlier, shard, node) } }
+                shard.run { shard in for partition in unlocked { shard.openWrites.release(partition, earlier.andEarlier, shard, node) } }
             }
             node.clock.raise(to: time) { report($0.map { _ in .paxos(.unknown(received: 1, required: 1)) }) }
         }

@@ -71,14 +71,25 @@ struct GroupDriver {
     /// A group that has taken this many microseconds is not decided any more, since a receipt of its abort could expire.
     private static let durationMax: Int64 = 600_000_000
 
-    /// Its value has the epoch of the group that a step in the home has found.
-    private typealias Update = CompareAndSet<(reply: GroupReply, epoch: UInt64)>
+    /// The lock of a group that has taken this many microseconds may be abandoned.
+    private static let patience: Int64 = 1_000_000
+
+    private struct StepResult: Sendable {
+        let reply: GroupReply
+        /// That of the group that a step in the home has found.
+        var epoch: UInt64 = 0
+        var written: LockRecord?
+    }
+
+    private typealias Update = CompareAndSet<StepResult>
 
     private let group: GroupHeader
     private let proxy: StorageProxy
     private let begun: UInt64
     fileprivate var options: UpdateOptions = UpdateOptions()
     fileprivate var parts: [TablePartition: GroupPart] = [:]
+    /// The locks that this driver has written through Paxos; the home's has no partition.
+    private var locks: [TablePartition?: (record: LockRecord, ballot: Ballot)] = [:]
     private var lastError: ProxyError?
     /// Set if fewer replicas than the client asked for have confirmed a part.
     private var unconfirmed: ProxyError?
@@ -129,7 +140,9 @@ struct GroupDriver {
         var byKeyspace: [String: [(index: Int, update: Update)]] = [:]
         for (index, step) in steps.enumerated() {
             if let table = table(of: step), let tracked = TrackedKeyspace(table.keyspace, in: schema) {
-                byKeyspace[table.keyspace, default: []].append((index, update(step, of: table, in: tracked)))
+                var update: Update = update(step, of: table, in: tracked)
+                update.followUp = followUp(step, in: tracked)
+                byKeyspace[table.keyspace, default: []].append((index, update))
             } else if knowsTables {
                 replies[index] = Self.replyWithoutTable(to: step)
             }
@@ -142,6 +155,9 @@ struct GroupDriver {
                     epoch = max(epoch, result.value.epoch)
                     guard let error = result.unconfirmed else {
                         replies[index] = result.value.reply
+                        if let record = result.value.written, let ballot = result.ballot {
+                            locks[steps[index].partition] = (record, ballot)
+                        }
                         continue
                     }
                     lastError = error
@@ -151,6 +167,21 @@ struct GroupDriver {
             }
         }
         return replies
+    }
+
+    /// Once a group has committed, nothing else can come after its lock. A repetition of the step is a compare-and-set.
+    private mutating func followUp(_ step: GroupStep, in tracked: TrackedKeyspace) -> FollowUp<StepResult>? {
+        guard let (record, ballot) = locks.removeValue(forKey: step.partition) else { return nil }
+        let (effect, time): (GroupRules.Effect, Int64)
+        switch (step, record) {
+        case (.apply(_, let commitTime), _):
+            (effect, time) = (GroupRules.apply(group.id, time: commitTime, found: record).effect, commitTime)
+        case (.finish, .committed(_, let commitTime, _)): (effect, time) = (GroupRules.finish(found: record).effect, commitTime + 1)
+        default: return nil
+        }
+        let key: [UInt8] = tracked.lockRow(of: step.partition ?? tracked.home(of: group.id)).key
+        guard let mutation = try? tracked.mutation(of: effect, at: key, timestamp: time), !mutation.isEmpty else { return nil }
+        return FollowUp(ballot: ballot, decision: .write(mutation, StepResult(reply: .done)))
     }
 
     private static func replyWithoutTable(to step: GroupStep) -> GroupReply {
@@ -179,15 +210,23 @@ struct GroupDriver {
         let lock: RowKey = tracked.lockRow(of: step.partition ?? tracked.home(of: group.id))
         let part: GroupPart? = if case .lock(let partition) = step { parts[partition] } else { nil }
         let rule: @Sendable (LockRecord?, [[UInt8]?], Int64) -> GroupRules.Result = rule(of: step, part)
+        let clock: any Clock = node.environment.clock
         var update: Update = Update((part?.rows ?? []) + [lock]) { fragments, timestamp in
             do throws(MalformedBytes) {
                 let found: LockRecord? = try TrackedKeyspace.record(in: fragments[fragments.count - 1])
                 let (effect, reply): GroupRules.Result = rule(found, fragments.dropLast(), timestamp)
                 let mutation: [UInt8] = try tracked.mutation(of: effect, at: lock.key, timestamp: timestamp)
-                let epoch: UInt64 = step.partition == nil ? found?.group?.epoch ?? 0 : 0
-                return UpdateDecision(mutation: mutation, value: (reply, epoch), leavesLock: effect.leavesLock(after: found))
+                var result: StepResult = StepResult(reply: reply, epoch: step.partition == nil ? found?.group?.epoch ?? 0 : 0)
+                if case .put(let record) = effect { result.written = record }
+                let isOld: Bool = found?.group.map { abs(clock.microsecondsSinceEpoch() - $0.start) > Self.patience } ?? false
+                return UpdateDecision(
+                    mutation: mutation,
+                    value: result,
+                    leavesLock: effect.leavesLock(after: found),
+                    doubtsLock: isOld
+                )
             } catch {
-                return UpdateDecision(mutation: [], value: (.failed, 0), leavesLock: true)
+                return UpdateDecision(mutation: [], value: StepResult(reply: .failed), leavesLock: true)
             }
         }
         // A lock is planned with its part's schema, so that a new index stops it.

@@ -11,6 +11,7 @@ final class OpenWriteTracker: @unchecked Sendable {  // Owner: the shard's execu
     /// In nanoseconds: between two sweeps, and the age from which a write's coordinator is asked about it.
     private static let sweepInterval: UInt64 = 100_000_000
     private static let patience: UInt64 = 200_000_000
+    private static let releasedSizeMax: Int = 32 << 10
 
     private struct Close {
         let keyspace: String
@@ -23,6 +24,8 @@ final class OpenWriteTracker: @unchecked Sendable {  // Owner: the shard's execu
 
     private var keyspaces: [String: OpenWrites] = [:]
     private var closes: [Close] = []
+    /// A mutation that deletes the rows of released writes.
+    private var released: [UInt8] = []
     private var isLoaded: Bool = false
     /// Counts the reads of the table; only the latest completes the mirror.
     private var loadCount: Int = 0
@@ -48,13 +51,19 @@ final class OpenWriteTracker: @unchecked Sendable {  // Owner: the shard's execu
         sweepLater(shard, node)
     }
 
-    func release(_ partition: TablePartition, upTo ballot: Ballot, _ shard: Shard, _ node: Node) {
+    func release(_ partition: TablePartition, _ ballots: ClosedRange<Ballot>, _ shard: Shard, _ node: Node) {
         guard let keyspace = shard.store.table(storageID: partition.storageID)?.schema.keyspace else { return }
-        release(partition, upTo: ballot, in: keyspace, shard, node)
+        release(partition, ballots, in: keyspace, shard, node)
     }
 
-    private func release(_ partition: TablePartition, upTo ballot: Ballot, in keyspace: String, _ shard: Shard, _ node: Node) {
-        guard let writes = keyspaces[keyspace]?.release(partition, upTo: ballot), !writes.isEmpty else { return }
+    private func release(
+        _ partition: TablePartition,
+        _ ballots: ClosedRange<Ballot>,
+        in keyspace: String,
+        _ shard: Shard,
+        _ node: Node
+    ) {
+        guard let writes = keyspaces[keyspace]?.release(partition, ballots), !writes.isEmpty else { return }
         erase(writes, in: partition, shard, node)
         for index in closes.indices where closes[index].keyspace == keyspace {
             closes[index].blockers -= writes.count { [time = closes[index].time] in $0.clock < time }
@@ -62,11 +71,19 @@ final class OpenWriteTracker: @unchecked Sendable {  // Owner: the shard's execu
         answerCloses(node)
     }
 
-    /// A row that stays is only settled again after a restart, so nobody waits for this.
+    /// A row that stays is only settled again after a restart, so its deletion waits for others to share a sync with.
     private func erase(_ writes: [OpenWrites.Write], in partition: TablePartition, _ shard: Shard, _ node: Node) {
-        OpenWriteStore.releasing(writes, in: partition, now: node.environment.clock.secondsSinceEpoch()).withView {
-            shard.store.write($0, atOnce: shard.store.hasRoom) { _ in }
+        released += OpenWriteStore.releasing(writes, in: partition, now: node.environment.clock.secondsSinceEpoch())
+        if released.count < Self.releasedSizeMax, !node.transactions.isStopped {
+            sweepLater(shard, node)
+        } else {
+            eraseReleased(shard)
         }
+    }
+
+    func eraseReleased(_ shard: Shard) {
+        guard !released.isEmpty else { return }
+        exchange(&released, with: []).withView { shard.store.write($0, atOnce: shard.store.hasRoom) { _ in } }
     }
 
     /// Calls back with true when no open write can get a timestamp up to `time`, or with false after the deadline.
@@ -100,6 +117,7 @@ final class OpenWriteTracker: @unchecked Sendable {  // Owner: the shard's execu
 
     /// Reads the table, which a restart or streaming has filled. Closes wait until that has succeeded.
     func load(_ shard: Shard, _ node: Node, done: @escaping @Sendable () -> Void) {
+        eraseReleased(shard)
         (isLoaded, isLoading, loadCount) = (false, true, loadCount + 1)
         load(from: [], number: loadCount, shard, node, done)
     }
@@ -155,7 +173,7 @@ final class OpenWriteTracker: @unchecked Sendable {  // Owner: the shard's execu
                 guard let table = shard.store.table(storageID: partition.storageID)?.schema, shard.tracking(of: table) != nil,
                     owned.contains(where: { $0.contains(token) })
                 else {
-                    release(partition, upTo: latestBallot, in: keyspace, shard, node)
+                    release(partition, latestBallot.andEarlier, in: keyspace, shard, node)
                     continue
                 }
                 found.append(Settlement.Candidate(table: table, partition: partition.key, write: list[0]))
@@ -170,6 +188,7 @@ final class OpenWriteTracker: @unchecked Sendable {  // Owner: the shard's execu
         // The replicas of a partition should not all settle it at once.
         shard.executor.schedule(after: Self.sweepInterval + node.environment.random.next() % Self.sweepInterval) { [self] in
             isSweeping = false
+            eraseReleased(shard)
             answerCloses(node)
             keyspaces = keyspaces.filter { !$0.value.partitions.isEmpty }
             guard !keyspaces.isEmpty || !closes.isEmpty, !node.transactions.isStopped else { return }

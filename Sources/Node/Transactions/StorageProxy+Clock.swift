@@ -130,7 +130,10 @@ extension Node {
     }
 
     /// Stops settling writes in the background.
-    package func stopSettling() { transactions.stop() }
+    package func stopSettling() {
+        transactions.stop()
+        for shard in shards { shard.run { $0.openWrites.eraseReleased($0) } }
+    }
 
     /// How many writes of tracked keyspaces this node has promised and not seen confirmed.
     package func openWriteCount() async -> Int {
@@ -165,9 +168,9 @@ extension ReplicaService {
                 deadline: node.environment.clock.monotonicNanoseconds() + StorageProxy.closeTimeout,
                 done: reply
             )
-        case .release(let partition, let ballot):
+        case .release(let partition, let ballots):
             node.shard(of: partition.key.withView { Key.token(of: $0) }).run { [node] in
-                $0.openWrites.release(partition, upTo: ballot, $0, node)
+                $0.openWrites.release(partition, ballots, $0, node)
             }
         }
     }

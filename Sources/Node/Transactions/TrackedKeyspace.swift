@@ -48,7 +48,7 @@ package struct TrackedKeyspace: Sendable {
     }
 
     /// The value in a row of `$locks`; nil if it was deleted.
-    private static func value(in fragment: ByteView) throws(MalformedBytes) -> ByteView? {
+    static func value(in fragment: ByteView) throws(MalformedBytes) -> ByteView? {
         var row: RowFragment = try RowFragment(fragment)
         guard let cell = try row.nextCell(), cell.flags.hasValue, row.deletion?.covers(cell.timestamp) != true else { return nil }
         return cell.value

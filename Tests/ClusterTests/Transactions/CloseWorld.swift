@@ -29,10 +29,12 @@ struct CloseWorld: ExplorableWorld {
         case releaseWithLock
         /// The answers to a close carry the data.
         case readWithClose
+        /// A lock ends with its row, also if the last decision that is known has written it.
+        case plainUnlock
     }
 
-    /// `settle` applies a lock if it finds one, as if its group had committed just above it.
-    enum Operation: UInt8 { case write, lock, settle }
+    /// `settle` applies a lock if it finds one, as if its group had committed just above it. `group` locks, and applies by a follow-up.
+    enum Operation: UInt8 { case write, lock, settle, group }
 
     enum Step {
         /// A round reaches some replicas. If they are too few it waits for more, and otherwise the rest is lost.
@@ -42,6 +44,8 @@ struct CloseWorld: ExplorableWorld {
         case retry(Int)
         case close(Int)
         case restart(Int)
+        /// A repair copies the deletion of the lock, and nothing else of its write.
+        case repairLock(Int)
     }
 
     /// It follows from a replica's rows and from the promises that the proposers have, so it needs no hash.
@@ -58,6 +62,7 @@ struct CloseWorld: ExplorableWorld {
         var state: PaxosState = PaxosState()
         /// The values that are applied, in their order: each is an operation and a timestamp.
         var rows: [[UInt8]] = []
+        var hasLockDeletion: Bool = false
         var clock: Int64 = 0
         var open: OpenWrites = OpenWrites()
         var isClosing: Bool = false
@@ -75,7 +80,8 @@ struct CloseWorld: ExplorableWorld {
         var unreached: [Int] = [0, 1, 2]
         /// The ballots of the attempts that have read the rows and left no lock.
         var releasable: [Ballot] = []
-        var committed: PaxosValue?
+        var committed: PaxosVote?
+        var prepared: [Ballot] = []
 
         static func == (a: Coordinator, b: Coordinator) -> Bool { (a.inputs, a.unreached) == (b.inputs, b.unreached) }
 
@@ -91,8 +97,11 @@ struct CloseWorld: ExplorableWorld {
     private static let nodes: [NodeID] = (0..<3).map { NodeID(UUID(high: 0, low: $0)) }
     private static let partition: TablePartition = TablePartition(nodes[0].uuid, [])
     private static let group: GroupHeader = GroupHeader(id: [], home: "", coordinator: nodes[0], start: 0, age: 0, epoch: 0)
+    /// Stands in a read for the deletion of the lock.
+    private static let lockDeletion: [UInt8] = [9, 0]
 
     private let bug: Bug?
+    private let hasGroup: Bool
     /// The sets of replicas that a round may reach without a fault.
     private let quorums: [[Int]]
     private var replicas: [Replica] = Array(repeating: Replica(), count: 3)
@@ -108,6 +117,7 @@ struct CloseWorld: ExplorableWorld {
     /// - Parameter quorumCount: how many of the three majorities a round may reach. Fewer make a much smaller world.
     init(_ operations: [Operation], quorumCount: Int, bug: Bug? = nil) {
         (self.bug, quorums) = (bug, Array([[0, 1], [1, 2], [0, 2]].prefix(quorumCount)))
+        hasGroup = operations.contains(.group)
         coordinators = operations.map { Coordinator(operation: $0) }
     }
 
@@ -133,6 +143,9 @@ struct CloseWorld: ExplorableWorld {
         steps += closable.map { (.close($0), false) }
         // All of a replica's state is durable, so only these bugs give a restart an effect.
         if bug == .forgetOpenWrite || bug == .forgetClosedTime { steps += [1, 2].map { (.restart($0), true) } }
+        if replicas.contains(where: { $0.rows.contains { $0[0] == Operation.settle.rawValue } }), hasGroup {
+            steps += replicas.indices.filter { !replicas[$0].hasLockDeletion }.map { (.repairLock($0), true) }
+        }
         return steps
     }
 
@@ -150,6 +163,7 @@ struct CloseWorld: ExplorableWorld {
             (replicas[index].isClosing, replicas[index].clock) = (true, max(replicas[index].clock, Self.closedTime))
         case .restart(let index):
             if bug == .forgetOpenWrite { replicas[index].open = OpenWrites() } else { replicas[index].clock = 0 }
+        case .repairLock(let index): replicas[index].hasLockDeletion = true
         }
         checkClose()
     }
@@ -203,7 +217,9 @@ struct CloseWorld: ExplorableWorld {
         if let mutation = transition.mutation { replica.rows = Self.merged(replica.rows + [mutation]) }
         switch (request, transition.answer) {
         case (.prepare(_, let isRead), .promised(let ballot, var promise)):
-            (promise.read, promise.clock) = (replica.rows.flatMap { $0 }, replica.clock)
+            (promise.read, promise.clock) = (
+                replica.rows.flatMap { $0 } + (replica.hasLockDeletion ? Self.lockDeletion : []), replica.clock
+            )
             if !isRead, bug != .closeVotesOnly {
                 replica.open.open(.init(ballot: ballot, clock: replica.clock), in: Self.partition)
             }
@@ -216,13 +232,13 @@ struct CloseWorld: ExplorableWorld {
         return transition.answer
     }
 
-    private mutating func release(upTo ballot: Ballot) {
-        for index in replicas.indices { replicas[index].open.release(Self.partition, upTo: ballot) }
+    private mutating func release(_ ballots: ClosedRange<Ballot>) {
+        for index in replicas.indices { replicas[index].open.release(Self.partition, ballots) }
     }
 
     // MARK: Coordinators
 
-    private mutating func start(_ index: Int) {
+    private mutating func start(_ index: Int, with followUp: PaxosVote? = nil) {
         let isRead: Bool = bug == .settleBySerialRead && coordinators[index].operation == .settle
         let request: PaxosProposer.Request = PaxosProposer.Request(
             participants: Self.nodes,
@@ -233,7 +249,8 @@ struct CloseWorld: ExplorableWorld {
             deadline: 60_000_000
         )
         coordinators[index].proposer = PaxosProposer(request, seed: UInt64(index))
-        input(0, to: index) { $0.start(at: $1) }
+        guard let followUp else { return input(0, to: index) { $0.start(at: $1) } }
+        input(followUp, to: index) { $0.start(with: followUp, at: $1) }
     }
 
     /// Calls a proposer, with arguments that `values` identify, and performs its actions.
@@ -254,9 +271,10 @@ struct CloseWorld: ExplorableWorld {
             switch action {
             case .send(let request, _):
                 (coordinators[index].request, coordinators[index].unreached) = (request, [0, 1, 2])
+                if case .prepare(let ballot, _) = request { coordinators[index].prepared.append(ballot) }
                 guard case .commit(let vote) = request else { break }
-                coordinators[index].committed = vote.value
-                if bug == .releaseBeforeConfirmed { release(upTo: vote.ballot) }
+                coordinators[index].committed = vote
+                if bug == .releaseBeforeConfirmed { release(vote.ballot.andEarlier) }
             case .decide(let reads): decide(index, reads, proposer)
             case .finish(let outcome): finish(index, outcome, proposer.currentBallot)
             }
@@ -267,7 +285,9 @@ struct CloseWorld: ExplorableWorld {
         let bytes: [UInt8] = reads.flatMap(\.bytes)
         let rows: [[UInt8]] = stride(from: 0, to: bytes.count, by: 2).map { Array(bytes[$0..<$0 + 2]) }
         let isApplied: Bool = rows.contains { $0[0] == Operation.settle.rawValue }
-        let lock: [UInt8]? = isApplied ? nil : rows.first { $0[0] == Operation.lock.rawValue }
+        var lock: [UInt8]? = isApplied || rows.contains(Self.lockDeletion) ? nil : rows.first { $0[0] == Operation.lock.rawValue }
+        if bug != .plainUnlock, proposer.lastDecision.first == Operation.lock.rawValue { lock = proposer.lastDecision }
+        if lock == nil, !isApplied, rows.contains(Self.lockDeletion) { violate("a lock has ended, and its write is not seen") }
         let found: LockRecord? = lock.map { .part(Self.group, mutation: $0) }
         let version: Int64 = bug == .timestampBelowVersion ? 0 : Int64(rows.reduce(Self.firstVersion) { max($0, $1[1]) })
         let clock: Int64 = bug == .promiseWithoutClock ? 0 : proposer.promisedClock
@@ -275,14 +295,16 @@ struct CloseWorld: ExplorableWorld {
         let effect: GroupRules.Effect
         switch coordinators[index].operation {
         case .write: effect = found == nil ? .apply([], time: time) : .keep
-        case .lock: effect = GroupRules.lock(Self.group, mutation: [], holds: !isApplied, found: found, timestamp: time).effect
+        case .lock, .group:
+            effect = GroupRules.lock(Self.group, mutation: [], holds: !isApplied, found: found, timestamp: time).effect
         case .settle: effect = GroupRules.apply(Self.group.id, time: Int64(lock?[1] ?? 0) + 1, found: found).effect
         }
         if case .apply(_, let commitTime) = effect { time = commitTime }
         if !effect.leavesLock(after: found) || (bug == .releaseWithLock && effect == .keep) {
             coordinators[index].releasable.append(proposer.currentBallot)
         }
-        let decision: PaxosDecision = effect == .keep ? .keep : .propose([coordinators[index].operation.rawValue, UInt8(time)])
+        let operation: Operation = coordinators[index].operation == .group ? .lock : coordinators[index].operation
+        let decision: PaxosDecision = effect == .keep ? .keep : .propose([operation.rawValue, UInt8(time)])
         input(decision, to: index) { $0.decide(decision, at: $1) }
     }
 
@@ -291,11 +313,20 @@ struct CloseWorld: ExplorableWorld {
         coordinators[index] = Coordinator(operation: coordinator.operation, unreached: [])
         switch outcome {
         case .applied:
-            guard let value = coordinator.committed else { return violate("a write is acknowledged without a commit") }
+            guard let vote = coordinator.committed else { return violate("a write is acknowledged without a commit") }
+            let value: PaxosValue = vote.value
             if value.bytes[1] <= Self.firstVersion { violate("an acknowledged write is hidden by an older one") }
-            if coordinator.releasable.contains(value.origin) { release(upTo: bug == .releaseLatestBallot ? ballot : value.origin) }
-        case .notApplied: if coordinator.releasable.contains(ballot) { release(upTo: ballot) }
-        case .read: release(upTo: ballot)
+            if coordinator.releasable.contains(value.origin) {
+                release((bug == .releaseLatestBallot ? ballot : value.origin).andEarlier)
+            }
+            guard coordinator.operation == .group else { break }
+            let followUp: PaxosVote = PaxosVote(following: vote.ballot, with: [Operation.settle.rawValue, value.bytes[1] + 1])
+            coordinators[index] = Coordinator(operation: .settle, releasable: [followUp.ballot])
+            start(index, with: followUp)
+        case .notApplied where coordinator.releasable.contains(ballot): release(ballot.andEarlier)
+        case .notApplied where coordinator.proposer?.hasProposed == false:
+            for ballot in coordinator.prepared { release(ballot...ballot) }
+        case .read: release(ballot.andEarlier)
         default: break
         }
     }

@@ -37,7 +37,7 @@ import Testing
     @Test(
         arguments: [
             ([.write], 3, 1), ([.lock, .write], 2, 0), ([.lock, .settle], 1, 1), ([.write, .lock], 1, 1),
-            ([.write, .settle], 1, 1),
+            ([.write, .settle], 1, 1), ([.group, .write], 1, 1),
         ] as [([CloseWorld.Operation], Int, Int)]
     )
     func noWriteAppearsAtAClosedTime(operations: [CloseWorld.Operation], quorumCount: Int, faults: Int) {
@@ -57,6 +57,7 @@ import Testing
             case .releaseWithLock: ([.lock, .write], 1)
             case .releaseLatestBallot: ([.write, .lock], 1)
             case .settleBySerialRead: ([.write, .settle], 2)
+            case .plainUnlock: ([.group, .write], 2)
             default: ([.write], 3)
             }
         #expect(Explorer(CloseWorld(operations, quorumCount: quorumCount, bug: bug), faults: 2).counterexample != nil)
