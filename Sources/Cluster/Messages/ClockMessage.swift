@@ -9,6 +9,7 @@ package enum ClockMessage: MessageBody, Hashable {
     /// Asks for a `ClockAnswer` at once.
     case read
     /// Asks for one when the node has no open write in the keyspace that could get this timestamp or an earlier one.
+    /// The time 0 stands for the node's own clock, and so for all its open writes.
     case close(time: Int64, keyspace: String)
     /// Ends the open writes of a partition with some ballots. It has no answer.
     case release(TablePartition, ClosedRange<Ballot>)

@@ -6,7 +6,7 @@ package import Model
 /// A step of Paxos for one partition, on its way to a replica. The answer is a `PaxosAnswer`.
 ///
 ///     body = timeout (varint, microseconds) storage-id (16) partition (length-prefixed)
-///            count (varint) read* request [index-fence (varint)] [flags (1) [coordinator (16)]]
+///            count (varint) read* request [index-fence (varint)] [flags (1) [coordinator (16) [index-fence of a prepare]]]
 ///     read = `ReadRequest`, length-prefixed          flags = 01 uses the reserve, 02 has a coordinator
 package struct PaxosMessage: MessageBody {
     /// The most runs of keys that a conditional write reads: a row for each statement of the largest batch, and the static row.
@@ -21,7 +21,7 @@ package struct PaxosMessage: MessageBody {
     /// What is to be read with a promise.
     package var reads: [ReadRequest]
     package var request: PaxosRequest
-    /// The `nextIndexID` of the schema that a proposal was planned with. A replica with a later one refuses it.
+    /// The `nextIndexID` of the schema that a proposal or a tracked prepare was planned with. A replica with a later one refuses it.
     package var indexFence: UInt32?
     /// Whether the step belongs to a deletion or a serial read, which a replica serves below `disk_reserve` too.
     package var usesReserve: Bool = false
@@ -54,6 +54,7 @@ package struct PaxosMessage: MessageBody {
         if case .propose = request, indexFence != nil || flags != 0 { writer.appendVarint(UInt64(indexFence ?? .max)) }
         if flags != 0 { writer.append(flags) }
         if let coordinator { writer.appendUUID(coordinator.uuid) }
+        if case .prepare = request, coordinator != nil, let indexFence { writer.appendVarint(UInt64(indexFence)) }
     }
 
     package init(from reader: inout ByteReader) throws(MalformedBytes) {
@@ -75,6 +76,9 @@ package struct PaxosMessage: MessageBody {
         guard (1...3).contains(flags) else { throw MalformedBytes(offset: reader.offset - 1, expected: "the flags of a step") }
         usesReserve = flags & 1 != 0
         if flags & 2 != 0 { coordinator = NodeID(try reader.readUUID()) }
+        if case .prepare = request, coordinator != nil, !reader.isAtEnd {
+            indexFence = UInt32(try reader.readCount(max: Int(UInt32.max)))
+        }
     }
 }
 

@@ -2,6 +2,7 @@
 
 internal import BSON
 internal import Bytes
+internal import Environment
 internal import Model
 internal import Node
 internal import Storage
@@ -141,7 +142,7 @@ struct CatalogEvents: Sendable {
         var failure: DocumentError?
         do throws(ProxyError) {
             // This waits for the writes that were accepted before the change. The events then get later times than those.
-            try await proxy.close(proxy.currentTime(in: database), in: database)
+            if !catalog.node.environment.planted.contains(.dropWithoutDrain) { try await proxy.drain(database) }
             for events in pending {
                 _ = try await proxy.currentTime(in: database)
                 try await events.write(to: tracked, receipts: receipts, proxy)

@@ -53,7 +53,8 @@ final class ChangeStream: DocumentStream {
         let request = try await invocation.parse { () throws(DocumentError) in try ChangeStreamRequest(invocation) }
         let (log, operation): (ChangeLog, Operation) = (ChangeLog(database: request.database), invocation.operation)
         try await log.start(operation)
-        let closed: Int64 = try await log.closePresent(operation)
+        let closes: Bool = !invocation.service.planted.contains(.watchWithoutClose)
+        let closed: Int64 = closes ? try await log.closePresent(operation) : invocation.service.node.clock.now()
         operation.noteTime(closed)
         let start: ResumeToken =
             switch request.start {

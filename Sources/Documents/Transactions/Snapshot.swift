@@ -3,6 +3,7 @@
 internal import Access
 internal import BSON
 internal import DocumentQuery
+internal import Environment
 internal import Model
 internal import Node
 
@@ -90,7 +91,11 @@ final class Snapshot: @unchecked Sendable {  // Owner: the command that reads it
     ///
     /// So a transaction can go on in a database whose history starts after its first statement.
     private func move(toPresentOf history: History, _ operation: Operation) async throws(DocumentError) {
-        let present: Int64 = max(try await history.currentTime(operation), history.horizon)
+        let asks: Bool = !operation.service.planted.contains(.snapshotFromOwnClock)
+        let present: Int64 = max(
+            asks ? try await history.currentTime(operation) : operation.service.node.clock.now(),
+            history.horizon
+        )
         try await history.close(present, operation)
         let unavailable: DocumentError = DocumentError(
             .snapshotUnavailable,
@@ -139,7 +144,7 @@ extension History {
         let history: History = try current()
         let present: Int64 = try await history.currentTime(operation)
         guard present > time else { return time }
-        try await history.close(present, operation)
+        if !operation.service.planted.contains(.overlayWithoutClose) { try await history.close(present, operation) }
         var position: [UInt8]? = Self.position(after: time)
         while let start = position {
             try operation.checkDeadline()

@@ -49,7 +49,7 @@ final class SnapshotStream: DocumentStream {
         // Pages grow while their documents are dropped.
         let page: [Document]? = try await input.next(wanted: max(wanted, droppedCount))
         let isLast: Bool = page == nil || (input as? any PlanStream)?.isAtEnd == true
-        try await view.catchUp(operation)
+        if !operation.service.planted.contains(.scanWithoutOverlay) { try await view.catchUp(operation) }
         try await takeOverlays()
         let stored: [(match: Match, hash: UInt128)] = try await query.context.compactMap(page ?? []) { document in
             let id: [UInt8] = DocumentRow.id(of: document)

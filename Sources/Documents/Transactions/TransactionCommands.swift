@@ -61,6 +61,7 @@ enum TransactionCommands {
                 return .committed(at: time)
             case .aborted(let error?) where !error.isOfOldSchema: throw DocumentError(error)
             case .aborted: throw .writeConflict("a document, unique value or index has changed since the transaction's snapshot")
+            case .unknown where operation.service.planted.contains(.conflictWithoutReceipt): throw .writeConflict("it timed out")
             case .unknown(let error):
                 registry.end(transaction, .inDoubt(home: home, started: transaction.startTime / 1000))
                 failure = unknown(error)
@@ -87,6 +88,8 @@ enum TransactionCommands {
             let started: Int64? = if case .date(let time) = token.value("started") { time } else { nil }
             return try await outcome(of: id, in: home, started: started, operation)
         }
+        // A node that has not heard of the transaction's database would report an abort.
+        do throws(ProxyError) { try await operation.proxy.catchUpWithMajority() } catch { throw unknown(error) }
         let schema: Schema = operation.service.node.schema
         var doubt: ProxyError?
         for home in schema.keyspaceNames where TrackedKeyspace(home, in: schema) != nil {

@@ -323,7 +323,13 @@ final class PaxosDriver: @unchecked Sendable {  // Owner: the shard's executor.
         )
         message.usesReserve = (operation.isDeletion || operation.decide == nil)
             && view.featureLevel >= ClusterFeature.deletionsOnFullDisks.level
-        if case .prepare = request, operation.onPromises != nil { message.coordinator = view.local }
+        if case .prepare = request, operation.onPromises != nil {
+            message.coordinator = view.local
+            // A drain waits only for earlier promises. Once the fence is known, an attempt proposes nothing new.
+            if operation.fencesIndexes, !isFenced, !owner.hasNewerIndexes(than: operation.table) {
+                message.indexFence = operation.table.nextIndexID
+            }
+        }
         // A value from an earlier attempt may be decided already, so it has to be finished whatever the schema.
         if operation.fencesIndexes, case .propose(let vote) = request, vote.value.origin == vote.ballot, !vote.value.isEmpty {
             message.indexFence = operation.table.nextIndexID

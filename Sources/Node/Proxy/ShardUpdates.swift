@@ -168,7 +168,10 @@ final class ShardUpdates<Update: PartitionUpdate>: Sendable {
                 chunk.trackedTime = max(chunk.trackedTime, TrackedKeyspace.latestTimestamp(in: decision.mutation))
                 let partition: TablePartition = TablePartition(update.table.storageID, update.partition)
                 if decision.leavesLock, !proxy.node.environment.planted.contains(.releaseWithLock) {
-                    if !decision.mutation.isEmpty { chunk.locked.append(partition) }
+                    // A restored lock has no open write, without which nothing would resolve it.
+                    if !decision.mutation.isEmpty || shard.openWrites.latestBallot(in: partition, of: update.table.keyspace) == nil {
+                        chunk.locked.append(partition)
+                    }
                 } else if update.managesLocks {
                     chunk.unlocked.append(partition)
                 }

@@ -15,6 +15,13 @@ extension StorageProxy {
         try await settlePaxosRounds(of: table)
         // A group's lock is such a write too, and its part is applied later.
         guard TrackedKeyspace(table.keyspace, in: node.schema) != nil else { return }
+        // After a forced removal, a majority may not know of the times that were closed with the lost node.
+        if let coordinator = node.coordinator {
+            guard let latest = await coordinator.latestClock(without: []) else {
+                throw .replicaRead(.outcome(.timeout(received: 0, required: 1, hasData: false)))
+            }
+            node.clock.raise(to: latest)
+        }
         try await close(currentTime(in: table.keyspace), in: table.keyspace)
     }
 

@@ -41,7 +41,7 @@ extension Coordinator {
     }
 
     /// The latest clock of all owners of tokens but some; nil if one does not answer.
-    private func latestClock(without lost: [NodeID]) async -> Int64? {
+    func latestClock(without lost: [NodeID]) async -> Int64? {
         let view: ClusterView = view
         let others: [NodeID] = view.nodes.filter { $0.state.ownsTokens && $0.id != local && !lost.contains($0.id) }.map(\.id)
         guard !others.isEmpty else { return node.clock.now() }

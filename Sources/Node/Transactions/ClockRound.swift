@@ -25,8 +25,8 @@ final class ClockRound: @unchecked Sendable {  // Owner: the shard's executor.
     /// The answer with the latest epoch, if that is later than this node's.
     private var ahead: Round.Answer?
 
-    init(_ map: ReplicaMap, _ view: ClusterView, _ coordinator: Coordinator, done: @escaping @Sendable (Outcome) -> Void) {
-        sets = Set(map.ranges.map(\.replicas))
+    init(_ sets: Set<ReplicaSet>, _ view: ClusterView, _ coordinator: Coordinator, done: @escaping @Sendable (Outcome) -> Void) {
+        self.sets = sets
         owner = coordinator.node.shards.first { $0.executor.isCurrent } ?? coordinator.node.shards[0]
         (self.view, self.coordinator, self.done) = (view, coordinator, done)
     }

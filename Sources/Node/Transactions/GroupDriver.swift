@@ -253,6 +253,8 @@ struct GroupDriver {
                 let isLate: Bool = duration > Self.durationMax
                 return GroupRules.decide(group, parts: all, above: floor, isLate: isLate, found: found, timestamp: timestamp)
             }
+        case .recover where node.environment.planted.contains(.abortWithoutReceipt):
+            return { found, _, _ in (.keep, GroupRules.recover(found: found).reply) }
         case .recover: return { found, _, _ in GroupRules.recover(found: found) }
         case .apply(_, let time): return { found, _, _ in GroupRules.apply(group.id, time: time, found: found) }
         case .unlock: return { found, _, _ in GroupRules.unlock(group.id, found: found) }

@@ -40,22 +40,44 @@ extension StorageProxy {
         node.transactions.noteClosed(time, of: tracked)
     }
 
+    /// Returns when every write that a schema change has fenced is confirmed, or can no longer be decided.
+    ///
+    /// Closing the current time would not do: a replica whose clock is ahead would answer without waiting.
+    package func drain(_ keyspace: String) async throws(ProxyError) {
+        guard try await askMajorities(.close(time: 0, keyspace: keyspace), in: keyspace) == nil else { return }
+        try await close(currentTime(in: keyspace), in: keyspace)
+    }
+
+    /// Returns when this node knows every schema change that a majority of all nodes knows.
+    package func catchUpWithMajority() async throws(ProxyError) {
+        guard let level = node.coordinator?.view.featureLevel, level >= ClusterFeature.transactions.level else { return }
+        _ = try await askMajorities(.read, in: nil)
+    }
+
     /// Waits for the groups that this node is applying in a keyspace, so that a lone node's plain reads see each whole.
     package func awaitLocalCommits(in keyspace: String) async { await node.transactions.awaitCommits(in: keyspace) }
 
     /// Asks the replicas until a majority of every range has answered, and returns their latest clock; nil on a lone node.
-    private func askMajorities(_ message: ClockMessage, in keyspace: String) async throws(ProxyError) -> Int64? {
+    ///
+    /// - Parameter keyspace: nil for a majority of all nodes.
+    private func askMajorities(_ message: ClockMessage, in keyspace: String?) async throws(ProxyError) -> Int64? {
         var restarts: Int = 0
         while let coordinator = node.coordinator, case let view = coordinator.view, !view.isAlone {
-            guard let placement = view.placement(of: keyspace) else { break }
+            let sets: [ReplicaSet]? =
+                if let keyspace {
+                    view.placement(of: keyspace)?.map.ranges.map(\.replicas)
+                } else {
+                    [ReplicaSet(natural: view.nodes.filter(\.state.ownsTokens).map(\.id))]
+                }
+            guard let sets else { break }
             let result: ClockRound.Outcome = await withUnsafeContinuation { continuation in
-                ClockRound(placement.map, view, coordinator) { continuation.resume(returning: $0) }
+                ClockRound(Set(sets), view, coordinator) { continuation.resume(returning: $0) }
                     .ask(message, timeout: limit(Self.closeTimeout))
             }
             switch result {
             case .answered(let clock): return clock
             case .moved where restarts < Coordinator.restartsMax: restarts += 1
-            case .moved: throw .overloaded("the replicas of \(keyspace) keep changing; try again")
+            case .moved: throw .overloaded("the replicas of \(keyspace ?? "the cluster") keep changing; try again")
             case .failed(let outcome): throw .replicaRead(.outcome(outcome))
             }
         }
@@ -163,7 +185,7 @@ extension ReplicaService {
         case .read: reply(nil)
         case .close(let time, let keyspace):
             node.close(
-                time,
+                time == 0 ? node.clock.now() + 1 : time,
                 in: keyspace,
                 deadline: node.environment.clock.monotonicNanoseconds() + StorageProxy.closeTimeout,
                 done: reply

@@ -2,7 +2,7 @@
 
 internal import Bytes
 internal import Cluster
-package import Environment
+internal import Environment
 package import Model
 internal import Storage
 
@@ -165,27 +165,4 @@ extension Shard {
         guard !trackedKeyspaces.isEmpty, table.collection != nil, table.name != TableSchema.receiptsName else { return nil }
         return trackedKeyspaces[table.keyspace]
     }
-}
-
-extension PlantedBugs {
-    /// A tracked write takes its timestamp without the clocks of the promises.
-    package static let promiseWithoutClock: PlantedBugs = PlantedBugs(rawValue: 1 << 17)
-    /// A write that leaves a lock releases its open writes.
-    package static let releaseWithLock: PlantedBugs = PlantedBugs(rawValue: 1 << 18)
-    /// Plain writes ignore locks.
-    package static let writeThroughLock: PlantedBugs = PlantedBugs(rawValue: 1 << 19)
-    /// A node does not read its open writes at a start.
-    package static let forgetOpenWrite: PlantedBugs = PlantedBugs(rawValue: 1 << 20)
-    /// A group locks its parts whether or not their conditions hold.
-    package static let commitWithoutVersion: PlantedBugs = PlantedBugs(rawValue: 1 << 21)
-
-    /// `named`, and those of tracked keyspaces.
-    package static let all: [(name: String, bug: PlantedBugs)] =
-        named + [
-            ("promise-without-clock", .promiseWithoutClock),
-            ("release-with-lock", .releaseWithLock),
-            ("write-through-lock", .writeThroughLock),
-            ("forget-open-write", .forgetOpenWrite),
-            ("commit-without-version", .commitWithoutVersion),
-        ]
 }

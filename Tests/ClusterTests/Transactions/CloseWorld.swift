@@ -31,6 +31,10 @@ struct CloseWorld: ExplorableWorld {
         case readWithClose
         /// A lock ends with its row, also if the last decision that is known has written it.
         case plainUnlock
+        /// A fence refuses proposals, but no prepares.
+        case fenceProposalsOnly
+        /// A drain waits only for the open writes below a time.
+        case drainByTime
     }
 
     /// `settle` applies a lock if it finds one, as if its group had committed just above it. `group` locks, and applies by a follow-up.
@@ -102,6 +106,8 @@ struct CloseWorld: ExplorableWorld {
 
     private let bug: Bug?
     private let hasGroup: Bool
+    /// Whether the close is a drain: its replicas refuse new writes, and none may appear afterwards, at any time.
+    private let isDrain: Bool
     /// The sets of replicas that a round may reach without a fault.
     private let quorums: [[Int]]
     private var replicas: [Replica] = Array(repeating: Replica(), count: 3)
@@ -115,10 +121,11 @@ struct CloseWorld: ExplorableWorld {
     private(set) var violation: String?
 
     /// - Parameter quorumCount: how many of the three majorities a round may reach. Fewer make a much smaller world.
-    init(_ operations: [Operation], quorumCount: Int, bug: Bug? = nil) {
-        (self.bug, quorums) = (bug, Array([[0, 1], [1, 2], [0, 2]].prefix(quorumCount)))
+    init(_ operations: [Operation], quorumCount: Int, isDrain: Bool = false, bug: Bug? = nil) {
+        (self.bug, self.isDrain, quorums) = (bug, isDrain, Array([[0, 1], [1, 2], [0, 2]].prefix(quorumCount)))
         hasGroup = operations.contains(.group)
         coordinators = operations.map { Coordinator(operation: $0) }
+        if isDrain { replicas[2].clock = Self.closedTime + 20 }
     }
 
     var isIdle: Bool { coordinators.allSatisfy { $0.unreached.isEmpty } }
@@ -181,13 +188,14 @@ struct CloseWorld: ExplorableWorld {
     private mutating func violate(_ text: String) { violation = violation ?? text }
 
     private mutating func checkClose() {
+        let limit: Int64 = isDrain ? .max : Self.closedTime
         for index in [1, 2] where replicas[index].isClosing && replicas[index].answer == nil {
-            guard replicas[index].open.count(blocking: Self.closedTime) == 0 else { continue }
+            guard replicas[index].open.count(blocking: bug == .drainByTime ? Self.closedTime : limit) == 0 else { continue }
             replicas[index].answer = bug == .readWithClose ? replicas[index].rows : []
         }
         guard let first = replicas[1].answer, let second = replicas[2].answer else { return }
         let writes: ([[UInt8]]) -> [[UInt8]] = {
-            Self.merged($0.filter { $0[0] != Operation.lock.rawValue && $0[1] <= Self.closedTime })
+            Self.merged($0.filter { $0[0] != Operation.lock.rawValue && $0[1] <= limit })
         }
         closed = closed ?? writes(bug == .readWithClose ? first + second : replicas[1].rows + replicas[2].rows)
         for (a, b) in [(0, 1), (0, 2), (1, 2)] where writes(replicas[a].rows + replicas[b].rows) != closed {
@@ -204,8 +212,19 @@ struct CloseWorld: ExplorableWorld {
         guard let request = coordinators[index].request else { return }
         closable = if case .prepare = request { targets.filter { $0 > 0 && !replicas[$0].isClosing } } else { [] }
         coordinators[index].unreached.removeAll { losingRest || targets.contains($0) }
-        for (target, answer) in targets.map({ ($0, serve(request, at: $0)) }) {
+        let serving: [Int] = targets.filter { coordinators[index].operation == .settle || !isFenced(request, at: $0) }
+        for (target, answer) in serving.map({ ($0, serve(request, at: $0)) }) {
             input(answer, target, to: index) { $0.receive(answer, from: Self.nodes[target], at: $1) }
+        }
+    }
+
+    /// A value from an earlier attempt may be decided already, so no fence refuses it.
+    private func isFenced(_ request: PaxosRequest, at index: Int) -> Bool {
+        guard isDrain, replicas[index].isClosing else { return false }
+        switch request {
+        case .prepare: return bug != .fenceProposalsOnly
+        case .propose(let vote): return vote.value.origin == vote.ballot && !vote.value.isEmpty
+        default: return false
         }
     }
 

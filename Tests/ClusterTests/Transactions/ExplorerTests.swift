@@ -50,6 +50,12 @@ import Testing
         }
     }
 
+    @Test func noWriteAppearsAfterADrain() {
+        let explorer = Explorer(CloseWorld([.write], quorumCount: 3, isDrain: true), faults: 1 + extraFaults)
+        #expect(explorer.counterexample == nil)
+        #expect(explorer.stateCount > 100)
+    }
+
     @Test(arguments: CloseWorld.Bug.allCases)
     func aBugOfClosingIsFound(bug: CloseWorld.Bug) {
         let (operations, quorumCount): ([CloseWorld.Operation], Int) =
@@ -60,6 +66,12 @@ import Testing
             case .plainUnlock: ([.group, .write], 2)
             default: ([.write], 3)
             }
-        #expect(Explorer(CloseWorld(operations, quorumCount: quorumCount, bug: bug), faults: 2).counterexample != nil)
+        let world = CloseWorld(
+            operations,
+            quorumCount: quorumCount,
+            isDrain: [.fenceProposalsOnly, .drainByTime].contains(bug),
+            bug: bug
+        )
+        #expect(Explorer(world, faults: 2).counterexample != nil)
     }
 }

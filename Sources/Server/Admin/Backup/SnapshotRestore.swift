@@ -53,6 +53,8 @@ struct SnapshotRestore: Sendable {
         guard plan.conflicts.isEmpty, plan.edits.isEmpty else {
             throw AdminFailure(.failed, "the schema changed meanwhile; try again")
         }
+        // Also before the rows, since the restore may stop halfway.
+        try await target.restartHistories(of: plan.translations.map(\.target))
         var restored: SnapshotRestored = SnapshotRestored(tables: [], sstables: 0, milliseconds: 0)
         for ((facts, contents), translation) in zip(snapshots, plan.translations) {
             do throws(RestoreError) {
