@@ -19,6 +19,13 @@ import Testing
         )
     }
 
+    @Test func writeSkewIsNotSerializable() {
+        let skew: [[SnapshotIsolation.Step]] = [[.read([], from: 0), .append(1, to: 1)], [.read([], from: 1), .append(2, to: 0)]]
+        let history: [SnapshotIsolation.Transaction] = skew.map { .init($0, called: 0, returned: 1) }
+        #expect(SnapshotIsolation.faults(history, final: [0: [2], 1: [1]], isSerial: true) != [])
+        #expect(SnapshotIsolation.faults([history[0]], final: [1: [1]], isSerial: true) == [])
+    }
+
     @Test func dependencyCyclesAreFound() {
         let both: [SnapshotIsolation.Step] = [.append(1, to: 0), .append(2, to: 1)]
         // G0, G1b and G1c.

@@ -28,7 +28,9 @@ package enum SnapshotIsolation {
     }
 
     /// The faults of a history, given the lists as they are after it.
-    package static func faults(_ history: [Transaction], final lists: [Int: [Int64]]) -> [String] {
+    ///
+    /// With `isSerial` it must be strictly serializable, which also excludes write skew.
+    package static func faults(_ history: [Transaction], final lists: [Int: [Int64]], isSerial: Bool = false) -> [String] {
         var writers: [Int64: Int] = [:]
         var faults: [String] = []
         for (index, transaction) in history.enumerated() {
@@ -71,6 +73,7 @@ package enum SnapshotIsolation {
                     if let writer = seen.last.flatMap({ writers[$0] }) { graph.order(commit: writer, snapshot: index) }
                     if seen.count < list.count, let writer = writers[list[seen.count]] {
                         graph.order(snapshot: index, commit: writer)
+                        if isSerial, writer != index { graph.order(commit: index, snapshot: writer) }
                     }
                 }
             }

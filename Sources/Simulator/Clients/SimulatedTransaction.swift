@@ -15,13 +15,13 @@ final class SimulatedTransaction {
     private(set) var returned: UInt64?
     /// Whether it is known not to have committed.
     private(set) var isAborted: Bool = false
+    private(set) var hasWritten: Bool = false
     private let context: WorkloadContext
     private let client: CollectionClient
     private let machine: Machine
     private let session: UUID
     private var random: SplitMix64
     private var isStarted: Bool = false
-    private var hasWritten: Bool = false
     private var recoveryToken: Value?
 
     init(_ client: CollectionClient, _ context: WorkloadContext) {
@@ -32,6 +32,8 @@ final class SimulatedTransaction {
         random = context.world.makeRandom()
         session = UUID(random: random.next(), random.next())
     }
+
+    var isInDoubt: Bool { hasWritten && !isAborted && returned == nil }
 
     /// Describes the fault if one node reported a commit and another an abort.
     var contradiction: String? {
@@ -72,11 +74,12 @@ final class SimulatedTransaction {
 
     /// Asks again for an outcome that is still unknown.
     func resolve(_ done: @escaping () -> Void) {
-        guard hasWritten, !isAborted, returned == nil else { return context.world.after(0, done) }
+        guard isInDoubt else { return context.world.after(0, done) }
         commit(through: context.coordinator(), attemptsLeft: Self.commitAttemptsMax, done)
     }
 
-    private func commit(through machine: Machine, attemptsLeft: Int, _ done: @escaping () -> Void) {
+    /// Further attempts go to any node.
+    func commit(through machine: Machine, attemptsLeft: Int, _ done: @escaping () -> Void) {
         var request = ClientRequest(command: ["commitTransaction": 1, "$db": "admin"])
         // Drivers send no token to a replica set.
         if let recoveryToken, random.chance(0.5) { request = request.adding(["recoveryToken": recoveryToken]) }

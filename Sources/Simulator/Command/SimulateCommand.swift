@@ -21,7 +21,7 @@ package struct SimulateCommand: ParsableCommand {
             Each seed draws which workloads and which kinds of faults its run has, few or all of them \
             (swarm testing), and whether there are two data centers. What is named with --workload, \
             --faults or --data-centers is taken as it is; "all" is everything at once. The workloads \
-            bank, append and stream are never drawn.
+            from bank on are never drawn; "transactions" names them all.
 
             WORKLOADS
             \(SimulateCommand.folded(WorkloadKind.allCases.map(\.rawValue).joined(separator: ", "), behind: "  "))
@@ -90,7 +90,7 @@ package struct SimulateCommand: ParsableCommand {
     @Option(help: ArgumentHelp("The kinds of faults to inject.", valueName: "swarm|all|none|fault,fault"))
     var faults = "swarm"
 
-    @Option(help: ArgumentHelp("The workloads to run.", valueName: "swarm|all|name,name"))
+    @Option(help: ArgumentHelp("The workloads to run.", valueName: "swarm|all|transactions|name,name"))
     var workload = "swarm"
 
     @Option(help: ArgumentHelp("Read the fault schedule from a file.", valueName: "file"))
@@ -160,6 +160,7 @@ package struct SimulateCommand: ParsableCommand {
         switch workload {
         case "swarm": options.workloads = swarm.workloads
         case "all": options.workloads = WorkloadKind.allCases
+        case "transactions": options.workloads = WorkloadKind.transactional
         default: options.workloads = try SimulateCommand.names(workload, "workload")
         }
         if let planted {

@@ -20,11 +20,15 @@ package enum WorkloadKind: String, Sendable, CaseIterable {
     case bank
     case append
     case stream
+    case commitRetry = "commit-retry"
+    case rename
+    case capped
+    case cqlAppend = "cql-append"
 
+    /// The workloads that turn on the history of the keyspace, which changes how every document in it is written.
+    package static let transactional: [WorkloadKind] = [.bank, .append, .stream, .commitRetry, .rename, .capped, .cqlAppend]
     /// The workloads that run unless others are named.
-    ///
-    /// The rest turn on the history of the keyspace, which changes how every document in it is written.
-    package static let standard: [WorkloadKind] = allCases.filter { ![.bank, .append, .stream].contains($0) }
+    package static let standard: [WorkloadKind] = allCases.filter { !transactional.contains($0) }
 
     func make(_ context: WorkloadContext) -> any Workload {
         switch self {
@@ -46,6 +50,10 @@ package enum WorkloadKind: String, Sendable, CaseIterable {
         case .bank: BankWorkload(context)
         case .append: AppendWorkload(context)
         case .stream: StreamWorkload(context)
+        case .commitRetry: CommitRetryWorkload(context)
+        case .rename: RenameWorkload(context)
+        case .capped: CappedWorkload(context)
+        case .cqlAppend: CQLAppendWorkload(context)
         }
     }
 }

@@ -13,8 +13,6 @@ final class StreamWorkload: Workload {
     private static let documentCount: Int = 4
     /// The `_id` of the document that is written last.
     private static let lastKey: Int64 = -1
-    /// MongoDB's `ChangeStreamHistoryLost`.
-    private static let historyLost: Int64 = 286
 
     /// A document's fields. Both are nil after a deletion.
     private struct Change: Equatable {
@@ -25,12 +23,11 @@ final class StreamWorkload: Workload {
         init(key: Int64?, _ fields: Document?) {
             (self.key, mark, version) = (key, fields?.integer("mark"), fields?.integer("version"))
         }
-    }
 
-    private struct Reader {
-        var token: Value?
-        var cursor: (id: Int64, machine: Machine)?
-        var changes: [Change] = []
+        init(event: Document) {
+            let fields = event["fullDocument"] ?? event["updateDescription"]?.asDocument?["updatedFields"]
+            self.init(key: event.eventKey, fields?.asDocument)
+        }
     }
 
     private struct Write {
@@ -46,21 +43,21 @@ final class StreamWorkload: Workload {
     let pauseFactor: Int = 2
     let preparation: [String] = []
     private(set) var violations: [Violation] = []
-    /// A stream may end with an error after a node was lost, but must not skip events.
     var undecided: Int { isHistoryLost || writes.isEmpty || !context.keepsReceipts ? 1 : 0 }
     private let context: WorkloadContext
     private let client: CollectionClient
     private var random: SplitMix64
     /// The first sessions read, and the others write.
-    private var readers: [Reader] = [Reader(), Reader()]
+    private let readers: [StreamReader]
     /// By their marks.
     private var writes: [Write] = []
-    private var isHistoryLost: Bool = false
+    private var isHistoryLost: Bool { readers.contains(where: \.isHistoryLost) }
 
     init(_ context: WorkloadContext) {
         self.context = context
         client = CollectionClient("streamed", context)
         random = context.world.makeRandom()
+        readers = [StreamReader(client.collection, context), StreamReader(client.collection, context)]
     }
 
     var setupCommands: [ClientRequest] { [client.request("create"), client.startHistory] }
@@ -103,31 +100,11 @@ final class StreamWorkload: Workload {
         }
     }
 
-    /// Reads one batch. A reader resumes on any node after an error, and sometimes without one.
+    /// Reads one batch. The second reader starts where the first one has.
     private func read(_ index: Int, _ done: @escaping () -> Void) {
-        let cursor = random.chance(0.1) ? nil : readers[index].cursor
-        let (machine, size) = (cursor?.machine ?? context.coordinator(), Value.integer([1, 3, 100][random.pick(0...2)]))
-        let stage: Value = readers[index].token.map { ["resumeAfter": $0] } ?? .document(Document())
-        let request =
-            cursor.map { client.getMore($0.id, ["batchSize": size, "maxTimeMS": 100]) }
-            ?? client.request("aggregate", ["pipeline": [["$changeStream": stage]], "cursor": ["batchSize": size]])
-        context.client.send(request.acceptingErrors, to: machine) { [self] outcome in
-            defer { done() }
-            readers[index].cursor = nil
-            guard let reply = outcome.answer?.reply else { return }
-            if reply.errorCode == Self.historyLost { isHistoryLost = true }
-            guard reply.isSuccess else { return }
-            readers[index].cursor = reply.cursorID.map { ($0, machine) }
-            for event in reply.batch {
-                let fields = event["fullDocument"] ?? event["updateDescription"]?.asDocument?["updatedFields"]
-                readers[index].changes.append(Change(key: event["documentKey"]?.asDocument?.integer("_id"), fields?.asDocument))
-            }
-            // Drivers resume from the batch's token, and applications from an event's.
-            let eventToken = random.chance(0.5) ? reply.batch.last?["_id"] : nil
-            guard let token = eventToken ?? reply["cursor"]?.asDocument?["postBatchResumeToken"] else {
-                return violations.append(violation("a batch has no resume token: \(reply.json)"))
-            }
-            for other in readers.indices where other == index || readers[other].token == nil { readers[other].token = token }
+        readers[index].read { [self] in
+            readers[1].token = readers[1].token ?? readers[0].token
+            done()
         }
     }
 
@@ -137,7 +114,7 @@ final class StreamWorkload: Workload {
             guard isAcknowledged else { return context.world.after(200 * SimulatedTime.millisecond) { [self] in finish(done) } }
             let mark = Int64(writes.count - 1)
             inSequence(readers.count) { [self] index, next in
-                read(index, through: mark, next)
+                readers[index].read(through: { Change(event: $0).mark == mark }, next)
             } done: { [self] in
                 context.insist(client.request("find")) { [self] answer in
                     if context.keepsReceipts { violations += faults(final: answer.reply?.found ?? []).map(violation) }
@@ -147,15 +124,10 @@ final class StreamWorkload: Workload {
         }
     }
 
-    private func read(_ index: Int, through mark: Int64, _ done: @escaping () -> Void) {
-        if isHistoryLost || readers[index].changes.contains(where: { $0.mark == mark }) { return done() }
-        context.world.after(10 * SimulatedTime.millisecond) { [self] in read(index) { [self] in read(index, through: mark, done) } }
-    }
-
     private func faults(final documents: [Document]) -> [String] {
-        let changes = readers[0].changes
-        var faults = writes.compactMap { $0.transaction?.contradiction }
-        if let (first, second) = zip(changes, readers[1].changes).first(where: { $0 != $1 }) {
+        let changes = readers[0].events.map(Change.init(event:))
+        var faults = readers.flatMap(\.faults) + writes.compactMap { $0.transaction?.contradiction }
+        if let (first, second) = zip(changes, readers[1].events.map(Change.init(event:))).first(where: { $0 != $1 }) {
             faults.append("one reader got \(first) where the other got \(second)")
         }
         var replay: [Int64?: Change] = [:]
