@@ -179,6 +179,8 @@ struct CloseWorld: ExplorableWorld {
         for index in [1, 2] { take(.close(index)) }
         // Also without an open write, since a later write would finish what this finishes.
         coordinators = [Coordinator(operation: .settle)]
+        // A follow-up has taken the next ballot.
+        lastBallot += 1
         for _ in 0..<20 where !isIdle { take(.deliver(0, to: [0, 1, 2])) }
         if closed == nil || replicas.contains(where: { !$0.open.partitions.isEmpty }) {
             violate("a write is still open after recovery")

@@ -63,7 +63,7 @@ import Testing
             case .releaseWithLock: ([.lock, .write], 1)
             case .releaseLatestBallot: ([.write, .lock], 1)
             case .settleBySerialRead: ([.write, .settle], 2)
-            case .plainUnlock: ([.group, .write], 2)
+            case .plainUnlock: ([.group, .write], 1)
             default: ([.write], 3)
             }
         let world = CloseWorld(
