@@ -62,15 +62,7 @@ struct TransactionCommit {
         if let after {
             mutation.put(after, at: key, in: collection.table)
         } else {
-            mutation.delete(at: key, in: collection.table)
-            // The insert may still be retried, and must not bring the document back.
-            if let origin = row.origin, let insert = Attempt(origin: origin.attempt),
-                now - origin.timestamp < Int64(Attempt.lifetime) * 1_000_000
-            {
-                let receipt: Document = Receipt(number: insert.id.number, result: .success(WriteResult(count: 1))).document
-                let receiptKey: [UInt8] = insert.receiptKey(besides: key, isInsert: true)
-                mutation.put(receipt, at: receiptKey, in: collection.receipts, lifetime: Attempt.lifetime)
-            }
+            mutation.delete(row, at: key, in: collection)
         }
         mutation.record(
             after == nil ? .delete : row.document == nil ? .insert : buffer.replaced.contains(id) ? .replace : .update,

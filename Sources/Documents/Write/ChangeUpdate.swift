@@ -178,18 +178,7 @@ struct ChangeUpdate: Sendable {
         if case .put(let document) = plan.effect {
             mutation.put(document, origin: isInsert ? attempt : nil, at: key, in: collection.table)
         } else {
-            mutation.delete(at: key, in: collection.table)
-            // The insert may still be retried, and must not bring the document back.
-            if let origin = row.origin, let insert = Attempt(origin: origin.attempt),
-                timestamp - origin.timestamp < Int64(Attempt.lifetime) * 1_000_000
-            {
-                let receipt: Document = Receipt(number: insert.id.number, result: .success(WriteResult(count: 1))).document
-                let receiptKey: [UInt8] = insert.receiptKey(besides: key, isInsert: true)
-                // With the insert's timestamp, it does not replace the receipt of a later insert of that session that failed.
-                mutation.timestamp = origin.timestamp
-                mutation.put(receipt, at: receiptKey, in: collection.receipts, lifetime: Attempt.lifetime)
-                mutation.timestamp = timestamp
-            }
+            mutation.delete(row, at: key, in: collection)
         }
         if collection.history != nil {
             let after: Document? = if case .put(let document) = plan.effect { document } else { nil }
@@ -217,5 +206,20 @@ struct ChangeUpdate: Sendable {
         var mutation: RowMutation = RowMutation(timestamp: timestamp, capacity: receipt.size)
         mutation.put(receipt, at: target.rows[1].key, in: target.collection.receipts, lifetime: Attempt.lifetime)
         return mutation.bytes
+    }
+}
+
+extension RowMutation {
+    /// Deletes a document. Its insert may still be retried, and gets a receipt so that it does not bring the document back.
+    mutating func delete(_ row: DocumentRow, at key: [UInt8], in collection: Collection) {
+        delete(at: key, in: collection.table)
+        guard let origin = row.origin, let insert = Attempt(origin: origin.attempt),
+            timestamp - origin.timestamp < Int64(Attempt.lifetime) * 1_000_000
+        else { return }
+        let receipt: Document = Receipt(number: insert.id.number, result: .success(WriteResult(count: 1))).document
+        // With the insert's timestamp, it does not replace the receipt of a later insert of that session that failed.
+        let own: Int64 = exchange(&timestamp, with: origin.timestamp)
+        put(receipt, at: insert.receiptKey(besides: key, isInsert: true), in: collection.receipts, lifetime: Attempt.lifetime)
+        timestamp = own
     }
 }
