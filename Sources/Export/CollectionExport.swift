@@ -80,14 +80,18 @@ struct CollectionExport: Sendable {
     private func lines(_ batch: ArraySlice<Document>) -> [UInt8] {
         var bytes: [UInt8] = []
         for document in batch {
-            if style.format == .extendedJSON {
-                ExtendedJSON.append(.document(document), .canonical, to: &bytes)
-            } else {
-                ExtendedJSON.append(Self.keepingLongs(.document(document)), .relaxed, to: &bytes)
-            }
+            Self.append(.document(document), as: style.format, to: &bytes)
             bytes.append(0x0A)
         }
         return bytes
+    }
+
+    static func append(_ value: Value, as format: ExportStyle.Format, to bytes: inout [UInt8]) {
+        if format == .extendedJSON {
+            ExtendedJSON.append(value, .canonical, to: &bytes)
+        } else {
+            ExtendedJSON.append(keepingLongs(value), .relaxed, to: &bytes)
+        }
     }
 
     /// Wraps the 64-bit integers that relaxed Extended JSON would read back as 32-bit ones.

@@ -13,6 +13,7 @@ package struct ExportCommand: AsyncParsableCommand {
         usage: """
             tholos export [<options>] <keyspace.table> [<file>]
             tholos export [<options>] --query <select> [<file>]
+            tholos export [<options>] --follow <keyspace.table> [<file>]
             """,
         discussion: """
             `tholos import` reads the output back as the same rows. The file gets its name only when it is \
@@ -23,10 +24,12 @@ package struct ExportCommand: AsyncParsableCommand {
               tholos export --embedded db --ttl --writetime app.sessions s.ndjson
               tholos export --spreadsheet --query "SELECT * FROM app.users LIMIT 99"
               tholos export --documents --query '{"paid": true}' shop.orders paid.json
+              tholos export --follow --documents shop.orders orders.ndjson
 
             EXIT CODES
               0  the export is complete     2  wrong arguments, nothing written
               3  stopped by a failure       130  stopped by a signal
+              4  --follow cannot resume: the source or its history is gone
             """
     )
 
@@ -92,11 +95,11 @@ package struct ExportCommand: AsyncParsableCommand {
     @Flag(help: "CSV: omit the header row.")
     var noHeader: Bool = false
 
-    @Option(help: ArgumentHelp("The consistency level of CQL reads.", valueName: "level"))
-    var consistency: String = "LOCAL_QUORUM"
+    @Option(help: ArgumentHelp("The consistency level of CQL reads. (default: LOCAL_QUORUM)", valueName: "level"))
+    var consistency: String?
 
-    @Option(help: ArgumentHelp("Token ranges read at the same time.", valueName: "n"))
-    var parallel: Int = 8
+    @Option(help: ArgumentHelp("Token ranges read at the same time. (default: 8)", valueName: "n"))
+    var parallel: Int?
 
     @Option(help: ArgumentHelp("Rows or documents per request.", valueName: "n"))
     var pageSize: Int = 2000
@@ -104,11 +107,26 @@ package struct ExportCommand: AsyncParsableCommand {
     @Flag(help: "Show no progress and no summary.")
     var quiet: Bool = false
 
+    @Flag(help: "Write the table or collection and then its changes, as JSON lines, until stopped. --host may list several nodes.")
+    var follow: Bool = false
+
+    @Option(
+        help: ArgumentHelp("--follow: save the position here, and resume from it. (default: FILE.token)", valueName: "file"),
+        transform: LocalPath.parse
+    )
+    var tokenFile: String?
+
+    @Flag(help: "--follow: put a key and a tab before each line, for kcat -P -K '\\t'.")
+    var kcat: Bool = false
+
+    @Option(help: ArgumentHelp("--follow: how long to retry when no node answers. (default: 600)", valueName: "seconds"))
+    var retryFor: Int?
+
     @OptionGroup(title: SecurityArguments.title) var security: SecurityArguments
 
     package init() {}
 
-    package func run() async throws { throw ExitCode(await ExportRun.start(self)) }
+    package func run() async throws { throw ExitCode(await follow ? FollowRun.start(self) : ExportRun.start(self)) }
 
     /// Whether the rows are those of `--query`.
     ///
@@ -121,7 +139,15 @@ package struct ExportCommand: AsyncParsableCommand {
     /// The parts of the file's name that follow dots.
     private var endings: [Substring] { Array(FilePath.name(of: path ?? "").lowercased().split(separator: ".").dropFirst()) }
 
+    /// The format that the file's name selects.
+    var namedFormat: FormatName? {
+        endings.suffix(2).compactMap { $0 == "jsonl" ? .ndjson : FormatName(rawValue: String($0)) }.last
+    }
+
+    var columnNames: [String] { (columns?.split(separator: ",") ?? []).map { $0.split(separator: " ").joined(separator: " ") } }
+
     package func validate() throws {
+        try validateFollow()
         func require(_ condition: Bool, _ message: String) throws { if !condition { throw ValidationError(message) } }
         try security.check(host: host, isEmbedded: embedded != nil)
         try require(isStatement || first != nil, "Name a table as KEYSPACE.TABLE, or pass --query.")
@@ -137,8 +163,9 @@ package struct ExportCommand: AsyncParsableCommand {
             !isStatement || (columns == nil && !ttl && !writetime),
             "--columns, --ttl and --writetime are for a table; in a query, select the columns, ttl(…) and writetime(…)."
         )
-        try require((1...256).contains(parallel), "--parallel: expected 1 to 256, got \(parallel).")
+        if let parallel { try require((1...256).contains(parallel), "--parallel: expected 1 to 256, got \(parallel).") }
         try require((1...1_000_000).contains(pageSize), "--page-size: expected 1 to 1000000, got \(pageSize).")
+        guard let consistency else { return }
         try require(
             Consistency(name: consistency) != nil,
             "--consistency: expected a level such as ONE or QUORUM, got \(consistency)."
@@ -156,8 +183,7 @@ package struct ExportCommand: AsyncParsableCommand {
     }
 
     func style(isCollection: Bool) throws(ExportError) -> ExportStyle {
-        let named = endings.suffix(2).compactMap { $0 == "jsonl" ? .ndjson : FormatName(rawValue: String($0)) }.last
-        let name = format ?? named ?? (isCollection && !spreadsheet ? .json : .csv)
+        let name = format ?? namedFormat ?? (isCollection && !spreadsheet ? .json : .csv)
         var style = ExportStyle()
         guard name == .csv || name == .tsv else {
             guard !spreadsheet, !noHeader, delimiter == nil, null == nil else {

@@ -6,11 +6,15 @@ package enum ExportError: Error, Equatable, CustomStringConvertible {
     case usage(String)
     case failure(String)
     case interrupted
+    /// What `--follow` follows is gone, or so is the history that it needs. Another run would end in the same way.
+    case ended(String)
+    case closedPipe
 
     package var description: String {
         switch self {
-        case .usage(let text), .failure(let text): text
+        case .usage(let text), .failure(let text), .ended(let text): text
         case .interrupted: "interrupted"
+        case .closedPipe: "the reader has closed the pipe"
         }
     }
 
@@ -19,7 +23,9 @@ package enum ExportError: Error, Equatable, CustomStringConvertible {
         switch self {
         case .usage: 2
         case .failure: 3
+        case .ended: 4
         case .interrupted: 130
+        case .closedPipe: 141
         }
     }
 }

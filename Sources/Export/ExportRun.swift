@@ -36,12 +36,8 @@ struct ExportRun {
         return code
     }
 
-    private static func say(_ text: String) { show(TerminalText.escaped(text, keepingLayout: true) + "\n") }
-    private static func show(_ text: String) { _ = StandardOutput.write(Array(text.utf8), to: STDERR_FILENO) }
-
-    private var columns: [String] {
-        (command.columns?.split(separator: ",") ?? []).map { $0.split(separator: " ").joined(separator: " ") }
-    }
+    static func say(_ text: String) { show(TerminalText.escaped(text, keepingLayout: true) + "\n") }
+    static func show(_ text: String) { _ = StandardOutput.write(Array(text.utf8), to: STDERR_FILENO) }
 
     private func run() async throws(ExportError) {
         let name = command.first ?? ""
@@ -54,7 +50,7 @@ struct ExportRun {
         }
         let fetch = try await source.rows()
         var export = RowExport(style: try command.style(isCollection: false), fetch: fetch)
-        (export.parallelism, export.pageSize) = (command.parallel, command.pageSize)
+        (export.parallelism, export.pageSize) = (command.parallel ?? 8, command.pageSize)
         guard !command.isStatement, let table else {
             return try await writing("row") { write throws(ExportError) in
                 try await export.run(query: command.query ?? "", write: write)
@@ -65,7 +61,7 @@ struct ExportRun {
             return try await exportCollection("\(table)")
         }
         var selection = TableSelection(table: table.cql)
-        selection.columns = columns.map { name in
+        selection.columns = command.columnNames.map { name in
             let exact = name.count > 1 && name.hasPrefix("\"") && name.hasSuffix("\"") ? String(name.dropFirst().dropLast()) : name
             return CQLIdentifier.quoted(exact != name || all.contains { $0.name == name } ? exact : name.lowercased())
         }
@@ -90,9 +86,14 @@ struct ExportRun {
         guard case .select = statement else { throw .usage("--query: expected a SELECT statement, got \(statement.title)") }
     }
 
-    private func exportCollection(_ name: String) async throws(ExportError) {
+    static func collectionName(_ name: String) throws(ExportError) -> (database: String, collection: String) {
         let parts = name.split(separator: ".", maxSplits: 1, omittingEmptySubsequences: false).map(String.init)
         guard parts.count == 2, !parts.contains("") else { throw .usage("expected DATABASE.COLLECTION, got \"\(name)\"") }
+        return (parts[0], parts[1])
+    }
+
+    private func exportCollection(_ name: String) async throws(ExportError) {
+        let (database, collection) = try Self.collectionName(name)
         guard !command.ttl, !command.writetime else { throw .usage("--ttl and --writetime are for tables, not collections") }
         let filter: Value
         do {
@@ -103,11 +104,11 @@ struct ExportRun {
         guard let filter = filter.asDocument else { throw .usage("--query: expected a JSON object such as {\"paid\": true}") }
         let export = CollectionExport(
             endpoint: try await source.documents(),
-            database: parts[0],
-            collection: parts[1],
+            database: database,
+            collection: collection,
             style: try command.style(isCollection: true),
             filter: filter,
-            fields: columns,
+            fields: command.columnNames,
             batchSize: command.pageSize
         )
         try await writing("document") { write throws(ExportError) in try await export.run(write: write) }

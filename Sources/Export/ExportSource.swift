@@ -19,7 +19,7 @@ final class ExportSource {
     init(_ command: ExportCommand) { self.command = command }
 
     func rows() async throws(ExportError) -> RowExport.Fetch {
-        let level = Consistency(name: command.consistency) ?? .localQuorum
+        let level = command.consistency.flatMap { Consistency(name: $0) } ?? .localQuorum
         let connection = try await connect()
         return { text, size, state throws(ExportError) in
             let parameters = QueryParameters(consistency: level, pageSize: Int32(clamping: size), pagingState: state)
@@ -98,6 +98,25 @@ final class ExportSource {
         let client = DocumentClient(host: address.host, port: port, timeoutSeconds: 120, security: try security())
         documentClient = client
         return client
+    }
+
+    /// A client for each node of `--host`, which the caller must close.
+    func documentNodes() throws(ExportError) -> [DocumentClient] {
+        let hosts = (command.host ?? "127.0.0.1").split(separator: ",", omittingEmptySubsequences: false)
+        let addresses = try hosts.map { text throws(ExportError) -> (host: String, port: Int) in
+            guard let address = HostAddress(String(text.drop(while: \.isWhitespace))) else {
+                throw .usage("--host: expected HOST or HOST:PORT, got \"\(text)\"")
+            }
+            // Beside --document-port, the port of a single host is its CQL port, as in any export.
+            let port = hosts.count == 1 ? command.documentPort ?? address.port : address.port ?? command.documentPort
+            guard port != nil || command.port ?? 9042 == 9042 else {
+                throw .usage("--follow reads through --document-port, not --port; pass it")
+            }
+            return (address.host, port.map(Int.init) ?? DocumentClient.defaultPort)
+        }
+        let security = try security()
+        // A node that works answers a stream twice a second, and gives up on its own replicas sooner than this.
+        return addresses.map { DocumentClient(host: $0.host, port: $0.port, timeoutSeconds: 40, security: security) }
     }
 
     /// Loaded once, since it may ask for the password.

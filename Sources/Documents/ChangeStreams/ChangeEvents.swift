@@ -86,7 +86,7 @@ struct ChangeEvents {
         guard choice != .off else { return nil }
         let table: TableSchema? = operation.service.node.schema.table(id: entry.record.table)
         let isEnabled: Bool = table.map { CollectionTables.options(of: $0)[CollectionOptions.imagesName] != nil } ?? true
-        if isEnabled, let document { return .document(document) }
+        if isEnabled || choice == .stored, let document { return .document(document) }
         guard choice == .required else { return .null }
         let name: String = ExtendedJSON.quoted("\(entry.database).\(entry.record.collection)")
         throw DocumentError(

@@ -8,6 +8,8 @@ struct ChangeStreamRequest {
     /// The values of `fullDocument` and `fullDocumentBeforeChange`.
     enum Image: String {
         case off, updateLookup, whenAvailable, required
+        /// The image in the history, whatever the collection's options. MongoDB lacks it.
+        case stored
     }
 
     enum Start {
@@ -56,7 +58,8 @@ struct ChangeStreamRequest {
         try Self.refuseUnsupported(invocation.arguments)
         isExpanded = try options.bool("showExpandedEvents") == true
         start = try Self.start(options)
-        postImage = try Self.image("fullDocument", options, choices: ["default", "updateLookup", "whenAvailable", "required"])
+        let postImages: [String] = ["default", "updateLookup", "whenAvailable", "required", "stored"]
+        postImage = try Self.image("fullDocument", options, choices: postImages)
         preImage = try Self.image("fullDocumentBeforeChange", options, choices: ["off", "whenAvailable", "required"])
         (database, collection) = try Self.target(invocation, isCluster: options.bool("allChangesForCluster") == true)
         var context: QueryContext = try invocation.context()
