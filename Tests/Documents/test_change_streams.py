@@ -203,6 +203,18 @@ def test_get_more_waits_for_an_event_or_the_end_of_its_cursor(client, db):
         assert code_of(waiting.result, timeout=60) in (237, 43)
 
 
+def test_an_idle_stream_is_listed_and_can_be_cancelled(node, client, db):
+    def listed():
+        return client.admin.command("currentOp", ns=db.c.full_name)["inprog"]
+
+    open_cursor(db, {})
+    [stream] = listed()
+    assert (stream["type"], stream["cursor"]["originatingCommand"]["pipeline"]) == ("idleCursor", [{"$changeStream": {}}])
+    assert any(db.c.full_name in line and "change stream" in line for line in node.admin("listrequests").splitlines())
+    client.admin.command("killOp", op=stream["opid"])
+    wait_for(lambda: not listed(), "the stream to be closed")
+
+
 def test_a_transaction_has_adjacent_events_with_its_session(client, db):
     db.a.insert_one({"_id": 0})
     db.b.insert_one({"_id": 0})

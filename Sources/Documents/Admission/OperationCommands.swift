@@ -58,7 +58,8 @@ enum OperationCommands {
 
     /// The values in another user's command are stored ones, so they need the permission to read its collection.
     private static func showsValues(of entry: RunningRequests.Entry, to viewer: Invocation) -> Bool {
-        guard let check = viewer.permissions, let running = entry.request as? Invocation,
+        guard let check = viewer.permissions,
+            let running = entry.request as? Invocation ?? (entry.request as? ListedStream)?.opener,
             running.connection.principal.name != viewer.connection.principal.name
         else { return true }
         let schema: Schema = check.node.schema
@@ -76,10 +77,13 @@ enum OperationCommands {
     ) -> Document {
         let microseconds: Int = Int((service.clock.monotonicNanoseconds() - entry.start) / 1000)
         let transaction: Transaction? = entry.request as? Transaction
-        let isActive: Bool = transaction.map(service.transactions.isActive) ?? true
+        let stream: ListedStream? = entry.request as? ListedStream
+        // A stream's work is listed as its `getMore`.
+        let isActive: Bool = transaction.map(service.transactions.isActive) ?? (stream == nil)
+        let type: Value = isActive ? "op" : stream == nil ? "idleSession" : "idleCursor"
         var result: DocumentBuilder = DocumentBuilder()
         result.append(contentsOf: [
-            "type": isActive ? "op" : "idleSession", "host": .string(service.settings.process.host),
+            "type": type, "host": .string(service.settings.process.host),
             "client": .string(summary.requester.client), "active": .bool(isActive), "opid": .integer(entry.id),
             "ns": .string(summary.table),
             "secs_running": .long(microseconds / 1_000_000), "microsecs_running": .long(microseconds), "waitingForLock": false,
@@ -93,6 +97,12 @@ enum OperationCommands {
                 "desc": isActive ? "active transaction" : "inactive transaction", "op": "none", "lsid": .document(transaction.lsid),
                 "transaction": ["parameters": parameters, "timeOpenMicros": .long(microseconds)],
             ])
+            return result.finish()
+        }
+        if let stream {
+            let opener: Value = .document(command(of: stream.opener, showsValues: showsValues))
+            let cursor: Value = ["tailable": true, "awaitData": true, "originatingCommand": opener]
+            result.append(contentsOf: ["desc": "change stream", "op": "none", "command": opener, "cursor": cursor])
             return result.finish()
         }
         guard let invocation = entry.request as? Invocation else {

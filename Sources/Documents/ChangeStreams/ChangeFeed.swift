@@ -25,6 +25,7 @@ final class ChangeFeed: Sendable {
         var closed: Int64 = 0
         /// All records after `start`, up to the time `closed`.
         var recent: [ChangeLog.Entry] = []
+        var recentSize: Int = 0
         var start: [UInt8] = History.position(after: 0)
         var waiters: [Int: Waiter] = [:]
         var lastWaiterID: Int = 0
@@ -55,6 +56,8 @@ final class ChangeFeed: Sendable {
     private static let recentSizeMax: Int = 1 << 20
     /// For so many nanoseconds streams wait out a fault of the cluster, before they tell their drivers to try another node.
     private static let patience: UInt64 = 10_000_000_000
+    /// For so many nanoseconds after a round its failure counts.
+    private static let failureLifetime: UInt64 = 2_000_000_000
 
     let log: ChangeLog
     private let service: DocumentService
@@ -77,6 +80,7 @@ final class ChangeFeed: Sendable {
         state.withLock { state in
             guard !state.isRunning, state.waiters.isEmpty, time > state.closed else { return }
             (state.closed, state.recent, state.start, state.failure) = (time, [], History.position(after: time), nil)
+            state.recentSize = 0
             memory.force(to: 0)
         }
     }
@@ -94,7 +98,9 @@ final class ChangeFeed: Sendable {
     func page(after position: [UInt8], _ operation: Operation) async throws(DocumentError) -> ChangeLog.Page? {
         let (closed, known, failure) = state.withLock { state in
             let isKnown: Bool = !position.lexicographicallyPrecedes(state.start)
-            return (state.closed, isKnown ? Array(state.entries(after: position)) : nil, state.failure)
+            // No round runs while no stream waits, so the cause of an old failure may be gone.
+            let isCurrent: Bool = state.failure != nil && now - state.lastRound.end < Self.failureLifetime
+            return (state.closed, isKnown ? Array(state.entries(after: position)) : nil, isCurrent ? state.failure : nil)
         }
         let end: [UInt8] = History.position(after: closed)
         guard position.lexicographicallyPrecedes(end) else {
@@ -169,8 +175,9 @@ final class ChangeFeed: Sendable {
             (state.isRunning, state.lastRound) = (false, (start, now))
             if let page, page.end == state.end {
                 state.recent += page.entries
+                state.recentSize += page.entries.reduce(0) { $0 + $1.size }
             } else if time > closed {
-                (state.recent, state.start) = ([], state.end)
+                (state.recent, state.recentSize, state.start) = ([], 0, state.end)
             }
             var woken: [Waiter] = []
             for (id, var waiter) in state.waiters.sorted(by: { $0.key < $1.key }) {
@@ -187,16 +194,17 @@ final class ChangeFeed: Sendable {
 
     /// Forgets the oldest records, if they are too many or memory is short.
     private func trim(_ state: inout State) {
-        var size: Int = 0
         let sizeMax: Int = min(Self.recentSizeMax, (memory.size + memory.budget.available(for: .cursors)) / 8)
-        var count: Int = state.recent.count
-        while count > 0, size + state.recent[count - 1].size <= sizeMax {
-            count -= 1
-            size += state.recent[count].size
+        // A quarter more goes, so that few rounds move the array.
+        let target: Int = state.recentSize > sizeMax ? sizeMax / 4 * 3 : .max
+        var count: Int = 0
+        while count < state.recent.count, state.recentSize > target {
+            state.recentSize -= state.recent[count].size
+            count += 1
         }
         if count > 0 { state.start = state.recent[count - 1].position }
         state.recent.removeFirst(count)
-        memory.force(to: size)
+        memory.force(to: state.recentSize)
     }
 }
 

@@ -48,6 +48,15 @@ struct ChangeLog: Sendable {
         }
     }
 
+    /// Refuses to resume if there is no history, since starting one could not help and would make all writes dearer.
+    func requireHistory(_ operation: Operation) async throws(DocumentError) {
+        let (node, name): (Node, String) = (operation.service.node, database ?? Self.markDatabase)
+        guard History(name, in: node.schema) == nil else { return }
+        try await DocumentError.translating { () throws(ProxyError) in try await operation.proxy.catchUpWithMajority() }
+        let schema: Schema = node.schema
+        if History(name, in: schema) == nil, !Catalog.needsTrackingFromCreation(name, in: schema) { throw Self.noHistory(name) }
+    }
+
     /// Closes a time that no acknowledged write is above, and returns it.
     func closePresent(_ operation: Operation) async throws(DocumentError) -> Int64 {
         let first: History = try Self.history(of: database ?? Self.markDatabase, in: operation.service.node.schema)
@@ -125,7 +134,8 @@ struct ChangeLog: Sendable {
     }
 
     private static func noHistory(_ database: String) -> DocumentError {
-        lost("the database \(ExtendedJSON.quoted(database)) has no history: it was restored, or its keyspace was dropped")
+        let causes: String = "it was restored, its keyspace was dropped, or the token is from another cluster"
+        return lost("the database \(ExtendedJSON.quoted(database)) has no history: \(causes)")
     }
 
     private static func lost(_ reason: String) -> DocumentError {

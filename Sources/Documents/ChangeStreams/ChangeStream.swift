@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import Admission
 internal import BSON
 internal import DocumentQuery
 internal import Environment
@@ -18,6 +19,7 @@ final class ChangeStream: DocumentStream {
     private let request: ChangeStreamRequest
     private let feed: ChangeFeed
     private let access: DatabaseAccess
+    private let ticket: RunningRequests.Ticket
     private var operation: Operation { access.invocation.operation }
     private var service: DocumentService { access.invocation.service }
 
@@ -41,17 +43,24 @@ final class ChangeStream: DocumentStream {
         access = DatabaseAccess(invocation: invocation, context: request.context)
         feed = invocation.service.changeFeeds.join(ChangeLog(database: request.database), invocation.service)
         feed.note(closed: closed)
+        let (running, now): (RunningRequests, UInt64) =
+            (invocation.service.admissionControl.running, invocation.service.clock.monotonicNanoseconds())
+        ticket = running.add(ListedStream(invocation), shard: invocation.connection.id, now: now, timeLimit: nil)
         token = start.value
         resumedAt = start.kind == .catalogEvent ? start.position : nil
         position = start.kind == .catalogEvent ? History.position(after: start.time - 1) : start.position
     }
 
-    deinit { service.changeFeeds.leave(feed) }
+    deinit {
+        service.admissionControl.running.remove(ticket)
+        service.changeFeeds.leave(feed)
+    }
 
     /// Runs an `aggregate` that begins with `$changeStream`.
     static func open(_ invocation: Invocation, batchSize: Int?) async throws(DocumentError) -> Document {
         let request = try await invocation.parse { () throws(DocumentError) in try ChangeStreamRequest(invocation) }
         let (log, operation): (ChangeLog, Operation) = (ChangeLog(database: request.database), invocation.operation)
+        if case .token = request.start { try await log.requireHistory(operation) }
         try await log.start(operation)
         let closes: Bool = !invocation.service.planted.contains(.watchWithoutClose)
         let closed: Int64 = closes ? try await log.closePresent(operation) : invocation.service.node.clock.now()
