@@ -90,6 +90,8 @@ final class ChangeStream: DocumentStream {
         let now: UInt64 = service.clock.monotonicNanoseconds()
         let end: UInt64 = now + UInt64(getMore.arguments.value("maxTimeMS")?.asExactInt64 ?? 1000) * 1_000_000
         operation.renewDeadline(service.admissionControl.settings.documentTimeLimit.map { end + $0 })
+        // Each batch has its own time slice, or an old stream's events would queue behind the costly requests.
+        _ = operation.addShardTime(-operation.addShardTime(0))
         wait = (now, end, { () throws(DocumentError) in try Self.checkStillWanted(getMore, cursor: id) })
     }
 
