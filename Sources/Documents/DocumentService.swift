@@ -52,6 +52,7 @@ package final class DocumentService: Sendable {
     let cursors: CursorRegistry
     let transactions: OpenTransactions
     let changeFeeds: ChangeFeeds = ChangeFeeds()
+    let cappedQueues: CappedQueues = CappedQueues()
     let workspace: QueryWorkspace
     let slowQueries: SlowQueryLog
     let admission: CommandAdmission
@@ -131,8 +132,8 @@ package final class DocumentService: Sendable {
         }
     }
 
-    /// Change streams do not count, since they never end and resume on any node.
-    package var hasOpenCursors: Bool { cursors.count > changeFeeds.streamCount }
+    /// Change streams and tailable cursors do not count, since they never end.
+    package var hasOpenCursors: Bool { cursors.count > changeFeeds.streamCount + cappedQueues.tailCount.load(ordering: .relaxed) }
 
     /// Only a session has a use for the time. The connection adds it as it encodes the reply, which saves a copy.
     private func noteReplyTime(of request: CommandRequest, _ invocation: Invocation?, on connection: ConnectionState) {

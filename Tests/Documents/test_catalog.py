@@ -43,7 +43,6 @@ def test_create_is_repeatable_with_the_same_options(db):
 @pytest.mark.parametrize(
     ("options", "words"),
     [
-        ({"capped": True, "size": 1000}, "capped"),
         ({"timeseries": {"timeField": "t"}}, "time series"),
         ({"clusteredIndex": {"key": {"_id": 1}, "unique": True}}, "clustered"),
     ],

@@ -54,7 +54,6 @@ def test_server_status_counts_operations(node, db):
         ({"getParameter": 1, "nothing": 1}, 72, "parameter"),
         ({"getLog": "nothing"}, 96, "nothing"),
         ({"mapReduce": "c"}, 115, "JavaScript"),
-        ({"convertToCapped": "c", "size": 1}, 115, "capped"),
         ({"commitTransaction": 1}, 125, "needs a transaction"),
         ({"createRole": "r"}, 115, "CREATE ROLE"),
         ({"killSessions": [{}]}, 40414, "id"),

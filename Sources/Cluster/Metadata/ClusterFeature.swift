@@ -33,6 +33,7 @@ package enum ClusterFeature: String, Sendable {
     case partitionRateLimits = "partition rate limits"
     case vectorIndexes = "vector indexes"
     case replicationChanges = "changing the replication of a keyspace"
+    case cappedCollections = "capped collections"
     case deletionsOnFullDisks = "conditional deletes on a full disk"
     case transactions = "transactions, snapshot reads and change streams"
 
@@ -40,6 +41,7 @@ package enum ClusterFeature: String, Sendable {
         switch self {
         case .collections, .roles, .columnMasks, .readdedColumns, .partitionRateLimits, .vectorIndexes: .documents
         case .replicationChanges, .deletionsOnFullDisks, .transactions: .replicationChanges
+        case .cappedCollections: .replicationChanges
         }
     }
 }
@@ -57,6 +59,7 @@ extension ClusterMetadata {
         case .putRole, .dropRole: return .roles
         case .putTable(let table):
             if table.collection != nil, table.name == LockRecord.tableName { return .transactions }
+            if table.collection != nil, table.columns.contains(where: { $0.name == "position" }) { return .cappedCollections }
             if table.collection != nil || table.folderName != table.name { return .collections }
             if !table.masks.isEmpty { return .columnMasks }
             if table.dropTimes.affectsReads { return .readdedColumns }

@@ -207,6 +207,7 @@ final class Catalog: Sendable {
         var collection: Collection = collection
         while !collection.isWritable {
             if collection.movingTo != nil { collection = try await cancelMove(of: collection) }
+            if collection.capped != nil { collection = try await tracked(collection) }
             try await CatalogEvents.finish(in: collection.namespace.database, self)
             guard let current = try self.collection(collection.namespace) else {
                 throw DocumentError(.queryPlanKilled, "\(collection.namespace) was dropped or renamed during the write")
@@ -264,6 +265,7 @@ final class Catalog: Sendable {
             edits.append(.putTable(CollectionTables.receipts(of: database, id: newID())))
         }
         let table = CollectionTables.collection(namespace, id: newID(), options: options)
+        if table.isCapped { edits.append(.putTable(CappedCollection.headTable(of: table, id: newID()))) }
         return (edits + [.putTable(table)], table)
     }
 

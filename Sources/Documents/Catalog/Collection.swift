@@ -50,6 +50,7 @@ final class Collection: Sendable {
     /// The default of commands and new indexes.
     let collation: Collation?
     let validator: DocumentValidator?
+    let capped: CappedCollection?
     /// The name of the copy that a rename into another database is making.
     ///
     /// A write cancels that rename.
@@ -82,9 +83,10 @@ final class Collection: Sendable {
         collation = try Collation.ofCollection(options: options)
         validator = try DocumentValidator(namespace, options: options)
         movingTo = definition["movingTo"]?.asString
-        isWritable = movingTo == nil && (history == nil || !CatalogEvents.precede(table, in: schema))
+        capped = try CappedCollection(table, options: options, in: schema)
+        isWritable = movingTo == nil && (history == nil ? capped == nil : !CatalogEvents.precede(table, in: schema))
         searchIndexes = try SearchIndex.all(of: table).map { ($0, $0.parts(in: table)) }
-        indexes = try table.indexes.filter { !table.isVectorIndex($0) }.map { (index) throws(DocumentError) in
+        indexes = try table.listedIndexes.map { (index) throws(DocumentError) in
             guard let definition = index.definition.flatMap(IndexDefinition.init(stored:)) else { throw unreadable }
             let claims = schema.table(table.keyspace, CollectionTables.claimsName(of: table, index: index.id))
             return Index(schema: index, definition: definition, claims: claims)

@@ -20,12 +20,14 @@ package enum CollectionTables {
     static let receiptsName: String = TableSchema.receiptsName
     static let documentColumn: UInt32 = 2
     static let originColumn: UInt32 = 3
+    static let positionColumn: UInt32 = 4
 
     /// For `NodeOptions`: computes the terms of collections' indexes.
     ///
     /// An index with the sort keys of another ICU gets none, so that its postings never mix two versions.
     package static let extractors: TermExtractorFactory = { definition in
         if definition == HistoryExtractor.definition { return HistoryExtractor() }
+        if definition == PositionExtractor.definition { return PositionExtractor() }
         if let vectors = VectorExtractor(definition) { return vectors }
         guard let index = IndexDefinition(stored: definition), !index.isOutdated else { return nil }
         return Extractor(index)
@@ -63,6 +65,7 @@ package enum CollectionTables {
         let collections = schema.tables.filter { $0.collection != nil && !isHidden($0) }
         var needed = Set(collections.map(\.keyspace)).sorted().map { receipts(of: $0, id: newID()) }
         for table in collections {
+            if table.isCapped { needed.append(CappedCollection.headTable(of: table, id: newID())) }
             for index in table.indexes {
                 guard let definition = index.definition.flatMap(IndexDefinition.init(stored:)) else { continue }
                 if definition.hasClaims { needed.append(claims(of: table, index: index.id, id: newID())) }
@@ -78,7 +81,7 @@ package enum CollectionTables {
 
     package static func isHidden(_ table: TableSchema) -> Bool { table.name.utf8.first == UInt8(ascii: "$") }
 
-    /// The claims of a collection's unique indexes; none for any other table.
+    /// The claims of a collection's unique indexes, and the head of a capped one; none for any other table.
     package static func claims(of table: TableSchema, in schema: Schema) -> [TableSchema] {
         table.indexes.compactMap { schema.table(table.keyspace, claimsName(of: table, index: $0.id)) }
     }
@@ -127,8 +130,9 @@ package enum CollectionTables {
             return table(namespace.database, namespace.collection, id: id, definition(viewOptions: options))
         }
         let origin = ColumnSchema(id: originColumn, name: "origin", type: .blob, kind: .regular)
-        return table(namespace.database, namespace.collection, id: id, definition(options: options), extra: [origin])
+        let plain = table(namespace.database, namespace.collection, id: id, definition(options: options), extra: [origin])
             .changing(indexes: [index(IndexDefinition.id, id: 1)], nextIndexID: 2)
+        return options["capped"] == true ? CappedCollection.addingPositions(to: plain) : plain
     }
 
     static func receipts(of database: String, id: UUID) -> TableSchema {

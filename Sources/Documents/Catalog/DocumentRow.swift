@@ -16,8 +16,10 @@ struct DocumentRow: Sendable {
     private(set) var version: Int64 = 0
     /// The retryable insert that wrote the document, and its timestamp.
     private(set) var origin: (attempt: [UInt8], timestamp: Int64)?
+    /// In a capped collection, the number of the document's insert.
+    private(set) var position: Int64 = 0
 
-    private init(_ fragment: ByteView, knownVersion: Int64?) throws(DocumentError) {
+    init(_ fragment: ByteView, knownVersion: Int64?) throws(DocumentError) {
         do throws(MalformedBytes) {
             var bytes: ByteView?
             defer { if let bytes, version != knownVersion { document = Document(trusted: bytes) } }
@@ -29,6 +31,8 @@ struct DocumentRow: Sendable {
                 guard cell.flags.hasValue else { continue }
                 if cell.column == CollectionTables.documentColumn {
                     bytes = cell.value
+                } else if cell.column == CollectionTables.positionColumn {
+                    if cell.value.count == 8 { position = cell.value.loadBigEndian(0, as: Int64.self) }
                 } else {
                     origin = (cell.value.array, cell.timestamp)
                 }
@@ -105,11 +109,25 @@ struct RowMutation: ~Copyable {
     }
 
     /// - Parameter lifetime: in seconds; 0 keeps the row.
-    mutating func put(_ document: Document, origin: Attempt? = nil, at key: [UInt8], in table: TableSchema, lifetime: UInt32 = 0) {
-        key.withView { put(document, origin: origin, at: $0, in: table, lifetime: lifetime) }
+    mutating func put(
+        _ document: Document,
+        origin: Attempt? = nil,
+        position: Int64? = nil,
+        at key: [UInt8],
+        in table: TableSchema,
+        lifetime: UInt32 = 0
+    ) {
+        key.withView { put(document, origin: origin, position: position, at: $0, in: table, lifetime: lifetime) }
     }
 
-    mutating func put(_ document: Document, origin: Attempt?, at key: ByteView, in table: TableSchema, lifetime: UInt32 = 0) {
+    mutating func put(
+        _ document: Document,
+        origin: Attempt?,
+        position: Int64? = nil,
+        at key: ByteView,
+        in table: TableSchema,
+        lifetime: UInt32 = 0
+    ) {
         let (timestamp, expiry) = (timestamp, lifetime == 0 ? 0 : now + Int64(lifetime))
         RowEncoder.begin(liveness: Liveness(timestamp: timestamp, ttl: lifetime, expiry: expiry), to: &row)
         let missing: Int = document.size < RowMerge.largeSizeMin ? 0 : document.size
@@ -130,6 +148,9 @@ struct RowMutation: ~Copyable {
         }
         let valueEnd: Int = row.count
         origin?.withOrigin { RowEncoder.append($0, of: CollectionTables.originColumn, to: &row) }
+        if let position {
+            CappedCollection.bytes(of: position).withView { RowEncoder.append($0, of: CollectionTables.positionColumn, to: &row) }
+        }
         let tailSize: Int = row.count - valueEnd
         add(key, table, missing: missing)
         if missing > 0 { omitted.append((mutation.bytes.count - tailSize, document)) }

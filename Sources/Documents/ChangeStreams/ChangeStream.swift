@@ -203,11 +203,12 @@ final class ChangeStream: DocumentStream {
         return batch
     }
 
-    private static func checkStillWanted(_ getMore: Invocation, cursor id: Int64) throws(DocumentError) {
+    /// Throws if a `getMore` that waits must end.
+    static func checkStillWanted(_ getMore: Invocation, cursor id: Int64) throws(DocumentError) {
         let (service, connection): (DocumentService, ConnectionState) = (getMore.service, getMore.connection)
-        guard service.cursors.cursor(id) != nil else { throw DocumentError(237, "the change stream was closed while it waited") }
+        guard service.cursors.cursor(id) != nil else { throw DocumentError(237, "the cursor was closed while it waited") }
         guard service.quiesce.phase != .refusingHello else {
-            throw DocumentError(.shutdownInProgress, "this node is shutting down; resume the change stream on another")
+            throw DocumentError(.shutdownInProgress, "this node is shutting down; continue on another")
         }
         // A long wait must not outlast the client's permissions.
         guard connection.requiresLogin, let privileges = connection.privileges(on: service.node) else { return }

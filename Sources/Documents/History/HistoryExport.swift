@@ -40,7 +40,7 @@ extension DocumentService {
             // A restore gives the rows its own table, so any storage id will do, also for a collection that is dropped.
             var mutation: RowMutation = RowMutation(timestamp: record.time)
             if let document = record.after {
-                mutation.put(document, at: DocumentRow.key(record.id), in: history.table)
+                mutation.put(document, position: record.cappedPosition, at: DocumentRow.key(record.id), in: history.table)
             } else {
                 mutation.delete(at: DocumentRow.key(record.id), in: history.table)
             }

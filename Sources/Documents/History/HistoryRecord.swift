@@ -26,6 +26,8 @@ struct HistoryRecord: Sendable {
     let after: Document?
     /// For a write of a transaction, its `lsid` and `txnNumber`.
     let details: Document?
+    /// For an insert into a capped collection, its `DocumentRow.position`.
+    let cappedPosition: Int64?
 
     init(position: [UInt8], stored: Document) throws(DocumentError) {
         guard position.count >= Self.orderSize, case .int32(let number)? = stored["k"], let kind = Kind(rawValue: number),
@@ -33,6 +35,7 @@ struct HistoryRecord: Sendable {
         else { throw DocumentError(.internalError, "a row of the history is damaged; run 'tholos admin scrub'") }
         (self.position, self.kind, self.table, collection) = (position, kind, table, stored["c"]?.asString ?? "")
         (before, after, details) = (stored["b"]?.asDocument, stored["a"]?.asDocument, stored["d"]?.asDocument)
+        cappedPosition = stored["n"]?.asExactInt64
     }
 
     var time: Int64 { position.withView { $0.loadBigEndian(0, as: Int64.self) } }
@@ -62,12 +65,23 @@ extension RowMutation {
         before: Document?,
         after: Document?,
         details: Document? = nil,
+        position: Int64? = nil,
         group: (id: [UInt8], index: Int)? = nil,
         besides key: [UInt8],
         in collection: Collection
     ) {
         guard let history = collection.history else { return }
-        record(kind, before: before, after: after, details: details, group: group, besides: key, of: collection.table, in: history)
+        record(
+            kind,
+            before: before,
+            after: after,
+            details: details,
+            position: position,
+            group: group,
+            besides: key,
+            of: collection.table,
+            in: history
+        )
     }
 
     /// The same for a table that may be gone.
@@ -76,6 +90,7 @@ extension RowMutation {
         before: Document?,
         after: Document?,
         details: Document? = nil,
+        position: Int64? = nil,
         group: (id: [UInt8], index: Int)? = nil,
         besides key: [UInt8],
         of table: TableSchema,
@@ -99,6 +114,7 @@ extension RowMutation {
         if let before { stored.append("b", .document(before)) }
         if let after { stored.append("a", .document(after)) }
         if let details { stored.append("d", .document(details)) }
+        if let position { stored.append("n", .int64(position)) }
         var rowKey: ByteWriter = ByteWriter(capacity: key.count + 64)
         key.withView { rowKey.append($0.prefix($0.count - 1)) }
         Key.appendComponent(order.view, type: .blob, descending: false, to: &rowKey)

@@ -16,12 +16,21 @@ extension DocumentService {
     package func rebuildClaims(of id: UUID, all: Bool) async throws(DocumentError) {
         let schema = try await catalog.change { [catalog] schema in
             var tables = CollectionTables.missingTables(in: schema, newID: catalog.newID)
+            var drops: [SchemaEdit] = []
             if all, let table = schema.table(id: id) {
-                tables += CollectionTables.claims(of: table, in: schema)
+                var claims: [TableSchema] = CollectionTables.claims(of: table, in: schema)
+                // Without its head, a capped collection counts its documents again.
+                let head: TableSchema = CappedCollection.headTable(of: table, id: catalog.newID())
+                if table.isCapped, let index = claims.firstIndex(where: { $0.name == head.name }) {
+                    drops = [.dropTable(keyspace: table.keyspace, name: claims.remove(at: index).name)]
+                    tables.append(head)
+                }
+                tables +=
+                    claims
                     .filter { CollectionTables.rebuilder(of: $0) == nil }
                     .map { $0.changing(collection: CollectionTables.claimsDefinition(isComplete: false)) }
             }
-            return tables.map(SchemaEdit.putTable)
+            return drops + tables.map(SchemaEdit.putTable)
         }
         guard let table = schema.table(id: id), !table.isDocumentView else { return }
         let build = IndexBuild(collection: try Collection(table, in: schema), operation: Operation(self))

@@ -57,6 +57,7 @@ struct IndexChange: Sendable {
             guard !old.isID, !old.isCompound else {
                 throw DocumentError(.invalidOptions, "only an index on one field other than _id can have expireAfterSeconds")
             }
+            guard collection.capped == nil else { throw DocumentError(.invalidOptions, CappedCollection.refusedExpiry.message) }
             if let before = old.expireAfterSeconds { reply.append("expireAfterSeconds_old", .int64(Int64(before))) }
             reply.append("expireAfterSeconds_new", .int64(Int64(seconds)))
             new = try new.changing("expireAfterSeconds", to: .integer(seconds))

@@ -38,7 +38,7 @@ enum IndexCommands {
             if existing != nil { _ = try Catalog.existing(namespace, in: schema) }
             let (edits, table) = if let existing { ([SchemaEdit](), existing) } else { try catalog.creating(namespace, in: schema) }
             let new = try request.missing(from: table)
-            let count = table.indexes.count { !table.isVectorIndex($0) }
+            let count = table.listedIndexes.count
             outcome.change { $0 = (count, zip(new, table.nextIndexID...).map(\.1), existing == nil) }
             return new.isEmpty ? edits : edits.dropLast() + catalog.adding(new, to: table, isNew: existing == nil)
         }

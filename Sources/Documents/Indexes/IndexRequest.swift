@@ -46,6 +46,7 @@ struct IndexRequest: Sendable {
         let existing = table.indexes.compactMap { $0.definition.flatMap(IndexDefinition.init(stored:)) }
         var new: [IndexDefinition] = []
         for definition in definitions {
+            guard definition.expireAfterSeconds == nil || !table.isCapped else { throw CappedCollection.refusedExpiry }
             if try Self.isAmong(definition, existing) { continue }
             guard try !Self.isAmong(definition, new) else {
                 throw DocumentError(.indexAlreadyExists, "the index \(ExtendedJSON.quoted(definition.name)) is listed twice")

@@ -24,6 +24,10 @@ final class Cursor: @unchecked Sendable {  // Owner: the task that took it from 
     var timesOut: Bool = true
     /// Set if it follows a change stream, whose batches end where the known events do.
     let changes: ChangeStream?
+    /// Set if it is tailable.
+    var tail: TailScan?
+    /// Whether the last read has found that a tailable cursor has nothing new.
+    private var isDrained: Bool = false
     private var stream: (any DocumentStream)?
     private var buffer: ArraySlice<Document> = []
     /// How many more documents a limit allows.
@@ -77,6 +81,7 @@ final class Cursor: @unchecked Sendable {  // Owner: the task that took it from 
         operation.memory.batchRoom.store(room / 2, ordering: .relaxed)
         (buffer, bufferSize) = ([], nil)
         if let batch = try await stream?.next(wanted: min(count, remaining)) { buffer = batch[...] } else { stream = nil }
+        isDrained = buffer.isEmpty && tail?.isCaughtUp == true
     }
 
     /// Appends up to `count` documents, and up to `sizeMax` bytes but at least one, as the elements of an array.
@@ -91,6 +96,7 @@ final class Cursor: @unchecked Sendable {  // Owner: the task that took it from 
                 let room: Int = sizeMax - reply.size
                 let isFrugal: Bool = mayShrink && added > 0 && sizeMax < Document.sizeMax
                 guard stream != nil, changes == nil, !isFrugal || room >= max(sizeMax / 4, 4 * lastSize) else { return }
+                if isDrained { guard added == 0, try await tail?.awaitMore() == true else { return } }
                 try await read(count: count - added, room: room)
                 continue
             }

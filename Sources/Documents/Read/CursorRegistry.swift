@@ -77,9 +77,11 @@ final class CursorRegistry: Sendable {
     func next(_ id: Int64, namespace: String, batchSize: Int?, _ getMore: Invocation) async throws(DocumentError) -> Document {
         let cursor = try take(id, namespace: namespace, session: getMore.session)
         cursor.changes?.begin(getMore, cursor: id)
+        cursor.tail?.begin(getMore, cursor: id)
         defer { cursor.operation.releaseMemory() }
         do throws(DocumentError) {
             return try await reply(cursor, "nextBatch", count: batchSize ?? .max) { () throws(DocumentError) in
+                cursor.tail?.end()
                 if cursor.isExhausted { _ = close(id) } else { try park(cursor, id: id) }
                 return cursor.isExhausted ? 0 : id
             }

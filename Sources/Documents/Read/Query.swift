@@ -42,6 +42,9 @@ struct Query: Sendable {
     /// How many documents must be found, those that are skipped included.
     var end: Int? { limit.map { Swift.min($0, .max - skip) + skip } }
 
+    /// 1 or -1 if its sort or hint asks for the natural order. The planner checks the hint.
+    var naturalDirection: Int? { sort?.natural ?? hint?.asDocument?["$natural"]?.asExactInt64.map(Int.init) }
+
     /// Nil if the specification leaves documents as they are.
     func projection(_ specification: Document?, plan: (() -> QueryPlan?)? = nil) throws(DocumentError) -> Projection? {
         guard let specification, !specification.isEmpty else { return nil }

@@ -83,6 +83,9 @@ final class QueryStream: FoldableStream {
         return isFolded
     }
 
+    /// Takes the documents from a tailable scan instead of a plan. Call it before the first read.
+    func follow(_ tail: TailScan) { (input, scan) = (tail, tail.scan) }
+
     /// Tells the log and the observer, once.
     private func report() {
         guard let (start, last) = time.take() else { return }
@@ -132,6 +135,7 @@ final class QueryStream: FoldableStream {
         switch source {
         case .collection(let collection):
             if let snapshot = operation.snapshot {
+                try collection.checkReadable(by: operation)
                 view = try await snapshot.view(of: collection, operation)
             } else {
                 await operation.awaitCommits(to: collection)
@@ -173,6 +177,11 @@ final class QueryStream: FoldableStream {
             var plans = try await operation.run { () throws(DocumentError) in
                 try charge(query.filter.source.size / 8 * (indexes.count + 1))
                 return try query.plans(with: indexes)
+            }
+            if let capped = collection.capped, query.filter.idKey == nil || query.hint != nil, query.naturalDirection != nil {
+                let scan: ScanContext = opener.newScan()
+                (self.plan, self.scan) = (plans[0], scan)
+                return try await scanInOrder(capped, scan, sort: plans[0].remainingSort, wanted: wanted)
             }
             if let rival = opener.collectionScan(insteadOf: plans[0]) { plans.append(rival) }
             var (winner, refusal): (PlanTrial?, IndexRefusal?)
@@ -230,6 +239,8 @@ final class QueryStream: FoldableStream {
         _ scan: ScanContext,
         wanted: Int
     ) async throws(DocumentError) -> any DocumentStream {
+        // A scan by token would also pass the tombstones of all evicted documents.
+        if let capped = collection.capped { return try await scanInOrder(capped, scan, sort: plan.remainingSort, wanted: wanted) }
         if let fold { return TokenScan(scan, fold: fold) }
         guard plan.isSorted, query.needsOrder else {
             return sorted(inSnapshot(TokenScan(scan), isSorted: false), by: plan.remainingSort)
@@ -240,6 +251,30 @@ final class QueryStream: FoldableStream {
         if query.filter.isEmpty, query.skip >= PlanOpener.unreadSkipMin, view == nil { stream.skipCount = query.skip }
         guard try await stream.start(wanted: wanted) == nil else { return try sortedByID(scan) }
         return inSnapshot(query.filter.isEmpty ? stream : IDOrderScan(stream, scan, query.context), isSorted: true)
+    }
+
+    /// Reads a capped collection in the order of its inserts, or in the reverse if `$natural` says so.
+    private func scanInOrder(
+        _ capped: CappedCollection,
+        _ scan: ScanContext,
+        sort: SortOrder?,
+        wanted: Int
+    ) async throws(DocumentError) -> any DocumentStream {
+        let head: CappedHead? = try await capped.head(operation)
+        func start(through last: Int64?) async throws(DocumentError) -> IndexStream {
+            let (first, isReversed): (Int64, Bool) = ((head?.evicted ?? 0) + 1, query.naturalDirection == -1)
+            let stream: IndexStream = IndexStream(CappedCollection.scan(from: first, through: last, isReversed: isReversed), scan)
+            guard try await stream.start(wanted: sort == nil ? wanted : .max) == nil else { throw CappedCollection.rebuilding }
+            return stream
+        }
+        // Within the head's bounds it passes no stale postings, and keeps to the limits while a group is being applied.
+        var stream: IndexStream = try await start(through: head?.last)
+        if head?.count ?? 0 > 0, scan.documentsExamined.load(ordering: .relaxed) == 0 {
+            // Newer documents may have evicted all that the head has counted.
+            await operation.proxy.awaitLocalCommits(in: scan.table.keyspace)
+            stream = try await start(through: nil)
+        }
+        return sorted(inSnapshot(stream, isSorted: false), by: sort)
     }
 
     /// Stands in for the index `_id_` while it is being rebuilt.

@@ -47,6 +47,9 @@ extension QueryStream {
         // A short scan is exact, and may be cheaper than a recount.
         guard let collection = wholeCollection, query.end ?? .max > 1024, operation.snapshot == nil else { return nil }
         await operation.awaitCommits(to: collection)
+        if let head = try await collection.capped?.head(operation) {
+            return max(min(head.count, query.end ?? .max) - query.skip, 0)
+        }
         let count: RowCount = try await collection.storedCount(isExact ? .exact : [], operation)
         // The query's own scan counts on the replicas, while `completing` fetches the documents.
         guard count.tally.isExact || !isExact, count.unknown.isEmpty || !isExact && count.tally.rows > 0 else { return nil }

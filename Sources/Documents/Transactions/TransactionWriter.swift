@@ -42,6 +42,9 @@ struct TransactionWriter {
         else {
             throw Snapshot.replaced(namespace)
         }
+        guard collection.capped == nil else {
+            throw DocumentError(.notSupportedInTransaction, "a transaction cannot write to the capped collection \(namespace)")
+        }
         if !collection.isWritable { collection = try await catalog.makeWritable(collection) }
         (self.transaction, self.operation) = (transaction, operation)
         buffer = try await transaction.buffer(for: collection, operation)

@@ -62,7 +62,7 @@ final class BulkInsert: Sendable {
     init?(_ candidates: some Sequence<Document?>, firstStatement: Int, into collection: Collection, _ operation: Operation) {
         let node: Node = operation.service.node
         guard node.proxy.isAlone, collection.uniqueIndexes.isEmpty, collection.movingTo == nil, collection.history == nil,
-            collection.validator == nil || operation.bypassesValidation
+            collection.capped == nil, collection.validator == nil || operation.bypassesValidation
         else { return nil }
         var (documents, keyBounds, id): ([Document], [Int], [UInt8]) = ([], [0], [])
         var keys: ByteWriter = ByteWriter(capacity: 4096)

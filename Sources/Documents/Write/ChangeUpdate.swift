@@ -22,6 +22,9 @@ struct ChangeUpdate: Sendable {
         indirect case failed(DocumentError)
     }
 
+    /// For an insert into a capped collection: its position, and if its own group evicts it, the place of that event in the group.
+    typealias Placement = (position: Int64, evictionIndex: Int?)
+
     /// The value of the compare-and-set.
     private final class Box: Sendable {
         let verdict: Verdict
@@ -106,13 +109,24 @@ struct ChangeUpdate: Sendable {
     ///   - row: what it was planned on.
     ///   - group: the group's id, and the change's place in it.
     ///   - now: decides only when receipts and tombstones expire.
-    func part(on row: DocumentRow, of group: (id: [UInt8], index: Int), now: Int64) -> GroupPart? {
+    ///   - placement: in a capped collection.
+    ///   - whenStale: called if the part is found not to hold.
+    func part(
+        on row: DocumentRow,
+        of group: (id: [UInt8], index: Int),
+        now: Int64,
+        _ placement: Placement? = nil,
+        whenStale: (@Sendable () -> Void)? = nil
+    ) -> GroupPart? {
         guard let plan, plan.version == row.version, !needsClaims, duplicate == nil else { return nil }
-        return GroupPart(rows: target.rows, mutation: mutation(plan, row, now, group: group) ?? []) { fragments in
+        return GroupPart(rows: target.rows, mutation: mutation(plan, row, now, group: group, placement) ?? []) { fragments in
             guard let current = try? DocumentRow(fragments[0], knownVersion: plan.version), current.version == plan.version,
                 let receipt = try? DocumentRow(fragments.count == 1 ? nil : fragments[1]),
                 case .decided? = try? evaluate(current, receipt: receipt.document)
-            else { return false }
+            else {
+                whenStale?()
+                return false
+            }
             return true
         }
     }
@@ -120,6 +134,10 @@ struct ChangeUpdate: Sendable {
     private func decide(_ row: DocumentRow, receipt: Document?, _ timestamp: Int64) -> UpdateDecision<StorageProxy.Boxed> {
         do throws(DocumentError) {
             let verdict: Verdict = try evaluate(row, receipt: receipt)
+            // The documents of a capped collection change only in groups with its head.
+            if target.collection.capped != nil, case .decided(let plan) = verdict, !plan.keepsDocument {
+                return .keep(Box(.needsPlan))
+            }
             guard case .decided(let plan) = verdict, let mutation = mutation(plan, row, timestamp) else {
                 return .keep(Box(verdict))
             }
@@ -165,7 +183,8 @@ struct ChangeUpdate: Sendable {
         _ plan: PlannedChange,
         _ row: DocumentRow,
         _ timestamp: Int64,
-        group: (id: [UInt8], index: Int)? = nil
+        group: (id: [UInt8], index: Int)? = nil,
+        _ placement: Placement? = nil
     ) -> [UInt8]? {
         let (attempt, isInsert, collection) = (target.change.attempt, target.change.isInsert, target.collection)
         var size: Int = plan.result.image?.size ?? 0
@@ -175,18 +194,23 @@ struct ChangeUpdate: Sendable {
         case .delete: break
         }
         var mutation: RowMutation = RowMutation(timestamp: timestamp, capacity: size)
-        if case .put(let document) = plan.effect {
-            mutation.put(document, origin: isInsert ? attempt : nil, at: key, in: collection.table)
+        let evictionIndex: Int? = placement?.evictionIndex
+        if case .put(let document) = plan.effect, evictionIndex == nil {
+            mutation.put(document, origin: isInsert ? attempt : nil, position: placement?.position, at: key, in: collection.table)
         } else {
             mutation.delete(row, at: key, in: collection)
         }
         if collection.history != nil {
             let after: Document? = if case .put(let document) = plan.effect { document } else { nil }
             let kind: HistoryRecord.Kind = change.kind(before: row.document, after: after)
-            mutation.record(kind, before: row.document, after: after, group: group, besides: key, in: collection)
+            let (before, position): (Document?, Int64?) = (row.document, placement?.position)
+            mutation.record(kind, before: before, after: after, position: position, group: group, besides: key, in: collection)
+            if let evictionIndex, let group {
+                mutation.record(.delete, before: after, after: nil, group: (group.id, evictionIndex), besides: key, in: collection)
+            }
             target.operation.noteTime(timestamp)
         }
-        if let attempt, !isInsert {
+        if let attempt, !isInsert || evictionIndex != nil {
             let receipt: Document = Receipt(number: attempt.id.number, result: .success(plan.result)).document
             mutation.put(receipt, at: target.rows[1].key, in: collection.receipts, lifetime: Attempt.lifetime)
         }

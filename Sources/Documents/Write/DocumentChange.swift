@@ -61,6 +61,8 @@ final class PlannedChange: Sendable {
     let gained: [Claim]
     let lost: [Claim]
 
+    var keepsDocument: Bool { if case .keep = effect { true } else { false } }
+
     init(_ change: DocumentChange, on row: DocumentRow, in collection: Collection) throws(DocumentError) {
         let (effect, result) = try change.decide(row.document)
         var new: Document?

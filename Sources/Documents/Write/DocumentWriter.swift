@@ -98,7 +98,7 @@ final class DocumentWriter {
     func apply(_ change: DocumentChange) async throws(DocumentError) -> Outcome {
         let planted: PlantedBugs = operation.service.planted
         if collection.uniqueIndexes.isEmpty, collection.validator == nil, collection.isWritable, planted.isEmpty,
-            operation.service.node.proxy.isAlone
+            operation.service.node.proxy.isAlone, collection.capped == nil
         {
             try operation.checkDeadline()
             let update: CompareAndSet<StorageProxy.Boxed> = ChangeUpdate(change, in: collection, operation).compareAndSet
@@ -135,6 +135,7 @@ final class DocumentWriter {
     /// Applies at least the first change, and returns the outcomes of those that it took.
     private func applyBatch(_ changes: ArraySlice<DocumentChange>, isOrdered: Bool) async throws(DocumentError) -> [Outcome] {
         if !collection.isWritable { collection = try await operation.service.catalog.makeWritable(collection) }
+        if collection.capped != nil { return try await applyCapped(changes, isOrdered: isOrdered) }
         // Separate changes that are sent together get their timestamps, and so their events, in any order.
         let ordersEvents: Bool = isOrdered && collection.history != nil
         if ordersEvents, let outcomes = try await applyAsGroup(changes) { return outcomes }
@@ -159,6 +160,11 @@ final class DocumentWriter {
                 // The collection has gained an index, or a table of it was dropped.
                 guard error.code == .queryPlanKilled, rounds < 50 else { throw error }
                 try await refresh()
+                // A capped collection has taken the name.
+                for index in updates.indices where outcomes[index] == nil && collection.capped != nil {
+                    outcomes[index] = try await applyCapped([updates[index].change], isOrdered: true)[0]
+                    if isOrdered, outcomes[index]?.error != nil { return outcomes.prefix { $0 != nil }.compactMap { $0 } }
+                }
                 updates = updates.map { ChangeUpdate($0.change, in: collection, operation) }
                 guard updates.count > 1, outcomes.allSatisfy({ $0 == nil }) else { continue }
                 try await plan(&updates, isOrdered: isOrdered)
@@ -166,6 +172,61 @@ final class DocumentWriter {
             }
         }
         return outcomes.compactMap { $0 }
+    }
+
+    /// `applyBatch` for a capped collection, whose documents change only through its `CappedQueue`, and always in order.
+    private func applyCapped(_ changes: ArraySlice<DocumentChange>, isOrdered: Bool) async throws(DocumentError) -> [Outcome] {
+        for round in 0... {
+            guard let capped = collection.capped else { break }
+            do throws(DocumentError) {
+                // After a conflict one change goes alone, which shows whether it has a receipt.
+                let batch: ArraySlice<DocumentChange> = round == 0 ? changes : changes.prefix(1)
+                let outcomes: [Outcome] = try await attempt(batch, in: capped, isOrdered: isOrdered, looksForReceipt: round > 0)
+                if !outcomes.isEmpty { return outcomes }
+            } catch {
+                guard error.code == .queryPlanKilled, round < 50 else { throw error }
+            }
+            try await operation.backOff(attempt: round)
+            try await refresh()
+        }
+        return try await applyBatch(changes, isOrdered: isOrdered)
+    }
+
+    /// Returns the outcomes of some leading changes; none if the first must be planned again.
+    private func attempt(
+        _ changes: ArraySlice<DocumentChange>,
+        in capped: CappedCollection,
+        isOrdered: Bool,
+        looksForReceipt: Bool
+    ) async throws(DocumentError) -> [Outcome] {
+        var updates: [ChangeUpdate] = independentUpdates(of: changes)
+        var fragments: [[UInt8]?] = []
+        try await plan(&updates, isOrdered: isOrdered, sizeMax: CappedQueue.sizeMax) { fragments.append($0) }
+        var outcomes: [Outcome?] = Array(repeating: nil, count: updates.count)
+        if looksForReceipt {
+            var probes: [ChangeUpdate] = updates
+            try await write(&probes, &outcomes)
+            if let outcome = outcomes[0] { return [outcome] }
+        }
+        if !collection.uniqueIndexes.isEmpty { try await claim(&updates, &outcomes, isOrdered: isOrdered) }
+        // Changes that write no document need no group.
+        if case let count = updates.prefix(while: { $0.plan?.keepsDocument != false || $0.duplicate != nil }).count, count > 0 {
+            (updates, outcomes) = (Array(updates.prefix(count)), Array(outcomes.prefix(count)))
+            try await write(&updates, &outcomes)
+            return outcomes.prefix { $0 != nil }.compactMap { $0 }
+        }
+        var items: [CappedQueue.Item] = []
+        for (update, fragment) in zip(updates, fragments) {
+            let row: DocumentRow = try await decode(fragment)
+            guard let plan = update.plan, plan.version == row.version, !update.needsClaims, update.duplicate == nil else { break }
+            let item: CappedQueue.Item = CappedQueue.Item(update: update, plan: plan, row: row)
+            guard item.isInsert == items.first?.isInsert ?? item.isInsert else { break }
+            items.append(item)
+        }
+        let queue: CappedQueue = operation.service.cappedQueues.queue(of: capped, on: operation.service.node)
+        guard !items.isEmpty, try await queue.commit(items, to: collection, operation) else { return [] }
+        operation.noteWrite()
+        return items.map { .done($0.plan.result) }
     }
 
     /// Applies leading changes as one group, whose events keep their order; nil if the first change must go alone.

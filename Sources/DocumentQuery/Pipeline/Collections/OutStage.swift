@@ -48,9 +48,13 @@ struct OutStage: Stage {
         from input: any DocumentStream,
         _ access: any CollectionAccess
     ) async throws {
+        let options: Document = try await access.options(of: target.name, in: database) ?? Document()
+        guard options["capped"] != true else {
+            throw DocumentError(17152, "$out cannot replace the capped collection \(target.name.excerpt); use $merge")
+        }
         var create = DocumentBuilder()
         create.append("create", .string(name))
-        create.append(contentsOf: try await access.options(of: target.name, in: database) ?? Document())
+        create.append(contentsOf: options)
         _ = try await access.run(create.finish(), in: database)
         let indexes = try await access.indexes(of: target.name, in: database).filter { $0["name"]?.asString != "_id_" }
         if !indexes.isEmpty {

@@ -32,6 +32,12 @@ enum CatalogCommands {
         Command("renameCollection", needs: .rename, fields: ["to", "dropTarget", "stayTemp"], isAdminOnly: true, isWrite: true) {
             (invocation) throws(DocumentError) in try await Rename(invocation).run()
         },
+        Command("convertToCapped", needs: .collection(.write, .drop), fields: ["size"], isWrite: true) {
+            (invocation) throws(DocumentError) in try await Rename(capping: invocation).run()
+        },
+        Command("cloneCollectionAsCapped", needs: .collection(.read), fields: ["toCollection", "size"], isWrite: true) {
+            (invocation) throws(DocumentError) in try await Rename(capping: invocation).run()
+        },
     ]
 
     private static func listDatabases(_ invocation: Invocation) async throws(DocumentError) -> Document {
@@ -111,7 +117,7 @@ enum CatalogCommands {
         // Also for a name that this node doesn't know: another node may have just created the collection.
         try await invocation.changeSchema { (schema) throws(DocumentError) in
             let table = Catalog.table(namespace, in: schema)
-            indexCount.change { $0 = table?.indexes.count }
+            indexCount.change { $0 = table?.listedIndexes.count }
             guard let table else { return [] }
             guard table.collection != nil else { throw Catalog.readOnly(namespace) }
             return Catalog.dropping(table, in: schema)

@@ -6,7 +6,7 @@ internal import Environment
 internal import Model
 internal import Node
 
-/// `collMod`: changes a collection's validator or one of its indexes, or the definition of a view.
+/// `collMod`: changes a collection's validator, its limits or one of its indexes, or the definition of a view.
 struct CollectionChange: Sendable {
     private let invocation: Invocation
     private let namespace: Namespace
@@ -39,7 +39,14 @@ struct CollectionChange: Sendable {
             let result: IndexChange.Result? = try indexChange?.apply(to: collection, checkedClaims: checked, newID: catalog.newID)
             reply.change { $0 = result?.reply ?? Document() }
             let definition: [UInt8] = CollectionTables.definition(options: Self.merging(changes, into: collection.options))
-            let table: TableSchema = result?.table ?? collection.table
+            var table: TableSchema = result?.table ?? collection.table
+            if changes["size"] != nil || changes["max"] != nil {
+                guard collection.capped != nil else {
+                    throw DocumentError(.invalidOptions, "\(namespace) is not capped; convertToCapped makes it so")
+                }
+                // Like a new index, a higher `nextIndexID` refuses the inserts that were planned with the old limits.
+                table = table.changing(nextIndexID: table.nextIndexID + 1)
+            }
             var options: TableOptions = table.options
             if let rateLimit { options.partitionRateLimit = rateLimit }
             return [.putTable(table.changing(options: options, collection: definition))] + (result?.claims ?? [])
@@ -61,7 +68,7 @@ struct CollectionChange: Sendable {
     }
 
     /// As in MongoDB, setting a validator spells out its level and action, and an empty one is removed.
-    private static func merging(_ changes: Document, into old: Document) -> Document {
+    static func merging(_ changes: Document, into old: Document) -> Document {
         let defaults: Document = changes["validator"] == nil ? [:] : ["validationLevel": "strict", "validationAction": "error"]
         let all: [Field] = Array(old) + Array(changes) + Array(defaults)
         var seen: Set<String> = []

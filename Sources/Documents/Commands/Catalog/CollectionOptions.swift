@@ -41,12 +41,8 @@ enum CollectionOptions {
     /// The options that a collection keeps and `listCollections` shows.
     static func parse(_ namespace: Namespace, _ invocation: Invocation) throws(DocumentError) -> Document {
         let arguments = invocation.arguments
-        var sizes: [String] = []
-        for name in ["size", "max", "cappedSize", "cappedMax"] where try arguments.integer(name) != nil { sizes.append(name) }
+        let limits: Document = try cappedOptions(arguments)
         try refuseUnsupported(arguments)
-        if let name = sizes.first {
-            throw DocumentError(.invalidOptions, "\(name) is for capped collections, which are not supported")
-        }
         guard arguments.value("expireAfterSeconds") != "off", try arguments.integer("expireAfterSeconds") == nil else {
             throw DocumentError(.invalidOptions, "expireAfterSeconds is for time series and clustered collections; use a TTL index")
         }
@@ -58,6 +54,7 @@ enum CollectionOptions {
         // Dumps of old servers have it, and MongoDB gives it no meaning any more.
         _ = try arguments.integer("flags")
         var kept = DocumentBuilder()
+        kept.append(contentsOf: limits)
         if let collation { kept.append("collation", .document(collation.specification)) }
         if let validator = try arguments.document("validator") {
             _ = try Filter(validator, context: invocation.operation.context)
@@ -87,6 +84,17 @@ enum CollectionOptions {
         return kept.finish()
     }
 
+    private static func cappedOptions(_ arguments: Arguments) throws(DocumentError) -> Document {
+        if arguments.owner != "create" { return try CappedCollection.limits(arguments, size: "cappedSize", max: "cappedMax") }
+        let limits: Document = try CappedCollection.limits(arguments, size: "size", max: "max")
+        guard try arguments.flag("capped") == true else {
+            guard let field = limits.first else { return limits }
+            throw DocumentError(.invalidOptions, "\(field.name) is for capped collections; add capped: true")
+        }
+        guard limits["size"] != nil else { throw DocumentError(.invalidOptions, "a capped collection needs size, in bytes") }
+        return PlanReport.joined(["capped": true], limits)
+    }
+
     private static func refuseUnsupported(_ arguments: Arguments) throws(DocumentError) {
         func member(_ field: String, of name: String) throws(DocumentError) -> Value? {
             guard let options = try arguments.document(name) else { return nil }
@@ -97,7 +105,6 @@ enum CollectionOptions {
         }
         let isClustered = arguments.value("clusteredIndex")?.isTruthy == true
         let asked: [(isAsked: Bool, feature: String)] = [
-            (try arguments.flag("capped") == true, "capped collections"),
             (try member("timeField", of: "timeseries") != nil, "time series collections"),
             (isClustered, "clustered collections"),
             (try arguments.document("encryptedFields") != nil, "encrypted fields"),

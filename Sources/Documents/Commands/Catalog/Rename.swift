@@ -1,16 +1,21 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import Access
 internal import BSON
 internal import DocumentQuery
 internal import Environment
 internal import Model
 
 /// `renameCollection`: one schema change within a database, and a copy between two.
+///
+/// `convertToCapped` and `cloneCollectionAsCapped` are such copies too.
 struct Rename: Sendable {
     private let invocation: Invocation
     private let source: Namespace
     private let target: Namespace
     private let dropsTarget: Bool
+    /// The options that make the copy capped. It then gets no indexes, and the source stays unless it is the target.
+    private var capping: Document?
     private var catalog: Catalog { invocation.service.catalog }
 
     init(_ invocation: Invocation) throws(DocumentError) {
@@ -33,8 +38,22 @@ struct Rename: Sendable {
         }
     }
 
+    init(capping invocation: Invocation) throws(DocumentError) {
+        let arguments: Arguments = invocation.arguments
+        (self.invocation, source, dropsTarget) = (invocation, try invocation.namespace(), arguments.owner == "convertToCapped")
+        let name: String = dropsTarget ? source.collection : try arguments.require("toCollection", arguments.string("toCollection"))
+        target = try Namespace(database: source.database, collection: name)
+        try target.checkCreatable()
+        let actions: [CollectionAction] = dropsTarget ? [] : [.create, .write]
+        for action in actions { try invocation.permissions?.require(action, on: target) }
+        guard try arguments.integer("size") ?? 0 > 0 else {
+            throw DocumentError(.invalidOptions, "\(arguments.owner) needs a size of 1 byte or more")
+        }
+        capping = PlanReport.joined(["capped": true], try CappedCollection.limits(arguments, size: "size", max: "max"))
+    }
+
     func run() async throws(DocumentError) -> Document {
-        guard source.database.utf8.elementsEqual(target.database.utf8) else { return try await runAcrossDatabases() }
+        guard capping == nil, source.database.utf8.elementsEqual(target.database.utf8) else { return try await runByCopying() }
         try await invocation.changeSchema { (schema) throws(DocumentError) in
             try Self.renaming(source, to: target, dropsTarget: dropsTarget, in: schema)
         }
@@ -68,7 +87,7 @@ struct Rename: Sendable {
     ///
     /// The source keeps its name until the copy is complete, so a crash leaves only a partial copy behind. It is marked, and
     /// writers remove the mark before they write: a copy that may lack a write never replaces it.
-    private func runAcrossDatabases() async throws(DocumentError) -> Document {
+    private func runByCopying() async throws(DocumentError) -> Document {
         let name = invocation.service.temporaries.reserve(for: .rename)
         defer { invocation.service.temporaries.release(name) }
         let copy = try Namespace(database: target.database, collection: name)
@@ -80,22 +99,25 @@ struct Rename: Sendable {
             ]
             // Like a new index, a higher `nextIndexID` refuses the writes that were planned before.
             let marked = collection.table.changing(nextIndexID: collection.table.nextIndexID + 1, collection: mark.array)
-            return try [.putTable(marked)] + catalog.creating(copy, options: collection.options, in: schema).edits
+            let options: Document = capping.map { CollectionChange.merging($0, into: collection.options) } ?? collection.options
+            return try [.putTable(marked)] + catalog.creating(copy, options: options, in: schema).edits
         }
         do throws(DocumentError) {
             let copied = try Catalog.existing(source, in: schema)
             try await invocation.operation.settleWrites(to: copied.table)
+            if copied.history != nil { try await invocation.operation.awaitGroups(in: source.database) }
             try await fill(copy, from: copied)
             try await invocation.changeSchema { (schema) throws(DocumentError) in
                 let current = try Catalog.existing(source, in: schema)
                 guard current.movingTo == name, current.table.indexes == copied.table.indexes else {
                     throw DocumentError(
                         .conflictingOperationInProgress,
-                        "\(source) was changed during the rename; stop its writers and retry"
+                        "\(source) was changed while it was copied; stop its writers and retry"
                     )
                 }
+                let unmarked = current.table.changing(collection: CollectionTables.definition(options: current.options))
                 return try Self.renaming(copy, to: target, dropsTarget: dropsTarget, in: schema)
-                    + Catalog.dropping(current.table, in: schema)
+                    + (capping == nil ? Catalog.dropping(current.table, in: schema) : dropsTarget ? [] : [.putTable(unmarked)])
             }
             return Document()
         } catch {
@@ -111,13 +133,18 @@ struct Rename: Sendable {
         let insert: Document = [
             "insert": name, "ordered": false, "bypassDocumentValidation": true, "bypassEmptyTsReplacement": true, "$db": database,
         ]
-        let scan = TokenScan(try ScanContext(everythingIn: collection.table, invocation.operation))
+        let operation: Operation = invocation.operation
+        let scan: any DocumentStream =
+            capping == nil && collection.capped == nil
+            ? TokenScan(try ScanContext(everythingIn: collection.table, operation))
+            : QueryStream(try Query(filter: nil, context: operation.context), on: .collection(collection), operation)
         while let documents = try await scan.next(wanted: 1000) {
             if documents.isEmpty { continue }
             try await run(
                 CommandRequest(body: insert, sequences: [("documents", documents)])
             )
         }
+        guard capping == nil else { return }
         let indexes = collection.indexes.map { Value.document($0.definition.standaloneSpecification) }
         try await run(CommandRequest(body: ["createIndexes": name, "indexes": .array(indexes), "$db": database]))
         let searches = collection.searchIndexes.map { Value.document($0.index.specification) }

@@ -51,8 +51,12 @@ enum StatisticsCommands {
                 try await scan(Query(filter: nil, context: operation.context), on: source, invocation)
                 storage += disk.size(of: table)
             case .collection(let collection):
-                let tally: RowTally = try await collection.completing(collection.storedCount(.bytes, operation), operation)
-                (count, data) = (count + tally.rows, data + tally.bytes)
+                if let head = try await collection.capped?.head(operation) {
+                    (count, data) = (count + head.count, data + head.size)
+                } else {
+                    let tally: RowTally = try await collection.completing(collection.storedCount(.bytes, operation), operation)
+                    (count, data) = (count + tally.rows, data + tally.bytes)
+                }
                 let postings = await disk.indexSizes(of: collection.table)
                 storage += disk.size(of: collection.table) - postings.values.reduce(0, +)
                 indexes += collection.indexes.map { index in
@@ -97,21 +101,27 @@ enum StatisticsCommands {
     private static func collStats(_ invocation: Invocation) async throws(DocumentError) -> Document {
         let (namespace, scale) = (try invocation.namespace(), try scale(invocation.arguments))
         var sizes = Sizes()
+        let source: Catalog.Source? = try invocation.service.catalog.source(namespace)
         let tables: [TableSchema] =
-            switch try invocation.service.catalog.source(namespace) {
+            switch source {
             case .collection(let collection): [collection.table] + collection.indexes.compactMap(\.claims)
             case .table(let table): [table]
             case .view, nil: []
             }
         try await sizes.add(namespace, disk: await DiskUsage(of: invocation.service.node, only: tables), invocation)
-        return [
+        var limits: Document = ["capped": false]
+        if case .collection(let collection) = source, let capped = collection.capped {
+            limits = ["capped": true, "max": collection.options["max"] ?? 0, "maxSize": .integer(capped.sizeMax / scale)]
+        }
+        let statistics: Document = [
             "ns": .string(namespace.description), "size": .integer(sizes.data / scale), "count": .integer(sizes.count),
             "avgObjSize": .integer(sizes.data / max(sizes.count, 1)), "storageSize": .integer(sizes.storage / scale),
-            "capped": false, "sharded": false, "nindexes": .integer(sizes.indexes.count),
+            "sharded": false, "nindexes": .integer(sizes.indexes.count),
             "totalIndexSize": .integer(sizes.indexTotal / scale),
             "indexSizes": .document(Document(sizes.indexes.map { ($0.name, .integer($0.size / scale)) })),
             "totalSize": .integer((sizes.storage + sizes.indexTotal) / scale), "scaleFactor": .integer(scale),
         ]
+        return PlanReport.joined(statistics, limits)
     }
 
     private static func dataSize(_ invocation: Invocation) async throws(DocumentError) -> Document {

@@ -55,7 +55,6 @@ enum ReadCommands {
 
     private static func refuseUnsupported(_ flag: String, _ arguments: Arguments) throws(DocumentError) {
         switch flag {
-        case "tailable": throw DocumentError(.badValue, "tailable cursors need a capped collection, and those are not supported")
         case "awaitData" where arguments.body["tailable"] != true: throw DocumentError(.failedToParse, "awaitData needs tailable")
         case "showRecordId": throw DocumentError(.notImplemented, "showRecordId is not supported; documents are stored by _id")
         default: break
@@ -78,7 +77,12 @@ enum ReadCommands {
                 stream = found.compactMap(in: query.context) { try found.plan?.indexKey(of: $0) ?? Document() }
             }
             if case .view(let view) = found.source { try view.check(find: arguments, context: query.context) }
-            return Cursor(stream, namespace: namespace.description, limit: query.limit ?? .max, invocation)
+            let cursor: Cursor = Cursor(stream, namespace: namespace.description, limit: query.limit ?? .max, invocation)
+            if arguments.value("tailable") == true, let tail = try TailScan(query, on: source, invocation) {
+                found.follow(tail)
+                cursor.tail = tail
+            }
+            return cursor
         }
         cursor.timesOut = try arguments.bool("noCursorTimeout") != true
         let (batchSize, isSingleBatch) = try (arguments.count("batchSize"), arguments.bool("singleBatch") ?? false)

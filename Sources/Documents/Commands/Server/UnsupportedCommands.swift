@@ -8,10 +8,6 @@ internal import BSON
 enum UnsupportedCommands {
     private static let refusals: [(names: [String], error: DocumentError)] = [
         (
-            ["convertToCapped", "cloneCollectionAsCapped"],
-            DocumentError(.commandNotSupported, "capped collections are not supported; use a TTL index")
-        ),
-        (
             ["mapReduce", "mapreduce"],
             DocumentError(.commandNotSupported, "JavaScript is not supported; use aggregate instead of mapReduce")
         ),
