@@ -109,6 +109,7 @@ final class RunningStatement: RunningRequest {
         case .select(let plan): plan.table
         case .write(let plan): plan.table
         case .batch(let batch): batch.writes.first?.table
+        case .transaction(let plan): plan.tables.first
         case .other: nil
         }
     }

@@ -37,13 +37,14 @@ struct StatementAdmission {
         try processor.bind(statement, values, timestamp: nil, nowInSeconds: nil, time: processor.clock.now()) {
             (bindings) throws(CQLError) in
             switch statement.plan {
-            case .select(let plan):
-                try note(plan.timeout, bindings)
-                if plan.limitsPartitions { try count(plan.restrictions, plan.table, isWrite: false, bindings) }
+            case .select(let plan): try add(plan, bindings)
             case .write(let plan): try add(plan, bindings)
             case .batch(let batch):
                 try note(batch.timeout, bindings)
                 for plan in batch.writes { try add(plan, bindings) }
+            case .transaction(let transaction):
+                for plan in transaction.writes { try add(plan, bindings) }
+                for plan in transaction.selects { try add(plan, bindings) }
             case .other: break
             }
         }
@@ -76,6 +77,11 @@ struct StatementAdmission {
         } catch {
             running.end(StatementOutcome(.failure(error)))
         }
+    }
+
+    private mutating func add(_ plan: SelectPlan, _ bindings: borrowing Bindings) throws(CQLError) {
+        try note(plan.timeout, bindings)
+        if plan.limitsPartitions { try count(plan.restrictions, plan.table, isWrite: false, bindings) }
     }
 
     private mutating func add(_ plan: WritePlan, _ bindings: borrowing Bindings) throws(CQLError) {
@@ -114,6 +120,9 @@ extension StatementPlan {
         case .select(let plan): plan.timeout != nil || plan.limitsPartitions
         case .write(let plan): plan.timeout != nil || plan.limitsPartitions
         case .batch(let batch): batch.timeout != nil || batch.writes.contains { $0.timeout != nil || $0.limitsPartitions }
+        case .transaction(let plan):
+            plan.selects.contains { $0.timeout != nil || $0.limitsPartitions }
+                || plan.writes.contains { $0.timeout != nil || $0.limitsPartitions }
         case .other: false
         }
     }
@@ -122,6 +131,7 @@ extension StatementPlan {
 extension PreparedStatement {
     /// Whether its work depends on the stored data and not only on the request.
     fileprivate var mayRunLong: Bool {
+        if case .transaction = plan { return true }
         guard case .select(let plan) = plan else { return false }
         return !isPointRead && (plan.computesRows || !SystemSchema.isVirtual(plan.table))
     }

@@ -84,6 +84,27 @@ extension QueryProcessor {
         }
     }
 
+    /// The same for values that were bound before.
+    func bind<R>(
+        _ copied: CopiedValues,
+        timestamp: Int64?,
+        nowInSeconds: Int32?,
+        time: Int64? = nil,
+        _ body: (borrowing Bindings) throws(CQLError) -> R
+    ) throws(CQLError) -> R {
+        defer { withExtendedLifetime(copied) {} }
+        let time = time ?? clock.next()
+        return try body(
+            Bindings(
+                values: copied.values,
+                timestamp: timestamp ?? time,
+                now: Bindings.now(givenAs: nowInSeconds) ?? time / 1_000_000,
+                functions: FunctionContext(random: node.environment.random, microseconds: time),
+                keyBytesMax: limits.keyBytesMax
+            )
+        )
+    }
+
     /// Appends the value of each marker by its name.
     private func appendNamed(
         _ cursor: inout BoundValues.Cursor,

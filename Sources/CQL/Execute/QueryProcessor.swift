@@ -27,6 +27,7 @@ package final class QueryProcessor: Sendable {
     package let admission: AdmissionControl
     let clock: WriteClock
     let batchLog = BatchLog()
+    let transactionQueue: PartitionQueue = PartitionQueue()
     /// The reads of each shard that others may join.
     let sharedReads: [SharedReads]
     /// The writes of one partition, for each shard from which they come.
@@ -459,6 +460,7 @@ package final class QueryProcessor: Sendable {
                 consistency: parameters.consistency,
                 completion: completion
             ).start(plan, statement, parameters, origin)
+        case .transaction(let plan): try transact(plan, statement, parameters, origin, completion)
         case .other(.bulk(let bulk)):
             let table = try schema(origin).writable(bulk.table, statement.keyspace)
             try BulkExecution(processor: self, table: table, completion: completion).start(bulk.action, parameters, origin)

@@ -157,6 +157,7 @@ extension StatementPlan {
         case .select(let plan): [plan.table]
         case .write(let plan): [plan.table]
         case .batch(let batch): batch.writes.map(\.table)
+        case .transaction(let plan): plan.tables
         case .other: []
         }
     }

@@ -65,6 +65,7 @@ final class ReadMeter: Sendable {
         case .answers(let answers, _):
             for answer in answers { add(answer, countsRows: true) }
             return try evaluate()
+        case .fragments: return try evaluate()
         case .shard(let shard):
             var usage: ReadUsage = ReadUsage()
             shard.store.blocks.beginCount()

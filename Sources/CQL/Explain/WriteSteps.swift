@@ -38,7 +38,9 @@ struct WriteSteps {
         if isConditional, partitionCount > 1 { throw .invalid("Batch with conditions cannot span multiple partitions") }
         var detail: String = "\(PlanStep.count(batch.writes.count, "statement")) on \(PlanStep.count(partitionCount, "partition"))"
         if batch.writes.count > steps.count { detail += ", the first \(steps.count) listed" }
-        if targets.count <= 1 {
+        if partitionCount > 1, batch.writes.contains(where: \.table.options.isTracked) {
+            detail += "; one transaction"
+        } else if targets.count <= 1 {
             detail += isConditional ? "; one conditional write" : "; one atomic write"
         } else {
             detail += "; \(targets.count) writes, " + (batch.kind == .logged ? "through the batch log" : "not atomic")
@@ -65,7 +67,8 @@ struct WriteSteps {
         for view in schema.keyspaces[table.keyspace]?.views(of: table) ?? [] {
             steps.append(PlanStep("View", "\(SchemaText.qualifiedName(view)) is updated by each replica"))
         }
-        steps.append(placement.replicas(at: parameters.consistency, isWrite: true))
+        let level: Consistency = table.options.isTracked ? UpdateOptions(tracked: parameters.consistency).commit : parameters.consistency
+        steps.append(placement.replicas(at: level, isWrite: true))
         let operation: String = plan.kind.title.prefix(1) + plan.kind.title.dropFirst().lowercased()
         return PlanStep(operation, SchemaText.qualifiedName(table), steps)
     }

@@ -28,8 +28,7 @@ struct ForeignOptions {
         "large_data_guardrails_enabled": .ignored("the size limits are settings of the node"),
         "nodesync": .ignored("run tholos admin repair"), "auto_repair": .ignored("run tholos admin repair"),
         "fast_path": .ignored("it only applies to Accord transactions"),
-        "transactional_mode": .missing(feature: "Accord transactions", harmless: ["off"]),
-        "transactional_migration_from": .missing(feature: "Accord transactions", harmless: ["none", "off"]),
+        "transactional_migration_from": .missing(feature: "migrations to and from Accord", harmless: ["none", "off"]),
         "synchronous_updates": .missing(feature: "synchronous view updates", harmless: ["false"]),
         "scylla_encryption_options": .missing(feature: "encryption at rest", key: "key_provider", harmless: ["none"]),
         "scylla_tags": .missing(feature: "table tags", harmless: []),
@@ -107,7 +106,7 @@ struct ForeignOptions {
 
     /// ScyllaDB keeps an index in a view, and gives it table options.
     private mutating func withoutViewOptions(_ properties: [Property]) throws(CQLError) -> [Property] {
-        let names: [String] = TableOptions().all.map(\.name) + ["tombstone_gc"]
+        let names: [String] = TableOptions().all.map(\.name) + ["tombstone_gc", "transactional_mode"]
         let translated: [Property] = try translate(properties, Self.tableRules)
         for property in translated where names.contains(property.name.name) {
             ignore(property.name.name, "an index is stored with its table")

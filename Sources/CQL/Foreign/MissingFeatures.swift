@@ -31,7 +31,6 @@ enum MissingFeatures {
             Construct("ATTACH", at: "ATTACH", serviceLevel),
             Construct("DETACH", at: "DETACH", serviceLevel),
             Construct("PRUNE", at: "PRUNE MATERIALIZED", "PRUNE MATERIALIZED VIEW"),
-            Construct("BEGIN", at: "BEGIN TRANSACTION", "BEGIN TRANSACTION"),
             Construct("COMMENT", at: "COMMENT ON", "COMMENT ON"),
             Construct("SECURITY", at: "SECURITY LABEL", "SECURITY LABEL"),
             Construct("LIST", at: "LIST SUPERUSERS", "LIST SUPERUSERS"),

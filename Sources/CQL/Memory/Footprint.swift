@@ -25,6 +25,8 @@ enum Footprint {
             switch planned.plan {
             case .write(let plan): plan.regular.count
             case .batch(let batch): batch.writes.reduce(0) { $0 + $1.regular.count }
+            case .transaction(let plan):
+                plan.writes.reduce(0) { $0 + $1.regular.count } + plan.rows.reduce(0) { $0 + $1.columns.count }
             case .select, .other: 0
             }
         return statement + max(token * parsed.tokenCount, column * changes) + column * planned.result.count
@@ -54,6 +56,13 @@ enum Footprint {
     /// What `INSERT JSON` adds to a batch's plan: each sets all columns of its table, however short its text is.
     static func ofJSONColumns(in statement: Statement, _ schema: Schema, keyspace: String?) -> Int {
         if case .explain(let explained, _) = statement { return ofJSONColumns(in: explained, schema, keyspace: keyspace) }
+        if case .transaction(let transaction) = statement {
+            let reads: Int = transaction.selects.reduce(0) { size, select in
+                size + column * (schema.table(select.table.keyspace?.name ?? keyspace ?? "", select.table.name.name)?.columns.count ?? 0)
+            }
+            let batch: BatchStatement = BatchStatement(kind: .logged, using: UsingClause(), members: transaction.writes)
+            return reads + ofJSONColumns(in: .batch(batch), schema, keyspace: keyspace)
+        }
         guard case .batch(let batch) = statement else { return 0 }
         return batch.members.reduce(0) { size, member in
             guard case .insert(let insert) = member, case .json = insert.source,

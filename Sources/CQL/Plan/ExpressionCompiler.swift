@@ -19,6 +19,8 @@ struct ExpressionCompiler {
     var canonicalKeyColumns: [UInt32] = []
     /// The user-defined types that type hints may name.
     let types: UserTypes
+    /// Set in a transaction.
+    var references: LetReferences?
 
     init(keyspace: String, table: String, types: UserTypes = .none) {
         self.keyspace = keyspace
@@ -67,9 +69,16 @@ struct ExpressionCompiler {
             return try compile(.operation(sign), of: [left, right], as: type, for: name, term)
         case .cast(let inner, let target): return try compileCast(inner, target, as: type, for: name, term)
         case .userType(let entries): return try compileFields(entries, type, name, term)
+        case .column, .field, .element, .slice, .countRows: return try compileSelector(term, as: type, for: name)
+        }
+    }
+
+    private mutating func compileSelector(_ term: Term, as type: CQLType, for name: String) throws(CQLError) -> Expression {
+        if let references { return try compile(reference: term, references, as: type, for: name) }
+        switch term.form {
         case .column(let column):
             throw .invalid("\(column.position) column '\(column.name)' cannot be used as a value")
-        case .field, .element, .slice, .countRows:
+        default:
             throw .invalid("\(term.position) a selector cannot be used as a value for \(name)")
         }
     }

@@ -59,7 +59,7 @@ extension ExpressionCompiler {
         var types: [CQLType] = []
         for (index, operand) in operands.enumerated() {
             var wanted = function.argumentType(after: types)
-            if wanted == nil { wanted = try operand.ownType(self.types) }
+            if wanted == nil { wanted = try operand.ownType(self.types, references) }
             if wanted == nil { wanted = try function.vectorType(of: operands, at: index, self.types) }
             if wanted == nil, function.takesOtherType { wanted = try operand.impliedType(self.types) }
             let argumentType = wanted ?? type
@@ -83,7 +83,7 @@ extension ExpressionCompiler {
         _ term: Term
     ) throws(CQLError) -> Expression {
         let target = try reference.resolved(types)
-        var from = try inner.ownType(types)
+        var from = try inner.ownType(types, references)
         if from == nil, case .literal(let literal) = inner.form { from = literal.naturalType }
         guard let from else {
             throw .invalid("\(term.position) Ambiguous call to function system.cast_as_\(target): use type casts to"
@@ -107,7 +107,7 @@ extension ExpressionCompiler {
         _ term: Term
     ) throws(CQLError) {
         guard case .operation(let sign) = function, type.isNumeric, type != .tinyint,
-            operands.contains(where: \.isMarker)
+            operands.contains(where: \.isMarker), references == nil || !operands.contains(where: \.isOnlySelected)
         else { return }
         throw .invalid("\(term.position) Ambiguous '\(sign.rawValue)' operation with args"
             + " \(SelectorName.of(operands[0])) and \(SelectorName.of(operands[1])): use type hint to"
@@ -127,25 +127,26 @@ extension Term {
     /// The type of which the term is wherever it stands; nil if its place decides.
     ///
     /// - Parameter types: the user-defined ones that it may name.
-    func ownType(_ types: UserTypes) throws(CQLError) -> CQLType? {
+    func ownType(_ types: UserTypes, _ references: LetReferences? = nil) throws(CQLError) -> CQLType? {
         switch form {
+        case .column, .field, .element: return try references?.type(of: self)
         case .typeHint(let type, _), .cast(_, let type): return try type.resolved(types)
         case .literal(let literal) where literal.kind == .duration: return .duration
         case .call(let call):
             let name = call.name.name.name
             if GenericFunction.named(name) == .floor, let time = call.arguments.first {
-                let type = try time.ownType(types)
+                let type = try time.ownType(types, references)
                 return type == .timeuuid ? .timestamp : type
             }
             return ScalarFunction.named(name, arguments: call.arguments.count)?.resultType
         case .arithmetic(let left, let sign, let right):
-            guard let type = try left.ownType(types) else { return nil }
-            if let other = try right.ownType(types) { return GenericFunction.resultType(of: sign, type, other) ?? type }
+            guard let type = try left.ownType(types, references) else { return nil }
+            if let other = try right.ownType(types, references) { return GenericFunction.resultType(of: sign, type, other) ?? type }
             // A whole number and a constant with a point are of the type that their place wants.
             if case .literal(let literal) = right.form, !literal.kind.fits(type) { return nil }
             return type
-        case .negation(let inner): return try inner.ownType(types)
-        case .tuple(let elements) where elements.count == 1: return try elements[0].ownType(types)
+        case .negation(let inner): return try inner.ownType(types, references)
+        case .tuple(let elements) where elements.count == 1: return try elements[0].ownType(types, references)
         default: return nil
         }
     }

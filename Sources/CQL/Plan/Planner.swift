@@ -10,6 +10,7 @@ enum StatementPlan: Sendable {
     case select(SelectPlan)
     case write(WritePlan)
     indirect case batch(BatchPlan)
+    indirect case transaction(TransactionPlan)
     /// Everything that isn't planned ahead: DDL, USE, DESCRIBE.
     indirect case other(Statement)
 }
@@ -55,6 +56,9 @@ enum Planner {
         case .update(let update): return try output(.update(update), schema, keyspace, count)
         case .delete(let delete): return try output(.delete(delete), schema, keyspace, count)
         case .batch(let batch): return try plan(batch, schema, keyspace, count)
+        case .transaction(let transaction):
+            var planner: TransactionPlanner = TransactionPlanner(schema, keyspace: keyspace, markerCount: count)
+            return try planner.plan(transaction)
         case .bulk(let bulk):
             return Output(plan: .other(parsed.statement), bind: bulk.bindMetadata(try schema.writable(bulk.table, keyspace)))
         default:
@@ -87,12 +91,7 @@ enum Planner {
         let table = try schema.writable(write.table, keyspace)
         try charge(256)
         var planner = WritePlanner(table: table, types: UserTypes(of: table.keyspace, in: schema))
-        let plan: WritePlan
-        switch write {
-        case .insert(let insert): plan = try planner.plan(insert)
-        case .update(let update): plan = try planner.plan(update)
-        case .delete(let delete): plan = try planner.plan(delete)
-        }
+        let plan: WritePlan = try planner.plan(write)
         return (plan, planner.compiler)
     }
 
@@ -112,6 +111,7 @@ enum Planner {
                     "Timestamp must be set either on BATCH or individual statements"
                 )
             }
+            if batch.using.timestamp != nil { try write.table.refuseTimestamp() }
             markers.merge(compiler.markers) { $1 }
             receivers.merge(compiler.receivers) { $1 }
             writes.append(write)
@@ -163,7 +163,7 @@ enum Planner {
     }
 
     /// What the markers stand for, and which of them give the partition key of a table.
-    private static func bind(
+    static func bind(
         _ markers: [Int: ColumnSpecification],
         _ receivers: [Int: String],
         _ count: Int,
@@ -238,6 +238,12 @@ extension Schema {
 }
 
 extension TableSchema {
+    /// Refuses `USING TIMESTAMP` where the order of writes is that of transactions.
+    func refuseTimestamp() throws(CQLError) {
+        guard options.isTransactional else { return }
+        throw .invalid("Cannot provide custom timestamp for \(keyspace).\(name), which has transactional_mode; remove USING TIMESTAMP")
+    }
+
     /// The column that a statement names.
     func resolve(_ name: Identifier) throws(CQLError) -> ColumnSchema {
         try charge(32)

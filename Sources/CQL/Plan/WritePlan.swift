@@ -110,6 +110,8 @@ final class WritePlan: Sendable {
     let limitsPartitions: Bool
     let condition: Condition
     /// Whether rows must be read first, for a condition or a list's elements.
+    let readsRows: Bool
+    /// Whether it is decided after a read: that of rows, or of the lock in a tracked table.
     let needsRead: Bool
     /// `regular` in the plain form, if all of it has one.
     let plainRegular: [PlainChange]?
@@ -145,7 +147,8 @@ final class WritePlan: Sendable {
         self.timeout = timeout
         limitsPartitions = table.options.partitionRateLimit.writes > 0
         self.condition = condition
-        let needsRead = condition.isConditional || (regular + statics).contains(where: \.needsRead)
+        readsRows = condition.isConditional || (regular + statics).contains(where: \.needsRead)
+        let needsRead = readsRows || table.options.isTracked
         let plainRegular = table.decimalKeyColumns.isEmpty ? PlainChange.all(regular) : nil
         self.needsRead = needsRead
         self.plainRegular = plainRegular

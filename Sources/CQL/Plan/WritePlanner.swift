@@ -12,13 +12,23 @@ struct WritePlanner {
     private var statics: [CellChange] = []
     /// The columns that are changed, by id: whether as a whole, beside which nothing else can be done with them.
     private var changed: [UInt32: Bool] = [:]
-    /// Whether there is a condition.
+    /// Whether there is a condition, or a transaction around it.
     private var isConditional = false
 
-    init(table: TableSchema, types: UserTypes) {
+    /// - Parameter references: set in a transaction.
+    init(table: TableSchema, types: UserTypes, references: LetReferences? = nil) {
         self.table = table
         compiler = ExpressionCompiler(keyspace: table.keyspace, table: table.name, types: types)
         compiler.partitionKey = table.partitionKey
+        compiler.references = references
+    }
+
+    mutating func plan(_ write: BatchStatement.Member) throws(CQLError) -> WritePlan {
+        switch write {
+        case .insert(let insert): try plan(insert)
+        case .update(let update): try plan(update)
+        case .delete(let delete): try plan(delete)
+        }
     }
 
     // MARK: INSERT
@@ -71,7 +81,11 @@ struct WritePlanner {
                 guard seen.insert(column.name).inserted else {
                     throw .invalid("The column names contains duplicates: \(column.name)")
                 }
+                let referenceCount: Int? = compiler.references?.all.count
                 values.append((column, try compiler.compile(term, as: column.type, for: column.name)))
+                if column.isInKey, compiler.references?.all.count != referenceCount {
+                    throw .invalid("\(term.position) Value reference cannot be used to insert PRIMARY KEY column \(column.name)")
+                }
             }
             return values
         }
@@ -115,7 +129,7 @@ struct WritePlanner {
     // MARK: UPDATE
 
     mutating func plan(_ update: UpdateStatement) throws(CQLError) -> WritePlan {
-        isConditional = if case .none = update.condition { false } else { true }
+        isConditional = if case .none = update.condition { compiler.references != nil } else { true }
         var fields: Set<[String]> = []
         for assignment in update.assignments {
             let column = try table.resolve(assignment.column)
@@ -192,6 +206,10 @@ struct WritePlanner {
             try requireList(column, "\(name) = \(SelectorName.of(term)) + \(name)")
             return .prepend(try compiler.compile(term, as: column.type, for: name))
         case .subtract(let term):
+            if compiler.references != nil, column.type.isNumeric {
+                let negation: ScalarFunction = .generic(.negation, of: [column.type], result: column.type)
+                return .increase(.call(negation, [try compiler.compile(term, as: column.type, for: name)]))
+            }
             try requireCells(column, "\(name) = \(name) - \(SelectorName.of(term))")
             var type = column.type
             if case .map(let key, _, _) = type {
@@ -420,6 +438,7 @@ struct WritePlanner {
             if condition.isConditional {
                 throw .invalid("Cannot provide custom timestamp for conditional updates")
             }
+            try table.refuseTimestamp()
             timestamp = try compiler.compile(term, as: .bigint, for: "[timestamp]")
         }
         var timeToLive: Expression?

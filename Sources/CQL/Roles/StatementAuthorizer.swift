@@ -43,6 +43,9 @@ struct StatementAuthorizer {
         case .write(let plan): try privileges.require(plan.neededPermissions, on: plan.table.resource)
         case .batch(let plan):
             for write in plan.writes { try privileges.require(write.neededPermissions, on: write.table.resource) }
+        case .transaction(let plan):
+            for select in plan.selects { try privileges.require(.select, on: select.table.resource) }
+            for write in plan.writes { try privileges.require(.modify, on: write.table.resource) }
         case .other(let other): try Self(privileges: privileges, schema: schema(), keyspace: statement.keyspace).authorize(other)
         }
     }
@@ -58,6 +61,9 @@ struct StatementAuthorizer {
         case .update(let update): try require(.modify, on: table(update.table))
         case .delete(let delete): try require(.modify, on: table(delete.table))
         case .batch(let batch): for member in batch.members { try require(.modify, on: table(member.table)) }
+        case .transaction(let transaction):
+            for select in transaction.selects { try require(.select, on: table(select.table)) }
+            for write in transaction.writes { try require(.modify, on: table(write.table)) }
         case .explain(let explained, _): try authorize(explained)
         case .bulk(let bulk): try require(.modify, on: table(bulk.table))
         case .truncate(let name): try require(.modify, on: table(name))

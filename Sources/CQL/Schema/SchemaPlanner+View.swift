@@ -231,6 +231,7 @@ private struct ViewPlan {
     /// Refuses options that a view can't have.
     static func check(_ options: TableOptions) throws(CQLError) {
         try checkPurging(options, "a materialized view")
+        try options.refuseTracking(on: "a materialized view; set it on the base table")
         if options.defaultTimeToLive != 0 {
             throw .invalid(
                 "Cannot set or alter default_time_to_live for a materialized view. Data in a materialized view always"

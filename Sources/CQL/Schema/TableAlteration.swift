@@ -38,7 +38,10 @@ struct TableAlteration {
             let options = try TableOptions(properties, previous: table.options)
             if try properties.string("id") != nil { throw .configuration("Cannot alter table id.") }
             if table.isCounter, options.defaultTimeToLive > 0 { throw .invalid(TableDefinition.countersDontExpire) }
-            return options == table.options ? nil : table.changing(options: options)
+            if table.isCounter { try options.refuseTracking(on: "a table with counters") }
+            // A skipped index id makes replicas refuse the compare-and-sets that were planned for the old options.
+            let isFenced: Bool = (options.cdc, options.isTransactional) != (table.options.cdc, table.options.isTransactional)
+            return options == table.options ? nil : table.changing(options: options, nextIndexID: table.nextIndexID + (isFenced ? 1 : 0))
         }
     }
 

@@ -202,6 +202,7 @@ struct TableDefinition {
             throw .invalid("Cannot mix counter and non counter columns in the same table")
         }
         if options.defaultTimeToLive > 0 { throw .invalid(countersDontExpire) }
+        try options.refuseTracking(on: "a table with counters")
     }
 
     private static func columns(

@@ -12,7 +12,7 @@ extension TableOptions {
     static let bloomFilterFPChanceMin = 6.71e-05
 
     private static let known: Set<String> = Set(TableOptions().all.map(\.name))
-        .union(["id", "tombstone_gc", PartitionRateLimit.optionName])
+        .union(["id", "tombstone_gc", "transactional_mode", PartitionRateLimit.optionName])
 
     /// The options that `properties` make of `previous`, or of the defaults for a new table.
     init(_ properties: PropertyList, previous: TableOptions?) throws(CQLError) {
@@ -37,6 +37,14 @@ extension TableOptions {
             "0 default_time_to_live on a table with TimeWindowCompactionStrategy compaction strategy is not recommended:"
                 + " only what is written with a TTL expires"
         ]
+    }
+
+    /// The option by which the table is tracked, for messages.
+    var trackingOption: String { isTransactional ? "transactional_mode" : "cdc" }
+
+    /// Refuses `transactional_mode` and `cdc` where writes cannot be compare-and-sets.
+    func refuseTracking(on what: String) throws(CQLError) {
+        if isTracked { throw .invalid("Cannot set \(trackingOption) on \(what)") }
     }
 
     private mutating func setMaps(_ properties: PropertyList) throws(CQLError) {
@@ -68,10 +76,7 @@ extension TableOptions {
         }
         if let flag = try properties.boolean("allow_auto_snapshot") { allowAutoSnapshot = flag }
         if let flag = try properties.boolean("incremental_backups") { incrementalBackups = flag }
-        if let flag = try properties.boolean("cdc") {
-            if flag { throw .notYet("change data capture (cdc = true)") }
-            cdc = flag
-        }
+        if let flag = try properties.boolean("cdc") { cdc = flag }
     }
 
     private mutating func setTexts(_ properties: PropertyList) throws(CQLError) {
@@ -83,6 +88,12 @@ extension TableOptions {
                 )
             }
             memtable = text
+        }
+        if let text = try properties.string("transactional_mode") {
+            guard let mode = TransactionalMode(rawValue: text.lowercased()) else {
+                throw .configuration("Invalid value \(text) for option 'transactional_mode': expected 'off', 'mixed_reads' or 'full'")
+            }
+            transactionalMode = mode
         }
         if let text = try properties.string("read_repair") {
             let upper = text.uppercased()

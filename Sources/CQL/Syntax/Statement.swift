@@ -7,6 +7,7 @@ package enum Statement: Sendable {
     case update(UpdateStatement)
     case delete(DeleteStatement)
     case batch(BatchStatement)
+    indirect case transaction(TransactionStatement)
     case use(Identifier)
     case createKeyspace(CreateKeyspaceStatement)
     case alterKeyspace(AlterKeyspaceStatement)
@@ -45,6 +46,7 @@ extension Statement {
         case .update: "UPDATE"
         case .delete: "DELETE"
         case .batch: "BATCH"
+        case .transaction: "BEGIN TRANSACTION"
         case .use: "USE"
         case .createKeyspace: "CREATE KEYSPACE"
         case .alterKeyspace: "ALTER KEYSPACE"

@@ -5,7 +5,7 @@ package import Bytes
 /// Finds where statements end in a text of several, such as a script or what is typed in a shell.
 ///
 /// A statement ends with a semicolon; one in a string, a quoted name or a comment doesn't count,
-/// and in a batch only the one after `APPLY BATCH` does.
+/// and in a batch or a transaction only the one after `APPLY BATCH` or `COMMIT TRANSACTION` does.
 package enum StatementSplitter {
     /// What stands first in a text.
     package enum Split: Equatable, Sendable {
@@ -21,6 +21,7 @@ package enum StatementSplitter {
     package enum Missing: Equatable, Sendable {
         case semicolon
         case applyBatch
+        case commitTransaction
         /// The end of a string, a quoted name or a comment.
         case closing
     }
@@ -35,6 +36,8 @@ package enum StatementSplitter {
         var isBatch = false
         var isApplied = false
         var previous: Keyword?
+        var isOpenTransaction: Bool = false
+        var followsCommit: Bool = false
         while true {
             let token: Token
             do {
@@ -48,9 +51,10 @@ package enum StatementSplitter {
             }
             if token.kind == .endOfText {
                 guard begin != nil else { return .blank }
+                if isOpenTransaction { return .incomplete(why: .commitTransaction) }
                 return .incomplete(why: isBatch && !isApplied ? .applyBatch : .semicolon)
             }
-            if token.kind == .semicolon, !isBatch || isApplied {
+            if token.kind == .semicolon, !isBatch || isApplied, !isOpenTransaction {
                 let from = begin ?? start + token.start
                 return .statement(from..<(start + token.start), rest: start + token.end)
             }
@@ -59,6 +63,8 @@ package enum StatementSplitter {
             words += 1
             if words == 2 || words == 3, token.keyword == .batch, startsBatch { isBatch = true }
             if token.keyword == .batch, previous == .apply { isApplied = true }
+            if startsBatch, words == 2 || followsCommit, lexer.spells(token, "transaction") { isOpenTransaction = words == 2 }
+            followsCommit = lexer.spells(token, "commit")
             if words == 1 { startsBatch = token.keyword == .begin }
             previous = token.keyword
         }

@@ -80,6 +80,12 @@ package final class EmbeddedImportTarget: ImportTarget {
         guard schema.collection == nil else {
             throw ImportError.failure("\(table.name) is a document collection: import into it with --documents")
         }
+        guard !schema.options.isTracked else {
+            throw ImportError.failure(
+                "\(table.name) has transactional_mode or cdc, which a direct import would bypass: import it through a running node,"
+                    + " or set the option after the import"
+            )
+        }
         let fresh = RowMutationPlan(schema, columns: columns, shards: node.shardMap)
         plan.withLock { $0 = fresh }
     }

@@ -31,6 +31,8 @@ package struct TableOptions: Hashable, Sendable {
     package var minIndexInterval: Int32 = 128
     package var maxIndexInterval: Int32 = 2048
     package var cdc = false
+    /// Shown only where it is not `off`.
+    package var transactionalMode: TransactionalMode = .off
     /// Shown as blobs; the values are their hexadecimal text.
     package var extensions: Map = [:]
     /// When deletions may be purged (`PurgeRule`), by `mode`: `timeout`, `immediate`, `disabled` or `repair`. Cassandra
@@ -42,6 +44,20 @@ package struct TableOptions: Hashable, Sendable {
     package static let defaultTombstoneGC: Map = ["mode": "timeout"]
 
     package init() {}
+
+    /// Cassandra 6's option `transactional_mode`.
+    package enum TransactionalMode: String, CaseIterable, Sendable {
+        case off
+        /// Writes and serial reads are ordered with transactions.
+        case mixedReads = "mixed_reads"
+        /// So are all reads by partition key.
+        case full
+    }
+
+    package var isTransactional: Bool { transactionalMode != .off }
+
+    /// Whether every write of the table is a compare-and-set in a tracked keyspace.
+    package var isTracked: Bool { cdc || isTransactional }
 
     /// Whether clients' reads give replicas what they are found to lack.
     package var isRepairedByReads: Bool { readRepair != "NONE" }
@@ -83,6 +99,7 @@ extension TableOptions {
             ("speculative_retry", .text(speculativeRetry)),
         ]
         if !partitionRateLimit.isEmpty { options.append((PartitionRateLimit.optionName, .map(partitionRateLimit.map))) }
+        if isTransactional { options.append(("transactional_mode", .text(transactionalMode.rawValue))) }
         guard tombstoneGC != TableOptions.defaultTombstoneGC else { return options }
         return options + [("tombstone_gc", .map(tombstoneGC))]
     }
@@ -112,6 +129,9 @@ extension TableOptions {
         case ("read_repair", .text(let text)): readRepair = text
         case ("speculative_retry", .text(let text)): speculativeRetry = text
         case ("tombstone_gc", .map(let map)): tombstoneGC = map
+        case ("transactional_mode", .text(let text)):
+            guard let mode = TransactionalMode(rawValue: text) else { return false }
+            transactionalMode = mode
         case (PartitionRateLimit.optionName, .map(let map)):
             guard let limit = try? PartitionRateLimit(map) else { return false }
             partitionRateLimit = limit

@@ -110,7 +110,7 @@ extension ReplicaService {
         case .prepare, .inquire: break
         case .propose(let vote), .commit(let vote):
             if let failure = refusal(of: vote.value.bytes, on: shard) { throw failure }
-            if isTracked { time = TrackedKeyspace.latestTimestamp(in: vote.value.bytes) }
+            if isTracked { time = TrackedKeyspace.latestTimestamp(in: vote.value.bytes, of: table.schema) }
         }
         // A write may depend on rows of other tables that have the same partition key.
         let tables = try message.reads.map { (read) throws(RequestFailure) in

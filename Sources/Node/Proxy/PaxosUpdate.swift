@@ -206,7 +206,7 @@ final class PaxosUpdate<Update: PartitionUpdate>: @unchecked Sendable {  // Owne
         doubtsLock = decision.doubtsLock
         if !decision.leavesLock || planted.contains(.releaseWithLock) { releasable = attempt.ballot }
         // The next write of this node comes later, whichever replicas it has.
-        proxy.node.clock.raise(to: TrackedKeyspace.latestTimestamp(in: decision.mutation))
+        proxy.node.clock.raise(to: TrackedKeyspace.latestTimestamp(in: decision.mutation, of: update.table))
         return decision
     }
 

@@ -11,6 +11,8 @@ package enum RowLookup {
     case shard(Shard)
     /// In what replicas have answered to reads of one key each, in the order of the keys.
     case answers([MergedAnswers], to: [ReadRequest])
+    /// In rows of one table that were read before, by their keys.
+    case fragments([[UInt8]: [UInt8]])
 
     /// Calls `body` with the merged fragment of a row, tombstones included, or with nil if there is none.
     package func withRow<Output>(
@@ -23,6 +25,9 @@ package enum RowLookup {
         case .shard(let shard):
             guard let store = shard.store.table(storageID: table.storageID) else { return try body(nil) }
             return try key.withView { (view) throws(StorageError) in try body(store.get(view, partitionLength: partitionLength)) }
+        case .fragments(let fragments):
+            guard let fragment = fragments[key] else { return try body(nil) }
+            return try fragment.withView { (view) throws(StorageError) in try body(view) }
         case .answers(let answers, let reads):
             // There may be thousands: no row is looked for in the answers for others.
             let first = reads.prefixCount { $0.bounds.lower.lexicographicallyPrecedes(key) }

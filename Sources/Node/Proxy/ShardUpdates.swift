@@ -165,7 +165,7 @@ final class ShardUpdates<Update: PartitionUpdate>: Sendable {
             if !chunk.results.isEmpty, chunk.mutation.count + decision.mutation.count > sizeMax { break }
             chunk.results.append(UpdateResult(isApplied: !decision.mutation.isEmpty, value: decision.value))
             if tracked != nil {
-                chunk.trackedTime = max(chunk.trackedTime, TrackedKeyspace.latestTimestamp(in: decision.mutation))
+                chunk.trackedTime = max(chunk.trackedTime, TrackedKeyspace.latestTimestamp(in: decision.mutation, of: update.table))
                 let partition: TablePartition = TablePartition(update.table.storageID, update.partition)
                 if decision.leavesLock, !proxy.node.environment.planted.contains(.releaseWithLock) {
                     // A restored lock has no open write, without which nothing would resolve it.

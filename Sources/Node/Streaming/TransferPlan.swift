@@ -126,7 +126,7 @@ struct TransferPlan: Sendable {
                 )
             )
             // Without a tracked keyspace, some nodes may be too old to have the table.
-            let tracked = tables.filter { $0.collection != nil && TrackedKeyspace($0.keyspace, in: schema) != nil }
+            let tracked = tables.filter { ($0.collection != nil || $0.options.isTracked) && TrackedKeyspace($0.keyspace, in: schema) != nil }
             guard let keyspace = tracked.first?.keyspace else { continue }
             sources.append(Source(table: OpenWriteStore.table, keyspace: keyspace, placement: source.placement, paxosTables: tracked))
         }

@@ -60,7 +60,7 @@ extension StorageProxy {
     }
 
     /// Waits for a random time that grows with the number of attempts, up to 50 ms.
-    func backOff(attempt: Int) async {
+    package func backOff(attempt: Int) async {
         let delay: UInt64 = node.environment.random.next() % min(UInt64(500_000) << UInt64(min(attempt, 7)), 50_000_000)
         await withUnsafeContinuation { continuation in node.shards[0].executor.schedule(after: delay) { continuation.resume() } }
     }

@@ -90,12 +90,12 @@ extension StorageProxy {
     private static let lockPatience: UInt64 = 1_000_000_000
 
     /// Repeats the updates that have met a lock.
-    func waitingForLocks<Value>(
-        _ updates: [CompareAndSet<Value>],
-        _ first: [CompareAndSet<Value>.Outcome],
+    func waitingForLocks<Update: PartitionUpdate>(
+        _ updates: [Update],
+        _ first: [Update.Outcome],
         options: UpdateOptions
-    ) async -> [CompareAndSet<Value>.Outcome] {
-        var (outcomes, attempt): ([CompareAndSet<Value>.Outcome], Int) = (first, 0)
+    ) async -> [Update.Outcome] where Update.Failure == ProxyError {
+        var (outcomes, attempt): ([Update.Outcome], Int) = (first, 0)
         let clock: any Clock = node.environment.clock
         let end: UInt64 = clock.monotonicNanoseconds() + limit(Self.lockTimeout)
         var resolveAt: UInt64 = clock.monotonicNanoseconds() + Self.lockPatience

@@ -6,13 +6,17 @@ internal import Environment
 package import Model
 internal import Storage
 
-/// A keyspace whose writes of documents look for locks, take their timestamps from the `HybridClock`, and leave open writes.
+/// A keyspace whose writes look for locks, take their timestamps from the `HybridClock`, and leave open writes.
+///
+/// That holds for all its collections, and for the CQL tables that are `TableOptions.isTracked`.
 package struct TrackedKeyspace: Sendable {
     package static let locksName: String = LockRecord.tableName
     package static let historyName: String = TableSchema.historyName
     /// Where the value of a history row has its timestamp (8 bytes, big endian), which a group fills in when it is applied.
     package static let historyTimeOffset: Int = 12
-    private static let column: UInt32 = 2
+    static let column: UInt32 = 2
+    /// As the version in a part's mutation, it says that the table's entries keep the client's timestamps.
+    static let keptTimestamps: Int64 = 0
     /// How long a group's receipt is kept, in seconds: far longer than a commit may take or be retried.
     private static let receiptLifetime: UInt32 = 3 * 3600
 
@@ -30,12 +34,12 @@ package struct TrackedKeyspace: Sendable {
         schema.keyspaces.compactMapValues { TrackedKeyspace($0.name, in: schema) }
     }
 
-    /// The row of a partition's lock.
-    func lockRow(of partition: TablePartition) -> RowKey {
+    /// The row of a partition's lock, or with a suffix one of a `VersionedPartition`.
+    func lockRow(of partition: TablePartition, suffix: [UInt8] = []) -> RowKey {
         var key: ByteWriter = ByteWriter(capacity: partition.key.count + 32)
         key.append(partition.key)
         key.append(Key.clustered)
-        partition.storageID.bytes.withView { Key.appendComponent($0, type: .blob, descending: false, to: &key) }
+        (partition.storageID.bytes + suffix).withView { Key.appendComponent($0, type: .blob, descending: false, to: &key) }
         key.append(Key.endRow)
         return RowKey(locks, key.array)
     }
@@ -119,17 +123,30 @@ package struct TrackedKeyspace: Sendable {
     /// Gives all rows of a mutation another timestamp.
     private func restamp(_ mutation: [UInt8], time: Int64, to writer: inout MutationWriter) throws(MalformedBytes) {
         var row: ByteWriter = ByteWriter(capacity: 256)
+        let deletion: Deletion = Deletion(timestamp: time, localTime: time / 1_000_000)
+        var keepsTimestamps: Bool = false
         try MutationReader.forEachEntry(of: mutation) { (table, key, value) throws(MalformedBytes) in
-            var fragment: RowFragment = try RowFragment(value)
             row.removeAll()
+            writer.begin(table: table)
+            if keepsTimestamps, table != history.storageID { return writer.add(key: key, value: value) }
+            defer { writer.add(key: key, value: row.view) }
+            if value.count > 0, value[0] == EntryHeader.partitionDeletion {
+                return EntryHeader.appendPartitionDeletion(deletion, to: &row)
+            }
+            if value.count > 0, value[0] == RangeDeletion.header {
+                return RangeDeletion.append(end: try RangeDeletion(start: key, value: value).end, deletion: deletion, to: &row)
+            }
+            var fragment: RowFragment = try RowFragment(value)
+            if table == locks.storageID { keepsTimestamps = fragment.deletion?.timestamp == Self.keptTimestamps }
             RowEncoder.begin(
                 liveness: fragment.liveness.map { Liveness(timestamp: time, ttl: $0.ttl, expiry: $0.expiry) },
-                deletion: fragment.deletion.map { _ in Deletion(timestamp: time, localTime: time / 1_000_000) },
+                deletion: fragment.deletion.map { _ in deletion },
                 base: fragment.liveness == nil && !fragment.hasNoCells ? time : nil,
                 to: &row
             )
             while var cell = try fragment.nextCell() {
-                cell.timestamp = time
+                // A collection that is replaced is deleted just before its new elements.
+                cell.timestamp = cell.flags.contains(.collectionDeletion) && cell.timestamp < fragment.base ? time - 1 : time
                 guard table == history.storageID, cell.value.count >= Self.historyTimeOffset + 8 else {
                     RowEncoder.append(cell, base: time, to: &row)
                     continue
@@ -142,16 +159,17 @@ package struct TrackedKeyspace: Sendable {
                 RowEncoder.append(cell, base: time, to: &row)
                 extendLifetime(stamped)
             }
-            writer.begin(table: table)
-            writer.add(key: key, value: row.view)
         }
     }
 
-    /// The latest timestamp in a mutation of tracked tables, which holds only rows; 0 if it is empty.
-    package static func latestTimestamp(in mutation: [UInt8]) -> Int64 {
+    /// The latest timestamp of the hybrid clock in a mutation of a tracked table; 0 if it is empty.
+    package static func latestTimestamp(in mutation: [UInt8], of table: TableSchema) -> Int64 {
         var latest: Int64 = 0
+        // The entries of a CQL table may have a client's timestamps. The partition's version has the clock's.
+        let skipped: UUID? = table.collection == nil ? table.storageID : nil
         // Storage refuses a malformed mutation.
-        try? MutationReader.forEachEntry(of: mutation) { (_, _, value) throws(MalformedBytes) in
+        try? MutationReader.forEachEntry(of: mutation) { (storageID, _, value) throws(MalformedBytes) in
+            guard storageID != skipped else { return }
             let row: RowFragment = try RowFragment(value)
             latest = max(latest, row.base, row.deletion?.timestamp ?? 0)
         }
@@ -162,7 +180,8 @@ package struct TrackedKeyspace: Sendable {
 extension Shard {
     /// The table's keyspace, if the table's writes are tracked. Call it on the executor.
     func tracking(of table: TableSchema) -> TrackedKeyspace? {
-        guard !trackedKeyspaces.isEmpty, table.collection != nil, table.name != TableSchema.receiptsName else { return nil }
+        guard !trackedKeyspaces.isEmpty, table.collection == nil ? table.options.isTracked : table.name != TableSchema.receiptsName
+        else { return nil }
         return trackedKeyspaces[table.keyspace]
     }
 }

@@ -3,7 +3,7 @@
 /// Cuts input that arrives line by line into statements, at the semicolons that end them.
 ///
 /// A semicolon inside a string, a quoted name, a `$$` text, a comment or a `BEGIN … BATCH` that has not
-/// met its `APPLY BATCH` ends nothing. The shell's own commands (`HELP`, `DESCRIBE …`) end at the
+/// met its `APPLY BATCH` ends nothing; the same goes for `BEGIN TRANSACTION`. The shell's own commands (`HELP`, `DESCRIBE …`) end at the
 /// end of their line, too. Each byte is looked at once, however many lines a statement has.
 ///
 /// A statement in MongoDB's syntax ends at a semicolon, or with the line that closes its brackets. In that case it is held
@@ -31,6 +31,8 @@ package struct InputSplitter {
         case comment(line: Int)
         /// `APPLY BATCH` of a batch that began in this line.
         case batch(line: Int)
+        /// `COMMIT TRANSACTION` of a transaction that began in this line.
+        case transaction(line: Int)
         /// The rest of a statement in MongoDB's syntax.
         case bracket
     }
@@ -66,7 +68,8 @@ package struct InputSplitter {
         case .blockComment: .comment(line: modeLine)
         case .plain, .lineComment:
             statement.isEmpty
-                ? .nothing : words.isOpenBatch ? .batch(line: startLine) : .semicolon
+                ? .nothing : words.isOpenBatch ? .batch(line: startLine)
+                : words.isOpenTransaction ? .transaction(line: startLine) : .semicolon
         }
     }
 
@@ -196,7 +199,7 @@ package struct InputSplitter {
         words.finishWord()
         switch (byte, next) {
         case (UInt8(ascii: ";"), _):
-            if words.isOpenBatch { keep(byte) } else { finish(&found) }
+            if words.isOpenBatch || words.isOpenTransaction { keep(byte) } else { finish(&found) }
             return 1
         case (UInt8(ascii: "-"), UInt8(ascii: "-")), (UInt8(ascii: "/"), UInt8(ascii: "/")):
             mode = .lineComment
@@ -265,6 +268,7 @@ extension InputSplitter {
         private var start: Int = 1
         private var isBegun: Bool = false
         private var isBatch = false
+        private(set) var isOpenTransaction: Bool = false
 
         static func isPart(_ byte: UInt8) -> Bool {
             switch byte {
@@ -298,6 +302,7 @@ extension InputSplitter {
             if count == start, word == "EXPLAIN" || word == "ANALYZE" { start += 1 }
             if count == start { isBegun = word == "BEGIN" }
             if isBegun, word == "BATCH", count <= start + 2 { isBatch = true }
+            if isBegun, word == "TRANSACTION", count == start + 1 || last == "COMMIT" { isOpenTransaction = count == start + 1 }
             beforeLast = last
             last = word
         }

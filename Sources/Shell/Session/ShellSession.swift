@@ -240,6 +240,7 @@ package final class ShellSession {
         case .name(let line): "the quoted name that begins in line \(line) has no end"
         case .comment(let line): "the comment that begins in line \(line) has no end"
         case .batch(let line): "the batch that begins in line \(line) has no APPLY BATCH"
+        case .transaction(let line): "the transaction that begins in line \(line) has no COMMIT TRANSACTION"
         }
     }
 

@@ -68,7 +68,11 @@ package final class PreparedStatement: Sendable {
         let types = planned.bind.columns.columns.lazy.map(\.type)
         shortPathSizeMax = types.contains(where: \.hasDecimal) ? 4 << 10 : types.contains(where: \.isComposed) ? 128 << 10 : .max
         var short: SelectPlan?
-        if case .select(let plan) = planned.plan, text.utf8.count <= 64 << 10, plan.hasSimpleKeys { short = plan }
+        if case .select(let plan) = planned.plan, text.utf8.count <= 64 << 10, plan.hasSimpleKeys,
+            plan.table.options.transactionalMode != .full
+        {
+            short = plan
+        }
         if let short, PointReader.isPossible(short) {
             pointReaders = ShardReaders(count: readerCount)
             slice = nil
@@ -109,7 +113,7 @@ package final class PreparedStatement: Sendable {
             case .select(let plan): schema.has(plan.table) && types == UserTypes(of: plan.table.keyspace, in: schema)
             case .write(let plan): schema.has(plan.table)
             case .batch(let plan): plan.writes.allSatisfy { schema.has($0.table) }
-            case .other: false
+            case .transaction, .other: false
             }
         if areSame { validEpoch.store(schema.epoch, ordering: .relaxed) }
         return areSame
@@ -169,6 +173,8 @@ extension Statement {
         case .update(let update): update.table.keyspace != nil
         case .delete(let delete): delete.table.keyspace != nil
         case .batch(let batch): batch.members.allSatisfy { $0.table.keyspace != nil }
+        case .transaction(let transaction):
+            (transaction.selects.map(\.table) + transaction.writes.map(\.table)).allSatisfy { $0.keyspace != nil }
         case .explain(let explained, _): explained.isQualified
         default: false
         }

@@ -90,7 +90,7 @@ package final class ShardProcessor: @unchecked Sendable {  // Owner: the shard's
                     guard permissions.allows(caller, .select, on: plan.table, home) else { break }
                     if try read(plan, statement, request, caller, completion) { return }
                     if readSlice(plan, statement, request, completion, fallback: generalPath) { return }
-                case .batch, .other: break
+                case .batch, .transaction, .other: break
                 }
             }
         } catch {

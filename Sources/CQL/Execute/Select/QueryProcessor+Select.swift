@@ -16,6 +16,21 @@ extension QueryProcessor {
         _ completion: @escaping Completion
     ) throws(CQLError) {
         try parameters.requireReadable()
+        let mode: TableOptions.TransactionalMode = plan.table.options.transactionalMode
+        if mode == .full || mode == .mixedReads && parameters.consistency.isSerial, plan.restrictions.namesPartitions, plan.nearest == nil {
+            return try selectSerially(plan, statement, parameters, origin, completion)
+        }
+        try selectRows(plan, statement, parameters, origin, completion)
+    }
+
+    /// Reads at the request's level, without regard to transactions.
+    func selectRows(
+        _ plan: SelectPlan,
+        _ statement: PreparedStatement,
+        _ parameters: QueryParameters,
+        _ origin: StatementOrigin,
+        _ completion: @escaping Completion
+    ) throws(CQLError) {
         let remote = ReplicaSource(of: plan.table.keyspace, at: parameters.consistency, node)
         if let nearest = plan.nearest {
             return try compute(origin, completion) { [self] (_) throws(CQLError) in

@@ -30,7 +30,7 @@ struct BoundWrites {
         let now: Int64 = processor.clock.next()
         forEach = { (visit) throws(CQLError) in
             for (part, time) in zip(parts, times) {
-                try processor.bind(part.statement, part.values, timestamp: timestamp, nowInSeconds: nowInSeconds, time: now) {
+                try part.bind(processor, timestamp: timestamp, nowInSeconds: nowInSeconds, time: now) {
                     (bindings) throws(CQLError) in try visit(part.plan, bindings.at(time))
                 }
             }

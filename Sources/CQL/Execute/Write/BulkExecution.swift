@@ -17,6 +17,12 @@ struct BulkExecution {
 
     func start(_ action: BulkStatement.Action, _ parameters: QueryParameters, _ origin: StatementOrigin) throws(CQLError) {
         guard action == .insert else { return completion(StatementOutcome(.success(.rows(schemaRow)))) }
+        guard !table.options.isTracked else {
+            throw .invalid(
+                "BULK INSERT INTO \(table.keyspace).\(table.name) would bypass \(table.options.trackingOption); load the SSTables first,"
+                    + " and set the option afterwards"
+            )
+        }
         try parameters.consistency.requireWritable(isConditional: false)
         let values = parameters.values.arrays
         guard values.count == 2 else { throw .wrongValueCount(values.count, markers: 2) }

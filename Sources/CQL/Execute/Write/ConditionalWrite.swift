@@ -38,7 +38,7 @@ struct ConditionalWrite {
         var keys: [[UInt8]] = []
         try writes.forEach { (plan, bindings) throws(CQLError) in
             if !plan.table.statics.isEmpty { keys.append(partition + [Key.staticRow]) }
-            guard plan.needsRead, !isOfStaticsOnly(plan) else { return }
+            guard plan.readsRows, !isOfStaticsOnly(plan) else { return }
             for ending in try builder.endings(plan, bindings) {
                 try charge(64 + (partition.count + ending.count) / 8)
                 keys.append(partition + [Key.clustered] + ending)
@@ -80,7 +80,7 @@ struct ConditionalWrite {
             )
         }
         builder.mutation.removeAll()
-        builder.isConditional = hasConditions
+        builder.isConditional = hasConditions || writes.plans[0].table.options.isTransactional
         try writes.forEach { (plan, bindings) throws(CQLError) in
             try partition.withView { (view) throws(CQLError) in
                 try builder.add(plan, partition: view, bindings) { (ending) throws(CQLError) in

@@ -93,7 +93,7 @@ struct PartitionWrite: Sendable {
             let text = "Invalid consistency for conditional update. Must be one of SERIAL or LOCAL_SERIAL"
             return completion(StatementOutcome(.failure(.invalid(text))))
         }
-        guard !isConditional else { return compareAndSet() }
+        guard !isConditional, !table.options.isTracked else { return compareAndSet() }
         processor.proxy.write(unconditional) { error in
             switch error {
             case nil, .write, .replicaWrite: completion(StatementOutcome(written: error, consistency, type, processor.proxy))
@@ -127,15 +127,20 @@ struct PartitionWrite: Sendable {
     // MARK: Conditions
 
     private func compareAndSet() {
+        guard !table.options.isTracked else { return writeTracked() }
         var options = UpdateOptions()
         options.serial = serialConsistency
         options.commit = consistency
         options.queues = false
         processor.proxy.compareAndSet([self], options: options) { outcomes in
-            let outcome = outcomes[0].flatMap { result in result.unconfirmed.map { .failure(failure($0)) } ?? .success(result.value) }
-            if case .success(let write) = outcome, let refusal = write.unanswered { return answer(refusal) }
-            completion(StatementOutcome(outcome.map { write in write.answer.map { .rows($0) } ?? .void }, kind: .conditionalWrite))
+            finish(outcomes[0].flatMap { result in result.unconfirmed.map { .failure(failure($0)) } ?? .success(result.value) })
         }
+    }
+
+    func finish(_ outcome: Result<ConditionalWrite, CQLError>) {
+        if case .success(let write) = outcome, let refusal = write.unanswered { return answer(refusal) }
+        let kind: StatementKind = isConditional ? .conditionalWrite : .write
+        completion(StatementOutcome(outcome.map { write in write.answer.map { .rows($0) } ?? .void }, kind: kind))
     }
 
     /// Reads the partition's first row for the answer to a refusal. Others may have written in between: the row is shown, and
@@ -159,10 +164,14 @@ extension PartitionWrite: PartitionUpdate {
 
     func rowKeys() throws(CQLError) -> [RowKey] {
         let keys = try keys()
-        guard keys.count <= PaxosMessage.readsMax else {
-            throw .invalid("a conditional batch reads at most \(PaxosMessage.readsMax) rows, not \(keys.count); split the batch")
-        }
+        try Self.check(rowCount: keys.count, of: table)
         return keys.map { RowKey(table, $0) }
+    }
+
+    static func check(rowCount: Int, of table: TableSchema) throws(CQLError) {
+        // The lock, the version and the intent are rows too.
+        let limit: Int = PaxosMessage.readsMax - (table.options.isTracked ? 3 : 0)
+        guard rowCount <= limit else { throw .invalid("a conditional batch reads at most \(limit) rows, not \(rowCount); split the batch") }
     }
 
     func decide(_ lookup: RowLookup, timestamp: Int64) throws(CQLError) -> UpdateDecision<ConditionalWrite> {

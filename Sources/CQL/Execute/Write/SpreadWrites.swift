@@ -29,16 +29,7 @@ struct SpreadWrites: Sendable {
             guard let copied else {
                 return try processor.bind(statement, values, timestamp: timestamp, nowInSeconds: nowInSeconds, time: time, body)
             }
-            defer { withExtendedLifetime(copied) {} }
-            let time = time ?? processor.clock.next()
-            return try body(
-                Bindings(
-                    values: copied.values,
-                    timestamp: timestamp ?? time,
-                    now: Bindings.now(givenAs: nowInSeconds) ?? time / 1_000_000,
-                    functions: FunctionContext(random: processor.node.environment.random, microseconds: time)
-                )
-            )
+            return try processor.bind(copied, timestamp: timestamp, nowInSeconds: nowInSeconds, time: time, body)
         }
     }
 
@@ -68,9 +59,16 @@ struct SpreadWrites: Sendable {
     /// Asked after each partition that is read.
     let deadline: MeteredStatement
 
-    /// Gives `write` what there is to write.
+    /// Gives `write` what there is to write, unless tables are tracked: then it is a transaction.
     func start(_ origin: StatementOrigin, _ write: @escaping @Sendable (MergedMutations) throws(CQLError) -> Void) {
         do throws(CQLError) {
+            if parts.contains(where: \.plan.table.options.isTracked) {
+                return try processor.compute(origin, completion) { (_) throws(CQLError) in
+                    try TransactionBody(self)
+                } then: {
+                    TransactionExecution($0, origin, completion).start()
+                }
+            }
             try processor.compute(listing: parts.first.map { ($0.statement, consistency) }, origin, completion) { (_) throws(CQLError) in
                 try takeAll()
             } then: { taken in

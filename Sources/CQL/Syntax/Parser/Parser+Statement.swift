@@ -28,7 +28,7 @@ extension Parser {
         case .insert: return .insert(try insertStatement())
         case .update: return .update(try updateStatement())
         case .delete: return .delete(try deleteStatement())
-        case .begin: return .batch(try batchStatement())
+        case .begin: return try atTransaction() ? .transaction(transactionStatement()) : .batch(batchStatement())
         case .use:
             try advance()
             return .use(try identifier("a keyspace name"))

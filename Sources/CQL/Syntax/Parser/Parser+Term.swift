@@ -92,8 +92,24 @@ extension Parser {
     private func isColumnNext() throws(SyntaxError) -> Bool {
         var ahead = self
         try ahead.advance()
-        guard ahead.atName else { return false }
-        return try !ahead.atCall()
+        return try ahead.atColumn()
+    }
+
+    /// Whether a name comes next that is neither a function's nor the start of a reference.
+    func atColumn() throws(SyntaxError) -> Bool {
+        guard atName, try !atCall() else { return false }
+        return try lookAhead().kind != .dot || !allowsReferences
+    }
+
+    /// The name of a `LET`, maybe with a column and its fields and elements.
+    mutating func reference() throws(SyntaxError) -> Term {
+        try countTerm()
+        let (start, wasAllowed): (SourcePosition, Bool) = (position, allowsReferences)
+        allowsReferences = false
+        defer { allowsReferences = wasAllowed }
+        let tallest: Int = exchange(&height, with: 0)
+        defer { height = max(tallest, height) }
+        return try modifiers(Term(.column(try identifier("the name of a LET")), at: start), .selector)
     }
 
     /// Whether `name(` or `name.name(` comes next.
@@ -227,6 +243,7 @@ extension Parser {
             return try call(keyspace, name, place, at: start)
         }
         guard place == .selector else {
+            if allowsReferences { return try reference() }
             throw SyntaxError("expected a value but found the name '\(rawText)'", at: start)
         }
         return Term(.column(try identifier()), at: start)

@@ -41,7 +41,9 @@ extension Parser {
             guard at(.leftParenthesis) else { throw expected("'(' or JSON") }
             let columns = try columnNames()
             try expect(.values)
+            allowsReferences = isInTransaction
             let terms = try parenthesized { (parser) throws(SyntaxError) in try parser.term() }
+            allowsReferences = false
             source = .values(columns: columns, terms: terms)
         }
         let ifNotExists = try ifNotExists()
@@ -69,9 +71,11 @@ extension Parser {
         let table = try tableName()
         let using = try usingClause(.all)
         try expect(.set)
+        allowsReferences = isInTransaction
         let assignments = try commaSeparated { (parser) throws(SyntaxError) in
             try parser.assignment()
         }
+        allowsReferences = false
         try expect(.where)
         let relations = try relations()
         return UpdateStatement(
@@ -133,7 +137,7 @@ extension Parser {
     private mutating func assignedValue(
         _ column: Identifier
     ) throws(SyntaxError) -> UpdateStatement.Assignment.Change {
-        if atName, try !atCall() {
+        if try atColumn() {
             let same = try columnName()
             try require(same, isSameAs: column)
             if try accept(.plus) { return .add(try term()) }

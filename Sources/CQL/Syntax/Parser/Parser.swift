@@ -20,6 +20,9 @@ struct Parser {
     var depth = 0
     /// How many terms the tallest one that was read joins one above the other, as in chains of operators.
     var height = 0
+    var isInTransaction: Bool = false
+    /// Whether a name among values refers to a row of `LET`.
+    var allowsReferences: Bool = false
     /// Up to where the text has been charged for.
     private var chargedEnd = 256
     let limits: SyntaxLimits

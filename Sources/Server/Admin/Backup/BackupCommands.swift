@@ -181,7 +181,7 @@ enum BackupCommands {
         }
         // The next `backuptime` must cover these rows, of which some may not be acknowledged yet.
         if table.collection != nil, TrackedKeyspace(table.keyspace, in: context.node.schema) != nil {
-            context.node.clock.raise(to: TrackedKeyspace.latestTimestamp(in: mutation))
+            context.node.clock.raise(to: TrackedKeyspace.latestTimestamp(in: mutation, of: table))
         }
         return BackupRows(
             blocks: try blocks(of: mutation, table.qualifiedName),

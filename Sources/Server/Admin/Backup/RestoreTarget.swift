@@ -68,7 +68,7 @@ struct RestoreTarget: Sendable {
 
     /// Makes change streams and snapshot reads of the tables' databases fail: restored rows are in no history.
     func restartHistories(of tables: [TableSchema]) async throws(AdminFailure) {
-        let keyspaces: [String] = Set(tables.filter { $0.collection != nil }.map(\.keyspace)).sorted()
+        let keyspaces: [String] = Set(tables.filter { $0.collection != nil || $0.options.cdc }.map(\.keyspace)).sorted()
         guard !node.schema.restartingHistories(of: keyspaces).isEmpty else { return }
         try await changeSchema { $0.restartingHistories(of: keyspaces) }
     }

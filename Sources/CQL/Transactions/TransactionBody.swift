@@ -1,0 +1,228 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Bytes
+internal import CQLProtocol
+internal import Model
+internal import Node
+internal import Storage
+
+/// The statements of a transaction with a request's values: the steps of an attempt that have no side effects.
+struct TransactionBody: Sendable {
+    struct Partition: Sendable {
+        let table: TableSchema
+        let key: PartitionQueue.Key
+        /// The indices of its writes, and the keys of the rows that those read.
+        var writes: [Int] = []
+        var rows: Set<[UInt8]> = []
+    }
+
+    struct Evaluated: Sendable {
+        let outcome: StatementOutcome
+        /// One for each partition, or none.
+        var mutations: [[UInt8]] = []
+    }
+
+    let processor: QueryProcessor
+    let plan: TransactionPlan
+    /// Nil for plain writes, which have their values with them.
+    let request: (statement: PreparedStatement, parameters: QueryParameters)?
+    let writes: [SpreadWrites.Part]
+    let consistency: Consistency
+    let nowInSeconds: Int32?
+    /// The client's, for tables that have `cdc` alone.
+    private let timestamp: Int64?
+    /// The time of each write's functions: the same in every attempt, since a key may depend on it.
+    private let times: [Int64]
+
+    /// `BEGIN TRANSACTION`, or a plain `SELECT`.
+    init(
+        _ plan: TransactionPlan,
+        _ statement: PreparedStatement,
+        _ parameters: QueryParameters,
+        _ processor: QueryProcessor
+    ) throws(CQLError) {
+        (self.processor, self.plan, request) = (processor, plan, (statement, parameters))
+        (consistency, nowInSeconds, timestamp) = (parameters.consistency, parameters.nowInSeconds, nil)
+        let copied: CopiedValues = try processor.bind(statement, parameters) { CopiedValues($0.values) }
+        writes = plan.writes.map { SpreadWrites.Part(plan: $0, statement: statement, values: parameters.values, copied: copied) }
+        times = writes.map { _ in processor.clock.next() }
+    }
+
+    /// A batch, or a write with `IN`.
+    init(_ spread: SpreadWrites) throws(CQLError) {
+        if let other = spread.parts.first(where: { !$0.plan.table.options.isTracked })?.plan.table {
+            throw .invalid(
+                "A batch cannot mix tables that have transactional_mode or cdc with \(SchemaText.qualifiedName(other)), which has neither;"
+                    + " split the batch, or set the option on that table"
+            )
+        }
+        var parts: [SpreadWrites.Part] = spread.parts
+        if spread.areOfOneStatement, let first = parts.first {
+            let copied: CopiedValues = try first.bind(spread.processor, timestamp: nil, nowInSeconds: nil) {
+                CopiedValues($0.values)
+            }
+            for index in parts.indices { parts[index].copied = copied }
+        }
+        (processor, plan, request, writes) = (spread.processor, TransactionPlan(), nil, parts)
+        (consistency, nowInSeconds, timestamp) = (spread.consistency, spread.nowInSeconds, spread.timestamp)
+        times = parts.map { _ in spread.processor.clock.next() }
+    }
+
+    /// All that it may read or write.
+    func partitions(countMax: Int) throws(CQLError) -> [Partition] {
+        var (partitions, indices): ([Partition], [PartitionQueue.Key: Int]) = ([], [:])
+        func index(of partition: [UInt8], _ table: TableSchema) throws(CQLError) -> Int {
+            try charge(32)
+            let key: PartitionQueue.Key = PartitionQueue.Key(storageID: table.storageID, partition: partition)
+            if let index = indices[key] { return index }
+            guard partitions.count < countMax else {
+                throw .invalid(
+                    "A statement on tables with transactional_mode or cdc may read and write at most \(countMax) partitions; split it"
+                )
+            }
+            indices[key] = partitions.count
+            partitions.append(Partition(table: table, key: key))
+            return partitions.count - 1
+        }
+        if let request {
+            try processor.bind(request.statement, request.parameters) { (bindings) throws(CQLError) in
+                for select in plan.rows where !select.givesOneRow {
+                    let limit: Int32? = try select.limit?.evaluate(bindings).withView { $0.flatMap { Int32(cql: $0) } }
+                    guard limit == 1 else { throw TransactionPlan.notOneRow("LET assignment") }
+                }
+                for select in plan.selects {
+                    for key in try select.restrictions.partitions(select.table, bindings) { _ = try index(of: key, select.table) }
+                }
+            }
+        }
+        for (number, write) in writes.enumerated() {
+            try write.bind(processor, timestamp: timestamp, nowInSeconds: nowInSeconds, time: times[number]) {
+                (bindings) throws(CQLError) in
+                let bound: BoundWrites = BoundWrites([(write.plan, copy bindings)])
+                for key in try write.plan.restrictions.partitions(write.plan.table, bindings) {
+                    let place: Int = try index(of: key, write.plan.table)
+                    partitions[place].writes.append(number)
+                    if write.plan.readsRows {
+                        partitions[place].rows.formUnion(try ConditionalWrite.keys(bound, partition: key, processor))
+                    }
+                    try PartitionWrite.check(rowCount: partitions[place].rows.count, of: write.plan.table)
+                }
+            }
+        }
+        return partitions
+    }
+
+    /// - Parameter answers: one for each of `plan.selects`.
+    func evaluate(
+        _ answers: [StatementOutcome],
+        _ partitions: [Partition],
+        _ states: [VersionedPartition.State],
+        now: Int32
+    ) throws(CQLError) -> Evaluated {
+        var outcome: StatementOutcome = plan.select == nil ? StatementOutcome(.success(.void)) : answers[answers.count - 1]
+        var writes: [SpreadWrites.Part] = writes
+        if let request, !plan.references.isEmpty || !plan.conditions.isEmpty {
+            let values: CopiedValues = try values(with: answers, request.statement, request.parameters)
+            for index in writes.indices { writes[index].copied = values }
+            let holds: Bool = try processor.bind(values, timestamp: nil, nowInSeconds: now) { (bindings) throws(CQLError) in
+                if !plan.returned.isEmpty {
+                    outcome.result = .success(.rows(try row(bindings, request.statement, request.parameters)))
+                }
+                for condition in plan.conditions where try !condition.holds(bindings) { return false }
+                return true
+            }
+            guard holds else { return Evaluated(outcome: outcome) }
+        }
+        var (mutations, size): ([[UInt8]], Int) = ([], 0)
+        for (partition, state) in zip(partitions, states) {
+            guard !partition.writes.isEmpty else {
+                mutations.append([])
+                continue
+            }
+            let bound: BoundWrites = BoundWrites(
+                partition.writes.map { writes[$0] },
+                times: partition.writes.map { times[$0] },
+                timestamp: partition.table.options.isTransactional ? state.timestamp : timestamp ?? state.timestamp,
+                nowInSeconds: now,
+                processor
+            )
+            let mutation: [UInt8] =
+                try ConditionalWrite.evaluate(bound, partition: partition.key.partition, .fragments(state.fragments), processor)
+                .mutation ?? []
+            size += mutation.count
+            try processor.check(writeSize: size)
+            if request != nil, partition.writes.count > 1 { try Self.refuseOverlap(in: mutation, of: partition.table) }
+            mutations.append(mutation)
+        }
+        return Evaluated(outcome: outcome, mutations: mutations)
+    }
+
+    /// The values of the bind markers, and then those of the references.
+    private func values(
+        with answers: [StatementOutcome],
+        _ statement: PreparedStatement,
+        _ parameters: QueryParameters
+    ) throws(CQLError) -> CopiedValues {
+        let rows: [[[UInt8]?]?] = answers.prefix(plan.rows.count).map { answer in
+            if case .success(.rows(let rows)) = answer.result { rows.arrays.first } else { nil }
+        }
+        return try processor.bind(statement, parameters) { (bindings) throws(CQLError) in
+            var (values, size): ([[UInt8]?], Int) = ([], 0)
+            for reference in plan.references {
+                let value: [UInt8]? = try reference.value(in: rows, bindings)
+                size += value?.count ?? 0
+                guard size <= processor.limits.namedBytesMax else {
+                    throw .invalid(
+                        "The references of a transaction may stand for at most \(processor.limits.namedBytesMax) bytes together"
+                    )
+                }
+                try charge(16 + (value?.count ?? 0) / 32)
+                values.append(value)
+            }
+            return CopiedValues(bindings.values, appending: values)
+        }
+    }
+
+    private func row(
+        _ bindings: borrowing Bindings,
+        _ statement: PreparedStatement,
+        _ parameters: QueryParameters
+    ) throws(CQLError) -> RowsResult {
+        var cells: ByteWriter = ByteWriter(capacity: 64)
+        for value in plan.returned { cells.appendBytes(try value.evaluate(bindings).array) }
+        try processor.memory.requireRoom(forResult: cells.count)
+        let metadata: ResultMetadata = ResultMetadata(columns: statement.result, omitsColumns: parameters.skipMetadata)
+        return RowsResult(metadata: metadata, rowCount: 1, cells: cells.array)
+    }
+
+    /// Refuses two writes of one cell: they have one timestamp and see the same old value, so one would be lost.
+    private static func refuseOverlap(in mutation: [UInt8], of table: TableSchema) throws(CQLError) {
+        struct Place: Hashable {
+            let row: [UInt8]
+            let column: UInt32
+            /// Nil for the column as a whole.
+            let path: [UInt8]?
+        }
+        try charge(mutation.count / 4)
+        var (values, twice): ([Place: [UInt8]?], ColumnSchema?) = ([:], nil)
+        // It was encoded here, and its only entries that are no rows are deletions.
+        try? MutationReader.forEachEntry(of: mutation) { (_, key, value) throws(MalformedBytes) in
+            guard var fragment = try? RowFragment(value) else { return }
+            let row: [UInt8] = key.array
+            while let cell = try fragment.nextCell() {
+                guard !cell.flags.contains(.originalKey), let column = table.column(id: cell.column), !column.isInKey else {
+                    continue
+                }
+                let place: Place = Place(row: row, column: cell.column, path: cell.flags.contains(.path) ? cell.path.array : nil)
+                let written: [UInt8]? = cell.flags.hasValue ? cell.value.array : nil
+                // Adding one element to a set twice loses nothing.
+                guard let earlier = values.updateValue(written, forKey: place), earlier != [] || written != [] else { continue }
+                twice = column
+            }
+        }
+        guard let twice else { return }
+        throw .invalid(
+            "Transaction contains multiple updates to the same key and fields: \(twice.name) of \(SchemaText.qualifiedName(table))"
+        )
+    }
+}

@@ -1,0 +1,239 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Bytes
+internal import Cluster
+internal import Environment
+package import Model
+internal import Storage
+
+/// A partition of a tracked CQL table, with its two rows in `$locks` (docs/internals/transactions.md).
+///
+/// Every write renews the *version*, a tombstone, so one comparison covers all rows, those that did not exist too.
+/// A transaction that keeps losing announces an *intent*, for which younger ones wait. Intents affect only progress.
+package struct VersionedPartition: Sendable {
+    /// A partition without a lock, after a majority has applied all its writes.
+    package struct State: Sendable {
+        /// The timestamp of the last write; 0 if there is none.
+        package let version: Int64
+        /// Later than that of every write so far.
+        package let timestamp: Int64
+        /// The rows of `keys`.
+        package let fragments: [[UInt8]: [UInt8]]
+    }
+
+    package enum IntentChange: Sendable { case keep, announce, withdraw }
+
+    /// How long an intent counts, in seconds.
+    fileprivate static let intentLifetime: Int64 = 2
+
+    /// Its current definition.
+    package let table: TableSchema
+    package let key: [UInt8]
+    /// The rows that are read with the version.
+    package let keys: [[UInt8]]
+    fileprivate let lockRow: RowKey
+    fileprivate let versionRow: RowKey
+    fileprivate let intentRow: RowKey
+
+    package init(_ planned: TableSchema, _ key: [UInt8], reading keys: [[UInt8]] = [], in schema: Schema) throws(ProxyError) {
+        guard let table = schema.table(storageID: planned.storageID), let tracked = TrackedKeyspace(table.keyspace, in: schema)
+        else { throw .tableDropped }
+        (self.table, self.key, self.keys) = (table, key, keys)
+        let partition: TablePartition = TablePartition(table.storageID, key)
+        lockRow = tracked.lockRow(of: partition)
+        versionRow = tracked.lockRow(of: partition, suffix: [1])
+        intentRow = tracked.lockRow(of: partition, suffix: [2])
+    }
+
+    /// Its share of a group, which holds if nothing was written since `state`.
+    ///
+    /// - Parameter mutation: empty if the partition was only read.
+    package func part(after state: State, writing mutation: [UInt8]) -> GroupPart {
+        // The first row names the table, and this one cannot exist.
+        let nothing: [UInt8] = key + (table.statics.isEmpty ? [Key.staticRow] : [Key.clustered, Key.endRow])
+        let time: Int64 = table.options.isTransactional ? state.timestamp : TrackedKeyspace.keptTimestamps
+        return GroupPart(rows: [RowKey(table, nothing), versionRow], mutation: versioned(mutation, at: time)) {
+            [version = state.version] rows in
+            (rows[1]?.withView(Self.version) ?? 0) == version
+        }
+    }
+
+    fileprivate static func version(in fragment: ByteView?) -> Int64 {
+        fragment.flatMap { try? RowFragment($0) }?.deletion?.timestamp ?? 0
+    }
+
+    fileprivate func versioned(_ mutation: [UInt8], at time: Int64) -> [UInt8] {
+        mutation.isEmpty ? [] : Self.mutation(of: versionRow, value: nil, at: time) + mutation
+    }
+
+    /// Writes an expiring value to a row of `$locks`, or deletes the row.
+    fileprivate static func mutation(of row: RowKey, value: [UInt8]?, at time: Int64) -> [UInt8] {
+        var writer: MutationWriter = MutationWriter()
+        var fragment: ByteWriter = ByteWriter(capacity: 64)
+        let now: Int64 = time / 1_000_000
+        if let value {
+            RowEncoder.begin(liveness: nil, base: time, to: &fragment)
+            value.withView { value in
+                var cell: Cell = Cell(column: TrackedKeyspace.column, flags: .expiring, timestamp: time, value: value)
+                (cell.ttl, cell.localTime) = (UInt32(intentLifetime + 1), now + intentLifetime + 1)
+                RowEncoder.append(cell, base: time, to: &fragment)
+            }
+        } else {
+            RowEncoder.begin(liveness: nil, deletion: Deletion(timestamp: time, localTime: now), to: &fragment)
+        }
+        writer.begin(table: row.table.storageID)
+        row.key.withView { writer.add(key: $0, value: fragment.view) }
+        return writer.bytes.array
+    }
+}
+
+/// Orders the requests that compete for a partition: the lowest is the oldest.
+package struct Seniority: Sendable {
+    /// When the request began, in microseconds since 1970.
+    package let age: Int64
+    fileprivate let bytes: [UInt8]
+    /// From then on it ignores intents, which do not expire while the hybrid clock is ahead of the wall clock.
+    fileprivate let patienceEnd: UInt64
+
+    package init(_ node: Node) {
+        let clock: any Clock = node.environment.clock
+        age = clock.microsecondsSinceEpoch()
+        var writer: ByteWriter = ByteWriter(capacity: 16)
+        writer.appendBigEndian(age)
+        writer.appendBigEndian(node.environment.random.next())
+        bytes = writer.array
+        patienceEnd = clock.monotonicNanoseconds() + UInt64(2 * VersionedPartition.intentLifetime) * 1_000_000_000
+    }
+}
+
+/// A compare-and-set of a versioned partition. It takes an older request's intent for a lock.
+private struct VersionedUpdate<Value: Sendable>: PartitionUpdate {
+    typealias Decide =
+        @Sendable (RowLookup, _ version: Int64, _ hasIntent: Bool, _ timestamp: Int64) throws(ProxyError) -> UpdateDecision<Value>
+
+    let target: VersionedPartition
+    let seniority: Seniority
+    /// Nil if it waits for no intent.
+    let clock: (any Clock)?
+    var expiryTime: Int64?
+    var isDeletion: Bool = true
+    let body: Decide
+
+    var table: TableSchema { target.table }
+    var partition: [UInt8] { target.key }
+    func rowKeys() throws(ProxyError) -> [RowKey] { target.keys.map { RowKey(table, $0) } + [target.versionRow, target.intentRow] }
+    func failure(_ error: ProxyError) -> ProxyError { error }
+
+    func decide(_ lookup: RowLookup, timestamp: Int64) throws(ProxyError) -> UpdateDecision<Value> {
+        let version: Int64 = try lookup.fragment(of: target.versionRow)?.withView(VersionedPartition.version) ?? 0
+        let intent: [UInt8]? = try lookup.fragment(of: target.intentRow)?.withView { view in
+            guard var row = try? RowFragment(view), let cell = try? row.nextCell(), cell.flags.hasValue,
+                row.deletion?.covers(cell.timestamp) != true,
+                cell.timestamp > timestamp - VersionedPartition.intentLifetime * 1_000_000
+            else { return nil }
+            return cell.value.array
+        }
+        if let intent, intent.lexicographicallyPrecedes(seniority.bytes), let clock,
+            clock.monotonicNanoseconds() < seniority.patienceEnd
+        {
+            throw .locked
+        }
+        // The version must change, also if the clock has lost its bound.
+        return try body(lookup, version, intent == seniority.bytes, max(timestamp, min(version, .max - 1) + 1))
+    }
+}
+
+extension RowLookup {
+    fileprivate func fragment(of row: RowKey) throws(ProxyError) -> [UInt8]? {
+        do throws(StorageError) {
+            return try withRow(row.key, partitionLength: row.key.withView { Key.partitionLength(of: $0) }, of: row.table) {
+                $0?.array
+            }
+        } catch {
+            throw .storage(error)
+        }
+    }
+}
+
+extension StorageProxy {
+    /// Runs an update of a tracked CQL table. It waits for locks, and renews the partition's version.
+    ///
+    /// What the update itself throws comes back as `ProxyError.caller`.
+    package func compareAndSet<Update: PartitionUpdate>(
+        versioned update: Update,
+        options: UpdateOptions
+    ) async throws(ProxyError) -> UpdateResult<Update.Value> {
+        let (seniority, keys): (Seniority, [[UInt8]])
+        do { (seniority, keys) = (Seniority(node), try update.rowKeys().map(\.key)) } catch { throw .caller(error) }
+        var attempt: Int = 0
+        while true {
+            let target: VersionedPartition = try VersionedPartition(update.table, update.partition, reading: keys, in: node.schema)
+            var versioned: VersionedUpdate<Update.Value> = VersionedUpdate(
+                target: target,
+                seniority: seniority,
+                clock: node.environment.clock
+            ) {
+                (lookup, _, _, timestamp) throws(ProxyError) in
+                do {
+                    let decision: UpdateDecision<Update.Value> = try update.decide(lookup, timestamp: timestamp)
+                    return .write(target.versioned(decision.mutation, at: timestamp), decision.value)
+                } catch {
+                    throw .caller(error)
+                }
+            }
+            (versioned.expiryTime, versioned.isDeletion) = (update.expiryTime, update.isDeletion)
+            let outcome: Result<UpdateResult<Update.Value>, ProxyError> = await run([versioned], options: options)[0]
+            guard case .failure(let error) = outcome, error.kind == .staleSchema, attempt < 20 else { return try outcome.get() }
+            attempt += 1
+            await backOff(attempt: attempt)
+        }
+    }
+
+    /// Reads the states of some partitions, each once it has no lock. Reads at `QUORUM` then find all writes up to those versions.
+    ///
+    /// - Parameter yields: whether it also waits for the intents of older requests.
+    package func states(
+        of partitions: [VersionedPartition],
+        for seniority: Seniority,
+        yields: Bool,
+        intent change: VersionedPartition.IntentChange = .keep
+    ) async throws(ProxyError) -> [VersionedPartition.State] {
+        var states: [VersionedPartition.State?] = partitions.map { _ in nil }
+        let byKeyspace: [String: [Int]] = Dictionary(grouping: partitions.indices) { partitions[$0].table.keyspace }
+        for (_, indices) in byKeyspace.sorted(by: { $0.key < $1.key }) {
+            let updates: [VersionedUpdate<VersionedPartition.State>] = indices.map { index in
+                let target: VersionedPartition = partitions[index]
+                return VersionedUpdate(target: target, seniority: seniority, clock: yields ? node.environment.clock : nil) {
+                    (lookup, version, hasIntent, timestamp) throws(ProxyError) in
+                    var fragments: [[UInt8]: [UInt8]] = [:]
+                    for key in target.keys { fragments[key] = try lookup.fragment(of: RowKey(target.table, key)) }
+                    let state: VersionedPartition.State = .init(version: version, timestamp: timestamp, fragments: fragments)
+                    guard change == .announce || change == .withdraw && hasIntent else { return .keep(state) }
+                    let value: [UInt8]? = change == .announce ? seniority.bytes : nil
+                    return .write(VersionedPartition.mutation(of: target.intentRow, value: value, at: timestamp), state)
+                }
+            }
+            for (index, outcome) in zip(indices, await run(updates, options: UpdateOptions())) {
+                let result: UpdateResult<VersionedPartition.State> = try outcome.get()
+                if let error = result.unconfirmed { throw error }
+                // List elements are ordered by this timestamp, so the commit's must be above it.
+                node.clock.raise(to: result.value.timestamp)
+                states[index] = result.value
+            }
+        }
+        return states.compactMap { $0 }
+    }
+
+    /// Returns when a serial read of the partition will find every group that was decided before the call.
+    package func awaitUnlock(of partition: VersionedPartition) async throws(ProxyError) {
+        let fragment: [UInt8]? = try await read([partition.lockRow.key], of: partition.lockRow.table, at: .quorum)[0]
+        guard (try? TrackedKeyspace.record(in: fragment)) != nil else { return }
+        _ = try await states(of: [partition], for: Seniority(node), yields: false)
+    }
+
+    private func run<Value>(_ updates: [VersionedUpdate<Value>], options: UpdateOptions) async -> [VersionedUpdate<Value>.Outcome] {
+        var options: UpdateOptions = options
+        options.fencesIndexes = true
+        return await waitingForLocks(updates, await compareAndSet(updates, options: options), options: options)
+    }
+}
