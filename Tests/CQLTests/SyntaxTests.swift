@@ -83,6 +83,9 @@ import Testing
             ("SELECT * FROM t WHERE a = ", "1 + ", "1", "", ""),
             ("SELECT * FROM t WHERE a = ", "1 * ", "1", "", ""),
             ("SELECT * FROM t WHERE ", "(", "a = 1", ")", ""),
+            ("BEGIN TRANSACTION SELECT r", ".b", "", "", "; COMMIT TRANSACTION"),
+            ("BEGIN TRANSACTION IF r.a", "[1]", "", "", " = 1 THEN END IF COMMIT TRANSACTION"),
+            ("BEGIN TRANSACTION UPDATE t SET a = ", "r.a + ", "1", "", " WHERE k = 1; COMMIT TRANSACTION"),
             ("SELECT a", ".b", "", "", " FROM t"),
             ("SELECT a", "[1]", "", "", " FROM t"),
             ("SELECT a[", "f(", "1", ")", "] FROM t"),
@@ -170,6 +173,42 @@ import Testing
                 }
             }
         }
+    }
+
+    /// Every combination of its parts parses and splits as one statement, and no prefix or damaged byte traps.
+    @Test func transactionsParseWithAnyOfTheirParts() throws {
+        let assignments: [String] = ["", "LET r = (SELECT * FROM t WHERE k = ?); let end = (SELECT a FROM k.t WHERE k = ';' LIMIT 1);"]
+        let results: [String] = ["", "SELECT r.a, r.m[?].f;", "SELECT commit FROM t WHERE k IN (?, 2);"]
+        let conditions: [String] = ["", "IF r IS NOT NULL AND end.a IS NULL AND ? <= r.m['x'] + 1 THEN"]
+        let writes: [String] = [
+            "", "UPDATE t SET a = r.a + 1, b -= r.b, l = r.l + l, m[r.k] = ? WHERE k = 1; DELETE FROM t WHERE k = ?;",
+            "INSERT INTO t (k, a) VALUES (?, [r.a]) USING TTL 5;",
+        ]
+        var number: Int = 0
+        for head in assignments.flatMap({ first in results.map { "\(first) \($0)" } }) {
+            for (condition, write) in conditions.flatMap({ condition in writes.map { (condition, $0) } }) {
+                let text: String = "BEGIN TRANSACTION \(head) \(condition) \(write) \(condition.isEmpty ? "" : "END IF") COMMIT TRANSACTION"
+                let parsed: ParsedStatement = try CQLParser.parse(text)
+                #expect(parsed.statement.title == "BEGIN TRANSACTION")
+                #expect(parsed.markers.count == text.count { $0 == "?" })
+                #expect(pieces(text + ";") == "[\(text)]\nblank\n")
+                number += 1
+                let (bytes, step): ([UInt8], Int) = (Array(text.utf8), Effort.isThorough ? 1 : 13)
+                for end in stride(from: number % step, to: bytes.count, by: step) {
+                    #expect(message(String(decoding: bytes[..<end], as: UTF8.self)) != "parsed")
+                    var damaged: [UInt8] = bytes
+                    damaged[end] = damaged[end] &* 167 &+ 13
+                    damaged.withView { CQLSyntaxFuzz.run($0) }
+                }
+            }
+        }
+    }
+
+    @Test func referencesAreValuesOnlyInAssignmentsAndConditions() {
+        for text in ["UPDATE t SET a = 1 WHERE k = r.k", "DELETE m[r.k] FROM t WHERE k = 1", "SELECT a FROM t WHERE k = r.k"] {
+            #expect(message("BEGIN TRANSACTION \(text); COMMIT TRANSACTION").hasSuffix("expected a value but found the name 'r'"))
+        }
+        #expect(message("INSERT INTO t (a) VALUES (r.a)").hasSuffix("expected a value but found the name 'r'"))
     }
 
     @Test func namesAreQuotedWhenTheyNeedIt() {

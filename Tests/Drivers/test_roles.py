@@ -28,6 +28,7 @@ REFUSED = {
     "update": "UPDATE k.t SET v = 1 WHERE p = 1",
     "delete": "DELETE FROM k.t WHERE p = 1",
     "batch": "BEGIN BATCH INSERT INTO k.t (p) VALUES (1) APPLY BATCH",
+    "transaction": "BEGIN TRANSACTION INSERT INTO k.x (p) VALUES (1); COMMIT TRANSACTION",
     "createKeyspace": f"CREATE KEYSPACE other {REPLICATION}",
     "alterKeyspace": "ALTER KEYSPACE k WITH durable_writes = false",
     "dropKeyspace": "DROP KEYSPACE k",
@@ -135,6 +136,7 @@ def root(log_in):
     for statement in [
         "TABLE k.t (p int PRIMARY KEY, v int)",
         "TABLE k.u (p int PRIMARY KEY, v int)",
+        "TABLE k.x (p int PRIMARY KEY, v int) WITH transactional_mode = 'full'",
         "INDEX by_v ON k.t (v)",
         "TYPE k.point (x int)",
         f"MATERIALIZED VIEW k.mv {VIEW}",
@@ -184,6 +186,18 @@ def test_every_kind_is_refused_without_a_login(secured, root):
             answer, body = ask(connection, 7, struct.pack(">i", len(statement)) + statement.encode() + b"\0\1\0")
             assert answer == 0 and struct.unpack(">i", body[:4])[0] in (UNAUTHORIZED, 0x000A), statement
     assert rows(root, "SELECT * FROM k.t WHERE p = 1") == []
+
+
+def test_a_transaction_needs_select_and_unmask_for_what_it_reads(root, user):
+    copy = "BEGIN TRANSACTION LET r = (SELECT v FROM k.x WHERE p = 1); UPDATE k.x SET v = r.v WHERE p = 2; COMMIT TRANSACTION"
+    root.execute("GRANT MODIFY ON k.x TO nobody")
+    user.execute(REFUSED["transaction"])
+    refuse(user, copy, words="no SELECT permission on <table k.x>")
+    root.execute("GRANT SELECT ON k.x TO nobody")
+    user.execute(copy)
+    root.execute("ALTER TABLE k.x ALTER v MASKED WITH DEFAULT")
+    refuse(user, copy, words="no UNMASK permission on <table k.x>")
+    root.execute("ALTER TABLE k.x ALTER v DROP MASKED")
 
 
 def test_prepared_statements_follow_grants_and_are_not_shared_with_permissions(root, user):

@@ -186,6 +186,8 @@ enum CQLSeeds {
                 + "PER PARTITION LIMIT 2 LIMIT 10 ALLOW FILTERING USING TIMEOUT 2000ms",
             "BEGIN UNLOGGED BATCH USING TIMESTAMP 1 INSERT INTO t (a) VALUES (1); "
                 + "UPDATE t SET a = 2 WHERE b = 3; DELETE FROM t WHERE b = 1; APPLY BATCH",
+            "BEGIN TRANSACTION LET r = (SELECT * FROM t WHERE k = ?); SELECT r.a, r.m[1]; IF r IS NOT NULL AND r.a > 1 THEN "
+                + "UPDATE t SET a = r.a + 1, b -= r.b WHERE k = 2; END IF COMMIT TRANSACTION;",
             "SELECT 1y2mo3d, 550e8400-e29b-41d4-a716-446655440000, {1: [2, {3}]}, (1, 2) -- end",
             "/* c */ DESCRIBE FULL SCHEMA WITH INTERNALS; GRANT SELECT ON t TO r; LIST ROLES",
             "CREATE TYPE k.y (a int, b frozen<tuple<int, text>>); CREATE INDEX ON t (keys(m))",

@@ -42,6 +42,10 @@ import Testing
             "begin unlogged batch\nupdate t set a=';apply batch;' where b=1;\napply batch;",
             ["begin unlogged batch\nupdate t set a=';apply batch;' where b=1;\napply batch"]
         ),
+        (
+            "begin transaction\nselect commit.transaction;\ncommit\ntransaction; SELECT 1;",
+            ["begin transaction\nselect commit.transaction;\ncommit\ntransaction", "SELECT 1"]
+        ),
         ("HELP\nSELECT 1;", ["HELP", "SELECT 1"]),
         ("? select\nEXIT;", ["? select", "EXIT"]),
         ("USE ks\nDESCRIBE TABLES\nSELECT 1;", ["USE ks", "DESCRIBE TABLES", "SELECT 1"]),
@@ -63,6 +67,7 @@ import Testing
         ("SELECT \"x", .name(line: 1)),
         ("SELECT 1;\n/* x", .comment(line: 2)),
         ("SELECT 1; BEGIN BATCH INSERT INTO t (a) VALUES (1);", .batch(line: 1)),
+        ("BEGIN TRANSACTION INSERT INTO t (a) VALUES (1);", .transaction(line: 1)),
     ])
     func saysWhatIsMissing(input: String, expected: InputSplitter.Pending) {
         #expect(split(input).pending == expected)

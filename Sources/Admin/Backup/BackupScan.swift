@@ -120,6 +120,9 @@ struct BackupScan {
             id: id,
             created: created
         )
+        for table in schema.baseTables where table.options.isTransactional {
+            warnings.append("the backup of \(table.title) is not atomic: it may hold parts of CQL transactions that ran meanwhile")
+        }
         manifest.warnings = warnings + atomicityWarnings
         manifest.changes = try history?.finish()
         if manifest.changes != nil { manifest.format = BackupManifest.currentFormat }

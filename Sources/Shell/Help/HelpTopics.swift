@@ -34,6 +34,7 @@ package enum HelpTopics {
         let aliases = [
             "?": "HELP", "QUIT": "EXIT", "DESC": "DESCRIBE", "CLS": "CLEAR", "ELAPSED": "TIMING",
             "BEGIN": "BATCH", "BEGIN BATCH": "BATCH", "APPLY": "BATCH",
+            "TRANSACTION": "BEGIN TRANSACTION", "COMMIT": "BEGIN TRANSACTION", "LET": "BEGIN TRANSACTION",
             "SERIAL": "SERIAL CONSISTENCY",
             "CREATE": "CREATE TABLE", "ALTER": "ALTER TABLE", "DROP": "DROP TABLE",
             "INDEX": "CREATE INDEX", "DROP INDEX": "CREATE INDEX",

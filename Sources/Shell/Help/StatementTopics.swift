@@ -42,6 +42,31 @@ enum StatementTopics {
                 """
         ),
         .init(
+            name: "BEGIN TRANSACTION",
+            summary: "read, test and write rows atomically",
+            text: """
+                BEGIN TRANSACTION
+                  [LET name = (SELECT one row); …]
+                  [SELECT name.column, …; | SELECT … FROM …;]
+                  [IF condition [AND …] THEN]
+                    insert, update or delete; …
+                  [END IF]
+                COMMIT TRANSACTION;
+
+                Its tables need WITH transactional_mode = 'full'.
+                """,
+            examples: """
+                BEGIN TRANSACTION
+                  LET payer = (SELECT balance FROM accounts WHERE id = 'ada');
+                  SELECT payer.balance;
+                  IF payer.balance >= 10 THEN
+                    UPDATE accounts SET balance -= 10 WHERE id = 'ada';
+                    UPDATE accounts SET balance += 10 WHERE id = 'bob';
+                  END IF
+                COMMIT TRANSACTION;
+                """
+        ),
+        .init(
             name: "CREATE INDEX",
             summary: "index a column outside the key",
             text: """

@@ -111,7 +111,7 @@ package struct Completion: Sendable {
     /// The words behind the last semicolon that ends a statement.
     private static func lastStatement(_ all: [StatementWord]) -> [StatementWord] {
         all.reduce(into: []) { words, word in
-            let isInBatch = words.first?.matches("BEGIN") == true && words.dropLast().last?.matches("APPLY") != true
+            let isInBatch = words.first?.matches("BEGIN") == true && !["APPLY", "COMMIT"].contains { words.dropLast().last?.matches($0) == true }
             if word.matches(";"), !isInBatch { words = [] } else { words.append(word) }
         }
     }

@@ -34,7 +34,7 @@ struct Grammar: Sendable {
 
     /// `[…]` is optional, `{…}` repeats, `<…>` is a slot, `$…` a rule, `'…` a sign, and `~…` a rare keyword.
     private static let text: String = """
-        statement: $select | $write | $batch | $create | $alter | $drop | TRUNCATE [~TABLE] $table | USE <keyspace> | $command \
+        statement: $select | $write | $batch | $transaction | $create | $alter | $drop | TRUNCATE [~TABLE] $table | USE <keyspace> | $command \
         | EXPLAIN [ANALYZE] ($select | $write | $batch)
         table: <table> | <keyspace> '. <table>
         index: <index> | <keyspace> '. <index>
@@ -61,6 +61,9 @@ struct Grammar: Sendable {
         update: UPDATE $table [$using] SET $assignment {', $assignment} $where [$condition]
         assignment: $field ['+ | '-] '= (<column> ('+ | '-) $term | $term)
         batch: BEGIN [UNLOGGED | COUNTER] BATCH [$using] {$write [';]} APPLY BATCH
+        transaction: BEGIN TRANSACTION {LET <name> '= '( $select ') ';} [($select | SELECT $term {', $term}) ';] $writes COMMIT TRANSACTION
+        writes: {$write ';} | IF $test {AND $test} THEN {$write ';} END IF
+        test: $term ($operator $term | IS [NOT] NULL)
         create: CREATE (KEYSPACE $new $keyspaceOptions | TABLE $new $definitions [$options] | TYPE $new $definitions | $newIndex | $newView)
         definitions: '( $definition {', $definition} ')
         definition: <name> $type [STATIC] [PRIMARY KEY] | PRIMARY KEY <value>
