@@ -82,6 +82,7 @@ package final class DocumentService: Sendable {
         nextID = Atomic(firstID)
         let seconds: UInt32 = UInt32(truncatingIfNeeded: node.environment.clock.secondsSinceEpoch())
         quiesce = Quiesce(processID: node.options.isOnItsOwn ? nil : ObjectID(seconds: seconds, rest: firstID))
+        node.changeRecorder = TableChanges(changeFeeds)
         // A weak reference makes each strong one dearer, so a lone node does without.
         guard !node.options.isOnItsOwn else { return }
         node.scanPrograms.register { [weak self] program in self.flatMap { DocumentSink.load(program, $0) } }

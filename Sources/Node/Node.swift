@@ -31,6 +31,12 @@ package final class Node: Sendable {
     /// Gives those of tracked keyspaces.
     package let clock: HybridClock
     let transactions: TransactionRegistry = TransactionRegistry()
+    private let recorder: Mutex<(any ChangeRecorder)?> = Mutex(nil)
+    /// Set by the document layer at the start.
+    package var changeRecorder: (any ChangeRecorder)? {
+        get { recorder.withLock { $0 } }
+        set { recorder.withLock { $0 = newValue } }
+    }
     /// The memory of answers to clients.
     package let answerSpace: AnswerSpace
     /// What requests may take of the memory: a quarter.

@@ -55,6 +55,7 @@ extension QueryProcessor {
         let now = if case .alterTable = statement { clock.next() } else { node.environment.clock.microsecondsSinceEpoch() }
         let nodeCounts = nodeCounts
         let planned = Collected<SchemaPlan?>(nil)
+        let tracking: SchemaTracking = SchemaTracking(node)
         node.changeSchema({ [gate] (schema) throws(CQLError) -> [SchemaEdit] in
             try gate.authorizeAgain(statement, origin, in: schema)
             let plan = try gate.auditing(statement.title, origin) { () throws(CQLError) in
@@ -69,19 +70,26 @@ extension QueryProcessor {
             }
             planned.change { $0 = plan }
             let roles = RolePlanner(schema: schema, principal: origin.caller.principal, keyspace: keyspace)
-            return plan.edits + roles.creatorGrants(on: plan.resources(createdBy: statement))
+            return tracking.completing(plan.edits + roles.creatorGrants(on: plan.resources(createdBy: statement)), in: schema)
         }) { [self] result in
+            if case .success = result, let keyspace = tracking.keyspaceWithoutHistory {
+                return tracking.startHistory(of: keyspace) { [self] error in
+                    if let error { completion(StatementOutcome(.failure(error))) } else { changeSchema(statement, origin, completion) }
+                }
+            }
             let plan = planned.value
             if let subject = plan?.subject { gate.record(.schemaChange, statement.title, on: subject, by: origin.caller, result) }
             switch result {
             case .failure(let error): completion(StatementOutcome(.failure(CQLError(schemaChange: error))))
             case .success:
-                let warnings = plan?.warnings ?? []
-                guard let plan, let change = plan.change, !plan.edits.isEmpty else {
-                    return completion(StatementOutcome(.success(.void), warnings: warnings))
+                tracking.finish { [self] more in
+                    let warnings = (plan?.warnings ?? []) + more
+                    guard let plan, let change = plan.change, !plan.edits.isEmpty else {
+                        return completion(StatementOutcome(.success(.void), warnings: warnings))
+                    }
+                    for notice in plan.notices { onSchemaChange(notice) }
+                    completion(StatementOutcome(.success(.schemaChange(change)), warnings: warnings))
                 }
-                for notice in plan.notices { onSchemaChange(notice) }
-                completion(StatementOutcome(.success(.schemaChange(change)), warnings: warnings))
             }
         }
     }

@@ -28,6 +28,7 @@ extension CQLError {
             case .replicaRead(let refusal): CQLError(refusal, level == .any ? .one : level, proxy)
             case .replicaWrite(let outcome): CQLError(outcome, level, type ?? .simple, proxy)
             case .paxos(let outcome): CQLError(outcome, level, commit ?? level, isRead: type == nil, proxy)
+            case .caller(let error as UnrecordableWrite): CQLError.invalid(error.description)
             case .caller(let error): error as? CQLError
             default: nil
             }

@@ -61,7 +61,7 @@ struct CatalogEvents: Sendable {
             guard let locks = TrackedKeyspace(database, in: schema)?.locks else { continue }
             let isDropped: Bool = edits.contains { if case .dropKeyspace(database) = $0 { true } else { false } }
             if isDropped { edits = emptying(database, in: schema) }
-            let definitions: [Value] = DefinitionEvents.of(edits, in: database, schema)
+            let definitions: [Value] = DefinitionEvents.of(edits, in: database, schema) + TableEvents.of(&edits, in: database, schema)
             var (events, tables): ([Value], [Value]) = hideDropped(of: database, in: &edits, schema)
             events += definitions
             if isDropped, schema.keyspaces[database]?.tables.values.allSatisfy(CollectionTables.isHidden) == false {
@@ -72,6 +72,19 @@ struct CatalogEvents: Sendable {
             edits.append(listing(pending(in: database, schema) + [CatalogEvents(stored: new)], in: locks))
         }
         return edits
+    }
+
+    /// The same for a statement of CQL, whose `DROP KEYSPACE` deletes the history.
+    static func addingTableEvents(to edits: [SchemaEdit], in schema: Schema, newID: () -> UUID) -> [SchemaEdit] {
+        var edits: [SchemaEdit] = edits
+        guard let database = edits.lazy.compactMap(\.tableKeyspace).first, let locks = TrackedKeyspace(database, in: schema)?.locks,
+            case let events = TableEvents.of(&edits, in: database, schema), !events.isEmpty
+        else { return edits }
+        if schema.table(database, CollectionTables.receiptsName) == nil {
+            edits.append(.putTable(CollectionTables.receipts(of: database, id: newID())))
+        }
+        let new: Document = ["id": .string(newID().digits), "events": .array(events), "tables": []]
+        return edits + [listing(pending(in: database, schema) + [CatalogEvents(stored: new)], in: locks)]
     }
 
     /// What `dropKeyspace` does, but to the hidden tables that outlast a database.
@@ -200,6 +213,17 @@ struct CatalogEvents: Sendable {
         while case .failure(let error) = await proxy.compareAndSet([update], options: UpdateOptions())[0] {
             failures += 1
             guard error.isWorthRepeating(failures: failures) else { throw error }
+        }
+    }
+}
+
+extension SchemaEdit {
+    /// The keyspace of the table that it puts or drops.
+    fileprivate var tableKeyspace: String? {
+        switch self {
+        case .putTable(let table): table.keyspace
+        case .dropTable(let keyspace, _): keyspace
+        default: nil
         }
     }
 }

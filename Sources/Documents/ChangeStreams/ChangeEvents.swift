@@ -22,7 +22,8 @@ struct ChangeEvents {
         let record: HistoryRecord = entry.record
         guard record.kind != .other else { return event(record, token: .catalogEvent, fields: record.details ?? Document()) }
         let postImage: Value? =
-            if record.kind != .update {
+            // A row as its update left it is also a valid result of a lookup.
+            if record.kind != .update || record.isRow && request.postImage == .updateLookup {
                 record.after.map(Value.document)
             } else if request.postImage == .updateLookup {
                 try await lookUp(entries).map(Value.document) ?? .null
@@ -76,7 +77,7 @@ struct ChangeEvents {
         return event
     }
 
-    /// The history has every image, but only a collection with the option, or one that is gone, shows them.
+    /// The history has every image, but only a CQL table, a collection with the option, or one that is gone, shows them.
     private func image(
         _ document: Document?,
         of entry: ChangeLog.Entry,
@@ -86,7 +87,7 @@ struct ChangeEvents {
         guard choice != .off else { return nil }
         let table: TableSchema? = operation.service.node.schema.table(id: entry.record.table)
         let isEnabled: Bool = table.map { CollectionTables.options(of: $0)[CollectionOptions.imagesName] != nil } ?? true
-        if isEnabled || choice == .stored, let document { return .document(document) }
+        if isEnabled || choice == .stored || entry.record.isRow, let document { return .document(document) }
         guard choice == .required else { return .null }
         let name: String = ExtendedJSON.quoted("\(entry.database).\(entry.record.collection)")
         throw DocumentError(

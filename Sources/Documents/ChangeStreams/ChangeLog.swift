@@ -148,8 +148,9 @@ struct ChangeLog: Sendable {
 }
 
 extension Catalog {
+    /// Tracked CQL tables count as collections.
     static func hasCollections(_ database: String, in schema: Schema) -> Bool {
-        schema.keyspaces[database]?.tables.values.contains(where: \.isVisibleCollection) == true
+        schema.keyspaces[database]?.tables.values.contains(where: \.needsHistory) == true
     }
 
     /// Whether a stream over all databases may be open, which must not miss the first writes of a database without collections.
@@ -182,4 +183,7 @@ extension Catalog {
 extension TableSchema {
     /// Whether it is a collection that clients can write to: no view, and no hidden table.
     var isVisibleCollection: Bool { collection != nil && !isDocumentView && !CollectionTables.isHidden(self) }
+
+    /// Whether its writes are tracked once its keyspace is.
+    var needsHistory: Bool { isVisibleCollection || options.isTracked }
 }

@@ -32,6 +32,10 @@ final class ChangeStream: DocumentStream {
     /// The drop or rename after which it has resumed. That record is read again, since it may invalidate the stream.
     private var resumedAt: [UInt8]?
     private var isInvalidated: Bool = false
+    /// Those of the current command; nil without logins.
+    private var permissions: PermissionCheck?
+    /// Whether it has seen its table with `cdc`. An event then tells when that ends.
+    private var hasSeenCDC: Bool = false
     /// The current command: when it arrived and until when it waits, on the monotonic clock, and what ends it early.
     private var wait: (start: UInt64, end: UInt64, check: () throws(DocumentError) -> Void)?
 
@@ -47,6 +51,7 @@ final class ChangeStream: DocumentStream {
             (invocation.service.admissionControl.running, invocation.service.clock.monotonicNanoseconds())
         ticket = running.add(ListedStream(invocation), shard: invocation.connection.id, now: now, timeLimit: nil)
         token = start.value
+        permissions = invocation.permissions
         resumedAt = start.kind == .catalogEvent ? start.position : nil
         position = start.kind == .catalogEvent ? History.position(after: start.time - 1) : start.position
     }
@@ -92,6 +97,7 @@ final class ChangeStream: DocumentStream {
         operation.renewDeadline(service.admissionControl.settings.documentTimeLimit.map { end + $0 })
         // Each batch has its own time slice, or an old stream's events would queue behind the costly requests.
         _ = operation.addShardTime(-operation.addShardTime(0))
+        permissions = getMore.permissions
         wait = (now, end, { () throws(DocumentError) in try Self.checkStillWanted(getMore, cursor: id) })
     }
 
@@ -99,6 +105,7 @@ final class ChangeStream: DocumentStream {
         defer { wait = nil }
         var hasRead: Bool = false
         try wait?.check()
+        try checkTable()
         while true {
             try operation.checkDeadline()
             if chunk != nil {
@@ -109,7 +116,7 @@ final class ChangeStream: DocumentStream {
                 try await startChunk()
             } else {
                 // A resumed stream must not go back behind its token.
-                if resumedAt.map(position.lexicographicallyPrecedes) != true { token = ResumeToken(position).value }
+                if resumedAt.map(position.lexicographicallyPrecedes) != true { advanceToken() }
                 let now: UInt64 = service.clock.monotonicNanoseconds()
                 let isOver: Bool = now >= wait?.end ?? 0
                 if isOver, hasRead { return [] }
@@ -127,6 +134,26 @@ final class ChangeStream: DocumentStream {
                 try check()
             }
         }
+    }
+
+    /// A table without `cdc` may have been created under the stream's name.
+    private func checkTable() throws(DocumentError) {
+        guard !hasSeenCDC, let database = request.database, let name = request.collection,
+            let table = service.node.schema.table(database, name), table.collection == nil
+        else { return }
+        guard table.options.cdc else { throw ChangeStreamRequest.withoutCDC(table) }
+        hasSeenCDC = true
+    }
+
+    /// Moves the token to `position`, but without the key in it, which may be of a table that the client must not read.
+    private func advanceToken() {
+        let order: [UInt8] = Array(position.prefix(HistoryRecord.orderSize))
+        if order.count < position.count, let last = token.asDocument.flatMap({ try? ResumeToken($0) }),
+            !last.position.lexicographicallyPrecedes(order)
+        {
+            return
+        }
+        token = ResumeToken(order).value
     }
 
     private func take(_ page: ChangeLog.Page) {
@@ -152,6 +179,9 @@ final class ChangeStream: DocumentStream {
             guard request.isExpanded || !entry.isExpanded else {
                 entries.removeFirst()
                 continue
+            }
+            if entry.record.isRow {
+                try permissions?.requireUnmasked(entry.record.collection, in: entry.database, wasMasked: entry.record.wasMasked)
             }
             let event: Document = try await maker.event(ofFirst: entries)
             entries.removeFirst()

@@ -2,6 +2,7 @@
 
 internal import BSON
 internal import DocumentQuery
+internal import Model
 
 /// An `aggregate` whose first stage is `$changeStream`, parsed and checked.
 struct ChangeStreamRequest {
@@ -79,6 +80,15 @@ struct ChangeStreamRequest {
     /// As replies show it.
     var namespace: String { "\(database ?? "admin").\(collection ?? "$cmd.aggregate")" }
 
+    static func withoutCDC(_ table: TableSchema) -> DocumentError {
+        let name: String = table.qualifiedName
+        let reason: String =
+            table.view == nil
+            ? "\(name) is a CQL table without change data capture; run ALTER TABLE \(name) WITH cdc = true"
+            : "\(name) is a materialized view, which has no change stream; follow its base table"
+        return DocumentError(.commandNotSupportedOnView, reason)
+    }
+
     private static func refuseUnsupported(_ command: Arguments) throws(DocumentError) {
         guard command.value("hint") == nil else { throw DocumentError(.invalidOptions, "a change stream takes no hint") }
         if let level = try command.document("readConcern")?["level"]?.asString, level != "majority" {
@@ -136,7 +146,10 @@ struct ChangeStreamRequest {
         guard let namespace else { return (database, nil) }
         switch try invocation.service.catalog.source(namespace) {
         case .view: throw Catalog.notCollection(namespace)
-        case .table: throw DocumentError(.notImplemented, "\(namespace) is a CQL table; change streams follow only collections")
+        case .table(let table):
+            guard table.options.cdc else { throw withoutCDC(table) }
+            try invocation.permissions?.requireUnmasked(table.name, in: database, wasMasked: false)
+            return (database, namespace.collection)
         case .collection, nil: return (database, namespace.collection)
         }
     }

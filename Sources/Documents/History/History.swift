@@ -27,7 +27,11 @@ struct History: Sendable {
     ///
     /// Any number of nodes may do it at once, and again after a failure.
     static func start(_ database: String, _ operation: Operation) async throws(DocumentError) -> History {
-        let (node, catalog): (Node, Catalog) = (operation.service.node, operation.service.catalog)
+        try await start(database, operation.service.catalog, operation.proxy)
+    }
+
+    static func start(_ database: String, _ catalog: Catalog, _ proxy: StorageProxy) async throws(DocumentError) -> History {
+        let node: Node = catalog.node
         if History(database, in: node.schema) == nil, Catalog.needsTrackingFromCreation(database, in: node.schema) {
             try await catalog.trackFromCreation(database)
         }
@@ -36,10 +40,9 @@ struct History: Sendable {
             try catalog.tracking(database, in: schema)
         }
         // Writes that were planned without history rows are refused by now. Those that were accepted before get to a majority.
-        for table in tracked.tables where table.keyspace == database && table.collection != nil && !table.isDocumentView {
-            guard !CollectionTables.isHidden(table) else { continue }
+        for table in tracked.tables where table.keyspace == database && table.needsHistory {
             do {
-                try await operation.settleWrites(to: table)
+                try await DocumentError.translating { () throws(ProxyError) in try await proxy.settleWrites(to: table) }
             } catch {
                 guard node.schema.table(storageID: table.storageID) != nil else { continue }
                 throw DocumentError(
@@ -49,10 +52,10 @@ struct History: Sendable {
             }
         }
         let horizon: Int64 = try await DocumentError.translating { () throws(ProxyError) in
-            try await operation.proxy.currentTime(in: database)
+            try await proxy.currentTime(in: database)
         }
         // Then every node picks a later time.
-        try await DocumentError.translating { () throws(ProxyError) in try await operation.proxy.close(horizon, in: database) }
+        try await DocumentError.translating { () throws(ProxyError) in try await proxy.close(horizon, in: database) }
         let started: UUID? = TrackedKeyspace(database, in: tracked)?.history.id
         let schema: Schema = try await catalog.change { schema in
             guard History(database, in: schema) == nil, let table = started.flatMap(schema.table(id:)) else { return [] }
@@ -120,9 +123,7 @@ extension Catalog {
         let name: Namespace = try Namespace(database: database, collection: "tmp.\(newID().digits)")
         let keyspace: [SchemaEdit] = try creating(name, in: schema).edits.dropLast()
         guard TrackedKeyspace(database, in: schema) == nil, !keyspace.contains(where: \.putsLocks) else { return keyspace }
-        let collections: [TableSchema] = schema.tables.filter {
-            $0.keyspace == database && $0.collection != nil && !$0.isDocumentView && !CollectionTables.isHidden($0)
-        }
+        let collections: [TableSchema] = schema.tables.filter { $0.keyspace == database && $0.needsHistory }
         let tables: [TableSchema] =
             [CollectionTables.history(of: database, id: newID()), CollectionTables.locks(of: database, id: newID())]
             + collections.map { $0.changing(nextIndexID: $0.nextIndexID + 1) }

@@ -36,7 +36,7 @@ extension DocumentService {
         let page = try await history.read(after: position ?? History.position(after: start), upTo: end, Operation(self))
         guard History(database, in: node.schema).map({ $0.horizon <= start }) == true else { return nil }
         var mutations: [UUID: [UInt8]] = [:]
-        for record in page.records where record.kind != .other {
+        for record in page.records where record.kind != .other && !record.isRow {
             // A restore gives the rows its own table, so any storage id will do, also for a collection that is dropped.
             var mutation: RowMutation = RowMutation(timestamp: record.time)
             if let document = record.after {

@@ -24,10 +24,13 @@ struct HistoryRecord: Sendable {
     let collection: String
     let before: Document?
     let after: Document?
-    /// For a write of a transaction, its `lsid` and `txnNumber`.
+    /// For a write of a transaction, its `lsid` and `txnNumber`; for a row with a TTL, its `expiry`.
     let details: Document?
     /// For an insert into a capped collection, its `DocumentRow.position`.
     let cappedPosition: Int64?
+    /// Whether it is of a CQL table, and whether that had masked columns.
+    let isRow: Bool
+    let wasMasked: Bool
 
     init(position: [UInt8], stored: Document) throws(DocumentError) {
         guard position.count >= Self.orderSize, case .int32(let number)? = stored["k"], let kind = Kind(rawValue: number),
@@ -36,6 +39,8 @@ struct HistoryRecord: Sendable {
         (self.position, self.kind, self.table, collection) = (position, kind, table, stored["c"]?.asString ?? "")
         (before, after, details) = (stored["b"]?.asDocument, stored["a"]?.asDocument, stored["d"]?.asDocument)
         cappedPosition = stored["n"]?.asExactInt64
+        let masked: Bool? = stored["m"]?.asBool
+        (isRow, wasMasked) = (masked != nil, masked == true)
     }
 
     var time: Int64 { position.withView { $0.loadBigEndian(0, as: Int64.self) } }
@@ -99,7 +104,9 @@ extension RowMutation {
         var order: ByteWriter = ByteWriter(capacity: HistoryRecord.orderSize)
         order.appendBigEndian(timestamp)
         if let group {
-            for seed in [0, 1] as [UInt64] { order.appendBigEndian(group.id.withView { Checksum.xxh3($0, seed: seed) }) }
+            // The rows of a table are numbered in each partition, and two tables may have one partition key.
+            let halves: [[UInt8]] = [group.id, table.collection == nil ? group.id + table.id.bytes : group.id]
+            for (seed, id) in halves.enumerated() { order.appendBigEndian(id.withView { Checksum.xxh3($0, seed: UInt64(seed)) }) }
         } else {
             // Two collections may have one `_id`, and write it at one time.
             order.appendUUID(table.id)
@@ -111,6 +118,7 @@ extension RowMutation {
         stored.append("k", .int32(kind.rawValue))
         stored.append("t", .binary(subtype: 4, table.id.bytes))
         stored.append("c", .string(table.name))
+        if table.collection == nil { stored.append("m", .bool(!table.masks.isEmpty)) }
         if let before { stored.append("b", .document(before)) }
         if let after { stored.append("a", .document(after)) }
         if let details { stored.append("d", .document(details)) }

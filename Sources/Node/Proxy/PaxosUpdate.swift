@@ -37,6 +37,9 @@ final class PaxosUpdate<Update: PartitionUpdate>: @unchecked Sendable {  // Owne
     /// How long an update may wait behind others of its partition, in nanoseconds.
     private static var queueTimeout: UInt64 { 10_000_000_000 }
 
+    /// How often it begins again to read more for `ChangeCapture`.
+    private static var rereadsMax: Int { 16 }
+
     private let update: Update
     private let options: UpdateOptions
     private let proxy: StorageProxy
@@ -58,6 +61,11 @@ final class PaxosUpdate<Update: PartitionUpdate>: @unchecked Sendable {  // Owne
     /// In a tracked keyspace: the ballots of its attempts, and whether one has met a lock that may be abandoned.
     private var ballots: [Ballot] = []
     private var doubtsLock: Bool = false
+    /// Set if the table has `cdc`.
+    private var capture: ChangeCapture?
+    /// What earlier attempts had not read for `capture`, and whether the last decision has failed for that reason.
+    private var unread: [[ChangeCapture.Span]] = []
+    private var lacksRows: Bool = false
     /// Whether it waits behind other updates, and its caller has no answer yet.
     private var isQueued: Bool = false
 
@@ -131,15 +139,20 @@ final class PaxosUpdate<Update: PartitionUpdate>: @unchecked Sendable {  // Owne
             read.wantsUsage = wantsUsage
             return read
         }
+        capture = tracked.flatMap { ChangeCapture(update, in: $0, of: proxy.node) }
+        let all: [ReadRequest] = capture.map { reads + captureReads($0, besides: reads, timeout: timeout) } ?? reads
+        if let capture, all.count > PaxosMessage.readsMax || unread.count > Self.rereadsMax {
+            return finish(.failure(update.failure(.caller(capture.tooLarge))))
+        }
         var operation = PaxosOperation(
             table: update.table,
             partition: update.partition,
-            reads: reads,
+            reads: all,
             serial: options.serial,
             level: options.commit,
             timeout: timeout
         ) { [self] answers, time in
-            decide(.answers(answers, to: reads), at: time)
+            decide(.answers(answers, to: reads), .answers(answers, to: all), at: time)
         }
         operation.otherTables = rows.map(\.table).filter { $0.storageID != update.table.storageID }
         operation.deadline = proxy.deadline
@@ -166,7 +179,18 @@ final class PaxosUpdate<Update: PartitionUpdate>: @unchecked Sendable {  // Owne
                 release(after: result)
                 proxy.node.transactions.end(registration)
             }
+            if lacksRows, case .abandoned = result {
+                (lacksRows, ballots) = (false, [])
+                return perform()
+            }
             finish(outcome(of: result))
+        }
+    }
+
+    private func captureReads(_ capture: ChangeCapture, besides reads: [ReadRequest], timeout: UInt64) -> [ReadRequest] {
+        let known: Set<KeyBounds> = Set(reads.filter { $0.storageID == update.table.storageID }.map(\.bounds))
+        return (capture.expectedSpans(of: update) + unread.joined()).filter { !known.contains($0.bounds) }.map {
+            capture.request(for: $0, timeout: timeout)
         }
     }
 
@@ -196,23 +220,34 @@ final class PaxosUpdate<Update: PartitionUpdate>: @unchecked Sendable {  // Owne
         }
     }
 
-    private func decision(_ lookup: RowLookup, at time: Int64) throws(Update.Failure) -> UpdateDecision<Update.Value> {
+    /// - Parameter all: `lookup`, and what was read for `capture`.
+    private func decision(_ lookup: RowLookup, _ all: RowLookup, at time: Int64) throws(Update.Failure) -> UpdateDecision<Update.Value> {
         guard let tracked, let attempt else { return try update.decide(lookup, timestamp: time) }
         let planted: PlantedBugs = proxy.node.environment.planted
         let timestamp: Int64 =
             planted.contains(.promiseWithoutClock) ? time : max(time, attempt.clock + 1, proxy.node.clock.now() + 1)
         releasable = nil
-        let decision: UpdateDecision<Update.Value> = try tracked.decide(update, lookup, timestamp: timestamp, planted: planted)
+        lacksRows = false
+        var decision: UpdateDecision<Update.Value> = try tracked.decide(update, lookup, timestamp: timestamp, planted: planted)
         doubtsLock = decision.doubtsLock
+        do throws(ProxyError) {
+            if let capture { decision = try capture.recording(decision, isStep: update.managesLocks, all, timestamp: timestamp, on: shard) }
+        } catch {
+            if case .caller(let missing as ChangeCapture.Unread) = error {
+                unread.append(missing.spans)
+                lacksRows = true
+            }
+            throw update.failure(error)
+        }
         if !decision.leavesLock || planted.contains(.releaseWithLock) { releasable = attempt.ballot }
         // The next write of this node comes later, whichever replicas it has.
         proxy.node.clock.raise(to: TrackedKeyspace.latestTimestamp(in: decision.mutation, of: update.table))
         return decision
     }
 
-    private func decide(_ lookup: RowLookup, at time: Int64) -> PaxosDecision? {
+    private func decide(_ lookup: RowLookup, _ all: RowLookup, at time: Int64) -> PaxosDecision? {
         do throws(Update.Failure) {
-            let decision = try decision(lookup, at: time)
+            let decision = try decision(lookup, all, at: time)
             lastDecision = .success(decision.value)
             guard !decision.mutation.isEmpty else { return .keep }
             proposals.append((time, decision.value, releasable))

@@ -148,12 +148,19 @@ final class ShardUpdates<Update: PartitionUpdate>: Sendable {
                     throw update.failure(.tableDropped)
                 }
                 if let tracked {
-                    decision = try tracked.decide(
+                    let own: UpdateDecision<Update.Value> = try tracked.decide(
                         update,
                         .shard(shard),
                         timestamp: clock + 1,
                         planted: proxy.node.environment.planted
                     )
+                    let capture: ChangeCapture? = ChangeCapture(update, in: tracked, of: proxy.node)
+                    do throws(ProxyError) {
+                        decision =
+                            try capture?.recording(own, isStep: update.managesLocks, .shard(shard), timestamp: clock + 1, on: shard) ?? own
+                    } catch {
+                        throw update.failure(error)
+                    }
                 } else {
                     decision = try update.decide(.shard(shard), timestamp: timestamp)
                 }

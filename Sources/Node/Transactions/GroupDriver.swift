@@ -172,6 +172,8 @@ struct GroupDriver {
     /// Once a group has committed, nothing else can come after its lock. A repetition of the step is a compare-and-set.
     private mutating func followUp(_ step: GroupStep, in tracked: TrackedKeyspace) -> FollowUp<StepResult>? {
         guard let (record, ballot) = locks.removeValue(forKey: step.partition) else { return nil }
+        // `ChangeCapture` has added history rows to the lock, which this record lacks.
+        guard step.partition.flatMap({ parts[$0] })?.rows[0].table.options.cdc != true else { return nil }
         let (effect, time): (GroupRules.Effect, Int64)
         switch (step, record) {
         case (.apply(_, let commitTime), _):

@@ -1,0 +1,52 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import Bytes
+package import Model
+
+/// Rows of one partition of a table with `cdc`, before and after a write.
+///
+/// They include every row whose document changes, and the static row.
+package struct PartitionChange {
+    package typealias Row = (key: [UInt8], fragment: [UInt8])
+
+    package let table: TableSchema
+    /// The partition part of its keys.
+    package let partition: [UInt8]
+    /// The live rows in key order.
+    package let before: [Row]
+    package let after: [Row]
+    /// Seconds since 1970.
+    package let now: Int64
+    package let timestamp: Int64
+    /// The id of the group that the write is a part of.
+    package let group: [UInt8]?
+}
+
+/// Puts the changes of tables with `cdc` into their keyspace's history. The document layer, which owns its format, provides it.
+package protocol ChangeRecorder: Sendable {
+    /// The mutation that adds a history row for each changed row.
+    func historyRows(of change: PartitionChange, in history: TableSchema) throws(MalformedBytes) -> [UInt8]
+
+    /// Whether the table's writes must wait for the event of a schema change. If so, it sees to it that the event is written.
+    func delaysWrites(to table: TableSchema, in schema: Schema, of node: Node) -> Bool
+
+    /// Wakes the streams of a keyspace.
+    func noteWrite(in keyspace: String)
+
+    /// Whether the keyspace is tracked, and its history has a horizon.
+    func hasHistory(_ keyspace: String, in schema: Schema) -> Bool
+
+    /// Brings that about, which needs all nodes. Returns the reason of a failure.
+    func startHistory(_ keyspace: String, of node: Node) async -> String?
+
+    /// The same edits, and those that list the events which they cause.
+    func addingEvents(to edits: [SchemaEdit], in schema: Schema, of node: Node) -> [SchemaEdit]
+
+    /// Writes the listed events of a keyspace. After a failure, the next write of their table does it.
+    func writeEvents(in keyspace: String, of node: Node) async
+}
+
+/// A write of a table with `cdc` is refused, since it cannot be recorded. Nothing was written.
+package struct UnrecordableWrite: Error, CustomStringConvertible {
+    package let description: String
+}
