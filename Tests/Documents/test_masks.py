@@ -186,6 +186,30 @@ def test_tools_and_documents_show_no_clear_values(node, root, clerk):
             assert client.m.members.find_one()["phone"] == PHONE
 
 
+def test_change_streams_need_select_and_unmask(node, root):
+    root.execute("CREATE TABLE m.calls (id int PRIMARY KEY, phone text MASKED WITH DEFAULT) WITH cdc = true")
+    root.execute(f"CREATE ROLE stranger WITH PASSWORD = '{PASSWORD}' AND LOGIN = true")
+    root.execute("GRANT SELECT ON m.logins TO stranger")
+    with node.connect(username="stranger", password=PASSWORD) as client:
+        for source in [client.m.calls, client.m, client]:
+            with pytest.raises(OperationFailure, match="may not read"):
+                source.watch()
+    with node.connect(username="clerk", password=PASSWORD) as client, client.m.watch() as stream:
+        token = stream.resume_token
+        with pytest.raises(OperationFailure, match="masked columns"):
+            client.m.calls.watch()
+        root.execute(f"INSERT INTO m.calls (id, phone) VALUES (1, '{PHONE}')")
+        root.execute("DROP TABLE m.calls")
+        with pytest.raises(OperationFailure, match="masked columns"):
+            stream.next()
+        root.execute("GRANT UNMASK ON KEYSPACE m TO clerk")
+        try:
+            with client.m.watch(resume_after=token) as resumed:
+                assert resumed.next()["fullDocument"]["phone"] == PHONE
+        finally:
+            root.execute("REVOKE UNMASK ON KEYSPACE m FROM clerk")
+
+
 def test_masks_are_altered_described_and_follow_into_views(root, clerk):
     root.execute("CREATE TABLE m.notes (k int PRIMARY KEY, v text)")
     root.execute("CREATE MATERIALIZED VIEW m.copies AS SELECT * FROM m.notes WHERE k IS NOT NULL PRIMARY KEY (k)")
