@@ -59,7 +59,9 @@ struct SchemaTracking: Sendable {
                 do throws(ProxyError) {
                     try await node.proxy.settleWrites(to: table)
                 } catch {
-                    warnings.append("Earlier conditional writes to \(table.qualifiedName) may still take effect untracked: \(error)")
+                    warnings.append(
+                        "Earlier conditional writes to \(table.qualifiedName) may still take effect untracked: \(error)"
+                    )
                 }
             }
             if let keyspace = found.keyspaceWithEvents { await node.changeRecorder?.writeEvents(in: keyspace, of: node) }

@@ -61,7 +61,8 @@ struct CatalogEvents: Sendable {
             guard let locks = TrackedKeyspace(database, in: schema)?.locks else { continue }
             let isDropped: Bool = edits.contains { if case .dropKeyspace(database) = $0 { true } else { false } }
             if isDropped { edits = emptying(database, in: schema) }
-            let definitions: [Value] = DefinitionEvents.of(edits, in: database, schema) + TableEvents.of(&edits, in: database, schema)
+            let definitions: [Value] =
+                DefinitionEvents.of(edits, in: database, schema) + TableEvents.of(&edits, in: database, schema)
             var (events, tables): ([Value], [Value]) = hideDropped(of: database, in: &edits, schema)
             events += definitions
             if isDropped, schema.keyspaces[database]?.tables.values.allSatisfy(CollectionTables.isHidden) == false {

@@ -54,13 +54,15 @@ extension CQLType {
     /// Whether stored values have the same BSON under `new`, which is this type after an `ALTER TYPE`: no field was renamed.
     fileprivate func keepsDocuments(as new: CQLType) -> Bool {
         switch (self, new) {
-        case (.list(let old, _), .list(let new, _)), (.set(let old, _), .set(let new, _)), (.vector(let old, _), .vector(let new, _)):
+        case (.list(let old, _), .list(let new, _)), (.set(let old, _), .set(let new, _)),
+            (.vector(let old, _), .vector(let new, _)):
             old.keepsDocuments(as: new)
         case (.map(let oldKey, let old, _), .map(let newKey, let new, _)):
             oldKey.keepsDocuments(as: newKey) && old.keepsDocuments(as: new)
         case (.tuple(let old), .tuple(let new)): zip(old, new).allSatisfy { $0.keepsDocuments(as: $1) }
         case (.userDefined(let old, _), .userDefined(let new, _)):
-            zip(old.fields, new.fields).allSatisfy { $0.name == $1.name } && zip(old.types, new.types).allSatisfy { $0.keepsDocuments(as: $1) }
+            zip(old.fields, new.fields).allSatisfy { $0.name == $1.name }
+                && zip(old.types, new.types).allSatisfy { $0.keepsDocuments(as: $1) }
         default: true
         }
     }

@@ -42,7 +42,10 @@ final class TableChanges: ChangeRecorder {
     }
 
     /// By row key. Static columns without rows have the key of the static row.
-    private static func images(of rows: [PartitionChange.Row], in change: PartitionChange) throws(MalformedBytes) -> [[UInt8]: Image] {
+    private static func images(
+        of rows: [PartitionChange.Row],
+        in change: PartitionChange
+    ) throws(MalformedBytes) -> [[UInt8]: Image] {
         var maker: RowDocuments = RowDocuments(change.table, now: change.now)
         let staticKey: [UInt8] = change.partition + [Key.staticRow]
         var (images, documents): ([[UInt8]: Image], [Document]) = ([:], [])
@@ -53,7 +56,9 @@ final class TableChanges: ChangeRecorder {
                 return try RowExpiry(view, of: change.table, now: change.now)
             }
             if key == staticKey { statics = expiry }
-            if let document = documents.popLast() { images[key] = Image(document: document, expiry: expiry.document(with: statics)) }
+            if let document = documents.popLast() {
+                images[key] = Image(document: document, expiry: expiry.document(with: statics))
+            }
         }
         try maker.endPartition(&documents)
         if let document = documents.last { images[staticKey] = Image(document: document, expiry: statics?.document(with: nil)) }
@@ -78,7 +83,9 @@ final class TableChanges: ChangeRecorder {
 
     func startHistory(_ keyspace: String, of node: Node) async -> String? {
         guard node.schema.keyspaces[keyspace] != nil else { return "the keyspace was dropped" }
-        do throws(DocumentError) { _ = try await History.start(keyspace, Catalog(node: node), node.proxy) } catch { return error.message }
+        do throws(DocumentError) { _ = try await History.start(keyspace, Catalog(node: node), node.proxy) } catch {
+            return error.message
+        }
         return nil
     }
 

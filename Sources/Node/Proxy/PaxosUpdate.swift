@@ -221,7 +221,11 @@ final class PaxosUpdate<Update: PartitionUpdate>: @unchecked Sendable {  // Owne
     }
 
     /// - Parameter all: `lookup`, and what was read for `capture`.
-    private func decision(_ lookup: RowLookup, _ all: RowLookup, at time: Int64) throws(Update.Failure) -> UpdateDecision<Update.Value> {
+    private func decision(
+        _ lookup: RowLookup,
+        _ all: RowLookup,
+        at time: Int64
+    ) throws(Update.Failure) -> UpdateDecision<Update.Value> {
         guard let tracked, let attempt else { return try update.decide(lookup, timestamp: time) }
         let planted: PlantedBugs = proxy.node.environment.planted
         let timestamp: Int64 =
@@ -231,7 +235,9 @@ final class PaxosUpdate<Update: PartitionUpdate>: @unchecked Sendable {  // Owne
         var decision: UpdateDecision<Update.Value> = try tracked.decide(update, lookup, timestamp: timestamp, planted: planted)
         doubtsLock = decision.doubtsLock
         do throws(ProxyError) {
-            if let capture { decision = try capture.recording(decision, isStep: update.managesLocks, all, timestamp: timestamp, on: shard) }
+            if let capture {
+                decision = try capture.recording(decision, isStep: update.managesLocks, all, timestamp: timestamp, on: shard)
+            }
         } catch {
             if case .caller(let missing as ChangeCapture.Unread) = error {
                 unread.append(missing.spans)

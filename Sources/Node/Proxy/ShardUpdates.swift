@@ -157,7 +157,8 @@ final class ShardUpdates<Update: PartitionUpdate>: Sendable {
                     let capture: ChangeCapture? = ChangeCapture(update, in: tracked, of: proxy.node)
                     do throws(ProxyError) {
                         decision =
-                            try capture?.recording(own, isStep: update.managesLocks, .shard(shard), timestamp: clock + 1, on: shard) ?? own
+                            try capture?.recording(own, isStep: update.managesLocks, .shard(shard), timestamp: clock + 1, on: shard)
+                            ?? own
                     } catch {
                         throw update.failure(error)
                     }
@@ -176,7 +177,8 @@ final class ShardUpdates<Update: PartitionUpdate>: Sendable {
                 let partition: TablePartition = TablePartition(update.table.storageID, update.partition)
                 if decision.leavesLock, !proxy.node.environment.planted.contains(.releaseWithLock) {
                     // A restored lock has no open write, without which nothing would resolve it.
-                    if !decision.mutation.isEmpty || shard.openWrites.latestBallot(in: partition, of: update.table.keyspace) == nil {
+                    if !decision.mutation.isEmpty || shard.openWrites.latestBallot(in: partition, of: update.table.keyspace) == nil
+                    {
                         chunk.locked.append(partition)
                     }
                 } else if update.managesLocks {
@@ -255,7 +257,9 @@ final class ShardUpdates<Update: PartitionUpdate>: Sendable {
         return { [self, unlocked = chunk.unlocked, time = chunk.trackedTime] error in
             guard error == nil else { return report(error) }
             if !unlocked.isEmpty {
-                shard.run { shard in for partition in unlocked { shard.openWrites.release(partition, earlier.andEarlier, shard, node) } }
+                shard.run { shard in
+                    for partition in unlocked { shard.openWrites.release(partition, earlier.andEarlier, shard, node) }
+                }
             }
             node.clock.raise(to: time) { report($0.map { _ in .paxos(.unknown(received: 1, required: 1)) }) }
         }

@@ -102,7 +102,8 @@ struct ChangeCapture {
     private func lock(in mutation: [UInt8]) throws(MalformedBytes) -> (key: [UInt8], group: GroupHeader, part: [UInt8])? {
         var found: (key: [UInt8], group: GroupHeader, part: [UInt8])?
         try MutationReader.forEachEntry(of: mutation) { (storageID, key, value) throws(MalformedBytes) in
-            guard storageID == tracked.locks.storageID, case .part(let group, let part)? = try TrackedKeyspace.record(in: value.array)
+            guard storageID == tracked.locks.storageID,
+                case .part(let group, let part)? = try TrackedKeyspace.record(in: value.array)
             else { return }
             found = (key.array, group, part)
         }
@@ -149,11 +150,15 @@ struct ChangeCapture {
             if value[0] & EntryHeader.marker != 0 {
                 all.insert(KeyBounds(lower: key.array, upper: try RangeDeletion(start: key, value: value).end.array))
             } else {
-                all.insert(value[0] & EntryHeader.partitionDeletion != 0 ? whole : KeyBounds(lower: key.array, upper: key.array + [0]))
+                all.insert(
+                    value[0] & EntryHeader.partitionDeletion != 0 ? whole : KeyBounds(lower: key.array, upper: key.array + [0])
+                )
             }
         }
-        return all.sorted { $0.lower == $1.lower ? $1.upper.lexicographicallyPrecedes($0.upper) : $0.lower.lexicographicallyPrecedes($1.lower) }
-            .map { Span(bounds: $0) }
+        return all.sorted {
+            $0.lower == $1.lower ? $1.upper.lexicographicallyPrecedes($0.upper) : $0.lower.lexicographicallyPrecedes($1.lower)
+        }
+        .map { Span(bounds: $0) }
     }
 
     // MARK: Reading
@@ -294,7 +299,10 @@ private struct StoredRows {
             case .answer(let mutation): entries += mutation
             case .merged(let memtable):
                 // Behind the horizon it has the rows of only some replicas.
-                let run: ReplicaRead.Run = ReplicaRead.Run(bounds: KeyBounds(lower: reads[index].bounds.lower, upper: end), now: now)
+                let run: ReplicaRead.Run = ReplicaRead.Run(
+                    bounds: KeyBounds(lower: reads[index].bounds.lower, upper: end),
+                    now: now
+                )
                 entries += try ReplicaRead.read(run, of: memtable, table).mutation
             }
         }
