@@ -226,8 +226,11 @@ extension StorageProxy {
 
     /// Returns when a serial read of the partition will find every group that was decided before the call.
     package func awaitUnlock(of partition: VersionedPartition) async throws(ProxyError) {
-        let fragment: [UInt8]? = try await read([partition.lockRow.key], of: partition.lockRow.table, at: .quorum)[0]
-        guard (try? TrackedKeyspace.record(in: fragment)) != nil else { return }
+        // In a cluster the row does not tell: a repair may have spread the lock's deletion without the rows that came with it.
+        if isAlone {
+            let fragment: [UInt8]? = try await read([partition.lockRow.key], of: partition.lockRow.table, at: .quorum)[0]
+            guard (try? TrackedKeyspace.record(in: fragment)) != nil else { return }
+        }
         _ = try await states(of: [partition], for: Seniority(node), yields: false)
     }
 
