@@ -97,12 +97,12 @@ struct Bindings {
     static func now(givenAs seconds: Int32?) -> Int64? { seconds.map { Int64(UInt32(bitPattern: $0)) } }
 
     /// The same for a part of the request whose turn comes at `time`, in microseconds since 1970.
-    func at(_ time: Int64) -> Bindings {
+    func at(_ time: Int64, random: RepeatedRandom? = nil) -> Bindings {
         Bindings(
             values: values,
             timestamp: timestamp,
             now: now,
-            functions: FunctionContext(random: functions.random, microseconds: time),
+            functions: FunctionContext(random: random ?? functions.random, microseconds: time),
             jsonRows: jsonRows,
             keyBytesMax: keyBytesMax
         )

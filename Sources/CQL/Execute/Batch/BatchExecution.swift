@@ -182,6 +182,7 @@ struct BatchExecution: Sendable {
         let nowInSeconds = request.nowInSeconds
         let processor = processor
         let times = times(parts.count)
+        let random: RepeatedRandom? = RepeatedRandom(for: partition.table, processor)
         let bound = { @Sendable [parts] (timestamp: Int64) in
             BoundWrites(parts, times: times, timestamp: timestamp, nowInSeconds: nowInSeconds, processor)
         }
@@ -192,7 +193,8 @@ struct BatchExecution: Sendable {
             request.serialConsistency,
             keys: { () throws(CQLError) in try ConditionalWrite.keys(bound(timestamp), partition: partition.key, processor) },
             evaluate: { (rows, ownTime) throws(CQLError) in
-                try ConditionalWrite.evaluate(bound(ownTime ?? timestamp), partition: partition.key, rows, processor, isBatch: true)
+                let writes: BoundWrites = bound(ownTime ?? timestamp)
+                return try ConditionalWrite.evaluate(writes, partition: partition.key, rows, processor, isBatch: true, random: random)
             }
         )
     }
@@ -230,6 +232,7 @@ struct BatchExecution: Sendable {
     ) {
         let processor = processor
         let times = times(batch.writes.count)
+        let random: RepeatedRandom? = RepeatedRandom(for: partition.table, processor)
         let bound = { @Sendable (bindings: borrowing Bindings) in
             var writes: [(plan: WritePlan, bindings: Bindings)] = []
             for (plan, time) in zip(batch.writes, times) { writes.append((plan, bindings.at(time))) }
@@ -257,7 +260,8 @@ struct BatchExecution: Sendable {
                         partition: partition.key,
                         rows,
                         processor,
-                        isBatch: true
+                        isBatch: true,
+                        random: random
                     )
                 }
             }

@@ -13,6 +13,10 @@ struct BoundWrites {
     /// Calls the visitor with each statement, in order.
     let forEach: (Visitor) throws(CQLError) -> Void
 
+    init(plans: [WritePlan], forEach: @escaping (Visitor) throws(CQLError) -> Void) {
+        (self.plans, self.forEach) = (plans, forEach)
+    }
+
     /// Statements that are bound already.
     init(_ writes: [(plan: WritePlan, bindings: Bindings)]) {
         plans = writes.map(\.plan)

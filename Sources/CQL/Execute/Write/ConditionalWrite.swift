@@ -56,8 +56,10 @@ struct ConditionalWrite {
         partition: [UInt8],
         _ rows: RowLookup,
         _ processor: QueryProcessor,
-        isBatch: Bool = false
+        isBatch: Bool = false,
+        random: RepeatedRandom? = nil
     ) throws(CQLError) -> ConditionalWrite {
+        let writes = random?.applied(to: writes) ?? writes
         let builder = WriteBuilder(processor.node)
         var images = RowImages(rows, partition: partition)
         var isApplied = true

@@ -206,6 +206,7 @@ extension PartitionWrite {
         let plan = part.plan
         // A key may have the time in it: the rows that are looked at have to be those that were read.
         let begun = time ?? processor.clock.next()
+        let random: RepeatedRandom? = RepeatedRandom(for: plan.table, processor)
         self.init(
             processor: processor,
             table: plan.table,
@@ -230,7 +231,8 @@ extension PartitionWrite {
                     nowInSeconds: nowInSeconds,
                     time: time
                 ) { (bindings) throws(CQLError) in
-                    try ConditionalWrite.evaluate(BoundWrites([(plan, bindings.at(begun))]), partition: partition, rows, processor)
+                    let writes: BoundWrites = BoundWrites([(plan, bindings.at(begun))])
+                    return try ConditionalWrite.evaluate(writes, partition: partition, rows, processor, random: random)
                 }
             }
         )
