@@ -97,6 +97,8 @@ package protocol PartitionUpdate: Sendable {
     var managesLocks: Bool { get }
     /// What `decide` is known to decide, unless that has been written already.
     var followUp: FollowUp<Value>? { get }
+    /// The mutation that it stores in a lock, if it is that step of a group.
+    var lockedMutation: [UInt8] { get }
 
     /// All rows that `decide` may look at.
     func rowKeys() throws(Failure) -> [RowKey]
@@ -113,6 +115,7 @@ package protocol PartitionUpdate: Sendable {
 extension PartitionUpdate {
     package var managesLocks: Bool { false }
     package var followUp: FollowUp<Value>? { nil }
+    package var lockedMutation: [UInt8] { [] }
 }
 
 /// An update that names its rows in advance and decides on their fragments.
@@ -129,6 +132,7 @@ package struct CompareAndSet<Value: Sendable>: PartitionUpdate {
     /// Set by the steps of groups: the table whose partition's lock is among the rows.
     var lockedTable: TableSchema?
     package internal(set) var followUp: FollowUp<Value>?
+    package internal(set) var lockedMutation: [UInt8] = []
     private let rows: [RowKey]
     private let body: Decide
 

@@ -48,10 +48,11 @@ struct ChangeCapture {
 
     /// What `recording` will probably read, judged by the update's decision on an empty partition.
     func expectedSpans(of update: some PartitionUpdate) -> [Span] {
-        guard !update.managesLocks else { return [] }
-        let mutation: [UInt8] = (try? update.decide(.fragments([:]), timestamp: node.clock.now()).mutation) ?? []
+        let mutation: [UInt8] =
+            update.managesLocks
+            ? update.lockedMutation : (try? update.decide(.fragments([:]), timestamp: node.clock.now()).mutation) ?? []
         let spans: [Span] = (try? self.spans(of: mutation)) ?? []
-        return spans.count > Self.rowsMax ? [] : spans + (table.statics.isEmpty ? [] : [head])
+        return spans.isEmpty || spans.count > Self.rowsMax ? [] : spans + (table.statics.isEmpty ? [] : [head])
     }
 
     /// - Parameter timeout: in nanoseconds.
@@ -171,6 +172,8 @@ struct ChangeCapture {
         let statics: [Span] = table.statics.isEmpty ? [] : [Span(bounds: KeyBounds(lower: staticKey, upper: staticKey + [0]))]
         try load(spans + statics, into: &stored)
         var rows: Rows = try merged()
+        // Each range is within the limit. A read of the partition's head may have brought a few more rows.
+        guard rows.before.count <= Self.rowsMax + 2 * head.rowsMax else { throw tooLarge }
         guard rows.before.first?.key == staticKey || rows.after.first?.key == staticKey else { return rows }
         // Every row's document has the static columns.
         guard try staticCells(in: rows.before) == staticCells(in: rows.after) else {

@@ -233,6 +233,7 @@ struct GroupDriver {
         }
         // A lock is planned with its part's schema, so that a new index stops it.
         update.lockedTable = part?.rows[0].table ?? table
+        update.lockedMutation = part?.mutation ?? []
         return update
     }
 
