@@ -50,7 +50,7 @@ final class TailScan: DocumentStream {
             throw DocumentError(.badValue, "a tailable cursor cannot have singleBatch")
         }
         guard operation.transaction == nil else {
-            throw DocumentError(.notSupportedInTransaction, "a tailable cursor cannot be opened in a transaction")
+            throw DocumentError(.invalidOptions, "a tailable cursor cannot be opened in a transaction")
         }
         guard let source else { return nil }
         guard case .collection(let collection) = source, let capped = collection.capped else {

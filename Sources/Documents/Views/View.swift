@@ -54,7 +54,7 @@ final class View: Sendable {
 
     /// As in MongoDB, a `find` on a view takes only what a pipeline can express.
     func check(find arguments: Arguments, context: QueryContext) throws(DocumentError) {
-        if let option = ["returnKey", "noCursorTimeout"].first(where: { arguments.value($0) == true }) {
+        if let option = ["returnKey", "noCursorTimeout", "tailable"].first(where: { arguments.value($0) == true }) {
             throw DocumentError(.invalidPipelineOperator, "\(option) cannot be used on the view \(namespace)")
         }
         guard let projection = try arguments.document("projection"), !projection.isEmpty else { return }
