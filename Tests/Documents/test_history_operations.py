@@ -167,6 +167,15 @@ def test_a_backup_from_one_replica_warns_and_a_restore_ends_streams(node, db, tm
     assert not is_lost(db.a, token_before_a_write(db.a))
 
 
+def test_a_restored_snapshot_ends_streams(node, db):
+    token = token_before_a_write(db.a)
+    node.admin("snapshot", "-t", db.name, db.name)
+    assert not is_lost(db.a, token)
+    node.admin("restoresnapshot", "-t", db.name, db.name)
+    assert is_lost(db.a, token)
+    assert not is_lost(db.a, token_before_a_write(db.a))
+
+
 def test_a_backup_of_format_3_is_restored_without_a_history(node, client):
     node.admin("restore", pathlib.Path(__file__).parent / "backup-3")
     assert [client.bank3[name].find_one()["balance"] for name in "ab"] == [89, 11]
