@@ -88,11 +88,13 @@ def test_eviction_frees_unique_values_and_has_events(db):
     assert c.find_one({"u": 0})["_id"] == 3
 
 
-def test_a_retried_insert_does_not_bring_an_evicted_document_back(client, db):
+def test_a_retried_insert_does_not_bring_an_evicted_document_back(node, db):
     c = capped(db, max=2)
-    with client.start_session() as session:
+    documents = [{"_id": n} for n in range(3)]
+    # The shared client would use the session again, with a lower txnNumber.
+    with node.connect() as own, own.start_session() as session:
         for _ in range(2):
-            reply = db.command("insert", "c", documents=[{"_id": n} for n in range(3)], txnNumber=bson.Int64(99), session=session)
+            reply = own[db.name].command("insert", "c", documents=documents, txnNumber=bson.Int64(99), session=session)
             assert (reply["n"], reply.get("writeErrors")) == (3, None)
             c.insert_one({})
     assert c.count_documents({"_id": {"$type": "objectId"}}) == 2
