@@ -24,6 +24,7 @@ package final class Shard: @unchecked Sendable {  // Owner: its executor.
     private static let truncatedMax = 1024
     /// The compare-and-set writes that the shard coordinates.
     var paxosQueues = PaxosQueues()
+    var paxosStatistics: ThriftyRounds.Statistics = ThriftyRounds.Statistics()
     var recentProposals: RecentProposals = RecentProposals()
     let openWrites: OpenWriteTracker = OpenWriteTracker()
     /// As of the schema that the store is ready for.

@@ -95,6 +95,7 @@ package enum PaxosResult: Sendable {
 final class PaxosDriver: @unchecked Sendable {  // Owner: the shard's executor.
     private let operation: PaxosOperation
     private var proposer: PaxosProposer
+    private var rounds: ThriftyRounds
     private var view: ClusterView
     private let keyspace: String
     private let requests: PendingRequests
@@ -145,7 +146,8 @@ final class PaxosDriver: @unchecked Sendable {  // Owner: the shard's executor.
         participants = PaxosDriver.participants(among: replicas, operation, view)
         dead = replicas.filter { !$0.isAlive }.map(\.id)
         let environment = coordinator.node.environment
-        let end = Int64(environment.clock.monotonicNanoseconds() / 1000) + Int64(operation.timeout / 1000)
+        let now: Int64 = Int64(environment.clock.monotonicNanoseconds() / 1000)
+        let end = now + Int64(operation.timeout / 1000)
         let deadline = min(end, Int64(operation.deadline / 1000) + 1)
         self.deadline = deadline
         let request = PaxosDriver.request(for: operation, replicas, factors, view, deadline: deadline, environment.clock)
@@ -153,6 +155,7 @@ final class PaxosDriver: @unchecked Sendable {  // Owner: the shard's executor.
         settings.expectsLargeValues = operation.table.collection != nil || operation.reads.count > 256
         proposer = PaxosProposer(request, seed: environment.random.next(), settings: settings)
         proposer.silent = coordinator.silentNodes
+        rounds = ThriftyRounds(participants, view, silent: proposer.silent, owner.paxosStatistics, at: now)
         if let ballot = operation.knownBallot { proposer.outbid(ballot) }
     }
 
@@ -188,7 +191,8 @@ final class PaxosDriver: @unchecked Sendable {  // Owner: the shard's executor.
     }
 
     func start() {
-        number = requests.add(timeout: operation.timeout + 1_000_000_000) { [self] in hear($0) }
+        let slow: UInt64? = rounds.spares.isEmpty || operation.followUp != nil ? nil : owner.paxosStatistics.patience
+        number = requests.add(timeout: operation.timeout + 1_000_000_000, slow: slow) { [self] in hear($0) }
         perform(operation.followUp.map { proposer.start(with: $0, at: moment) } ?? proposer.start(at: moment))
     }
 
@@ -218,17 +222,19 @@ final class PaxosDriver: @unchecked Sendable {  // Owner: the shard's executor.
 
     private func hear(_ event: RequestEvent) {
         switch event {
-        case .slow: break
+        case .slow: askSpares()
         case .timeout: hintUnconfirmed()
         case .unreachable(let id):
             guard !isOver else { return }
             if proposer.isCommitTarget(id) { dead.append(id) }
+            askSpares()
             perform(proposer.lose(id, at: moment))
         case .answer(let message, let address):
             guard let id = view.node(at: address) else { return }
             if message.kind == .paxosAnswer, let answer = try? PaxosAnswer(decoding: message.body) {
                 return hear(answer, from: id)
             }
+            askSpares()
             let failure = RequestFailure(answer: message)
             if failure.reason == .staleSchema {
                 isFenced = true
@@ -278,8 +284,19 @@ final class PaxosDriver: @unchecked Sendable {  // Owner: the shard's executor.
     }
 
     private func hear(_ answer: PaxosAnswer, from id: NodeID) {
-        if case .committed(let ballot) = answer { settle(ballot, at: id) }
+        switch answer {
+        case .committed(let ballot): settle(ballot, at: id)
+        case .rejected, .declined: askSpares()
+        default: break
+        }
+        guard !isOver else { return }
+        let moment: PaxosMoment = moment
+        rounds.noteAnswer(from: id, at: moment.now, in: &owner.paxosStatistics)
         perform(proposer.receive(answer, from: id, at: moment))
+    }
+
+    private func askSpares() {
+        if !isOver, let (request, ids) = rounds.widen() { send(request, to: ids) }
     }
 
     /// A replica needs no hint for what was decided under a ballot.
@@ -297,7 +314,7 @@ final class PaxosDriver: @unchecked Sendable {  // Owner: the shard's executor.
             case .send(let request, let ids):
                 if case .commit(let vote) = request { note(vote, ids) }
                 operation.onSend?(request)
-                send(request, to: ids)
+                send(request, to: rounds.recipients(of: request, among: ids))
             case .decide(let reads): decide(reads)
             case .finish(let outcome): finish(outcome)
             }
@@ -356,6 +373,7 @@ final class PaxosDriver: @unchecked Sendable {  // Owner: the shard's executor.
                 switch result {
                 case .success(let answer): hear(answer, from: id)
                 case .failure(let failure):
+                    askSpares()
                     if let restart = takeRestart(after: failure) { return restart() }
                     if failure.reason == .staleEpoch { return follow(to: epoch + 1, after: ReplicaFailure(id, failure)) }
                     // A hint for this node itself would take what room is left on its disk.
@@ -584,6 +602,7 @@ final class PaxosDriver: @unchecked Sendable {  // Owner: the shard's executor.
 
     private func end() {
         isOver = true
+        if operation.followUp == nil { rounds.end(at: moment.now, &owner.paxosStatistics) }
         unconfirmed.isEmpty ? requests.remove(number) : requests.linger(number)
     }
 }

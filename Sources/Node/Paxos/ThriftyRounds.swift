@@ -1,0 +1,74 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Cluster
+internal import Model
+
+/// Sends the prepare and the proposal of a first attempt only to a majority. The *spares* get them after a delay or a refusal.
+///
+/// To Paxos that is a slow network, so it affects only speed.
+struct ThriftyRounds {
+    /// What a shard has seen of earlier attempts.
+    struct Statistics {
+        /// When each node was last among the first to answer a request that all replicas got. A slow node never is.
+        fileprivate var lastWins: [NodeID: Int64] = [:]
+        /// A moving average of the microseconds that an operation takes.
+        fileprivate var duration: Int64 = 0
+
+        /// After so many nanoseconds the spares are asked.
+        var patience: UInt64 { UInt64(min(2 * duration + 1000, 100_000)) * 1000 }
+    }
+
+    /// This node needs no messages, so it is passed over only if it has not won for so many microseconds.
+    private static let localBonus: Int64 = 200_000
+
+    private(set) var spares: [NodeID] = []
+    /// The current round's request, which the spares lack.
+    private var withheld: PaxosRequest?
+    /// How many more answers make a majority in a round that all replicas have got.
+    private var winnersLeft: Int
+    /// In microseconds.
+    private let start: Int64
+
+    /// Has no spares while ranges move, or if other data centers take part, whose distances it does not know.
+    init(_ participants: [Replica], _ view: ClusterView, silent: [NodeID], _ statistics: Statistics, at now: Int64) {
+        let majority: Int = participants.count / 2 + 1
+        (winnersLeft, start) = (majority, now)
+        guard participants.allSatisfy({ !$0.isPending && !$0.isJoint && $0.dataCenter == view.localDataCenter }) else { return }
+        func rank(_ id: NodeID) -> Int64 {
+            silent.contains(id) ? -1 : (statistics.lastWins[id] ?? 0) + (id == view.local ? Self.localBonus : 0)
+        }
+        var alive: [NodeID] = participants.compactMap { $0.isAlive ? $0.id : nil }
+        while alive.count > majority, let last = alive.indices.min(by: { rank(alive[$0]) < rank(alive[$1]) }) {
+            spares.append(alive.remove(at: last))
+        }
+    }
+
+    /// Those of `ids` that get a request now.
+    mutating func recipients(of request: PaxosRequest, among ids: [NodeID]) -> [NodeID] {
+        guard !spares.isEmpty else { return ids }
+        switch (request, withheld) {
+        case (.prepare, nil), (.propose, _):
+            withheld = request
+            return ids.filter { !spares.contains($0) }
+        default:
+            (spares, withheld) = ([], nil)
+            return ids
+        }
+    }
+
+    /// Ends the thrift, and returns what the spares must be sent.
+    mutating func widen() -> (request: PaxosRequest, ids: [NodeID])? {
+        defer { (spares, withheld) = ([], nil) }
+        return withheld.map { ($0, spares) }
+    }
+
+    mutating func noteAnswer(from id: NodeID, at now: Int64, in statistics: inout Statistics) {
+        guard spares.isEmpty, winnersLeft > 0 else { return }
+        winnersLeft -= 1
+        statistics.lastWins[id] = now
+    }
+
+    func end(at now: Int64, _ statistics: inout Statistics) {
+        statistics.duration += (min(now - start, 100_000) - statistics.duration) / 16
+    }
+}
