@@ -173,6 +173,8 @@ final class ChangeFeed: Sendable {
             state.closed = time
             state.failure = failure.map { ($0, state.failure?.since ?? start) }
             (state.isRunning, state.lastRound) = (false, (start, now))
+            // Where other nodes have just written, they are likely to write again.
+            if page?.entries.isEmpty == false, !service.node.proxy.isAlone { state.isDue = true }
             if let page, page.end == state.end {
                 state.recent += page.entries
                 state.recentSize += page.entries.reduce(0) { $0 + $1.size }
