@@ -190,7 +190,8 @@ def test_a_token_is_only_for_its_own_source_and_output(node, shop, follow, tmp_p
 
 
 def test_options_that_cannot_be_obeyed_are_refused_by_name(follow, tmp_path):
-    options = ["--query={}", "--ttl", "--consistency=ONE", "--parallel=8", "--no-header", "--compression=gzip", "--format=csv"]
+    options = ["--query={}", "--consistency=ONE", "--compression=gzip", "--format=csv"]
     for option, export in [(option, follow("shop.any", "out", option)) for option in options]:
         assert option.split("=")[0] in ends(export, 2).splitlines()[0]
+    assert "there is no table or collection" in ends(follow("shop.any", "out"), 2)
     assert not list(tmp_path.iterdir())

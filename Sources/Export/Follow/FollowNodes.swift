@@ -47,6 +47,9 @@ final class FollowNodes {
             switch await send(command) {
             case .success(let answer): reply = answer
             case .failure(let error):
+                if case .protocolViolation = error.kind, !hasAnswered {
+                    throw .transient("\(place) is not a document port, which --follow reads through; pass --document-port")
+                }
                 guard error.isSecurityFailure else { throw .transient("\(place): \(error)") }
                 securityFailures += 1
                 throw hasAnswered && securityFailures < Self.securityFailuresMax

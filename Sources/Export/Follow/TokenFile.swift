@@ -40,7 +40,11 @@ final class TokenFile {
         }
     }
 
-    deinit { lock.close() }
+    deinit {
+        // An export that was refused leaves nothing behind.
+        if access(path, F_OK) != 0 { try? files.remove(Self.resolved(path) + ".lock") }
+        lock.close()
+    }
 
     /// A path without symbolic links, of a file that need not exist.
     static func resolved(_ path: String) -> String {
