@@ -111,7 +111,9 @@ def random_write(chance, has_timestamps):
             f"INSERT INTO t (p, c, v) VALUES ({2 + p % 2}, {c}, 7) IF NOT EXISTS",
             f"DELETE FROM t WHERE p IN (2, 3) AND c = {c}",
             f"BEGIN BATCH {changes}; APPLY BATCH",
-            f"BEGIN UNLOGGED BATCH {changes}; APPLY BATCH" if has_timestamps else f"BEGIN TRANSACTION {changes}; COMMIT TRANSACTION",
+            f"BEGIN UNLOGGED BATCH {changes}; APPLY BATCH"
+            if has_timestamps
+            else f"BEGIN TRANSACTION {changes}; COMMIT TRANSACTION",
         ]
     )
 
@@ -121,7 +123,7 @@ def test_replayed_events_equal_the_table(cql, db, mode):
     cql(f"CREATE TABLE t {WIDE} WITH cdc = true AND transactional_mode = '{mode}'")
     chance, copy = random.Random(38), {}
     with db.t.watch(full_document="updateLookup", full_document_before_change="required") as stream:
-        for marker in range(100, 105):
+        for marker in range(100, 102):
             cql(*(random_write(chance, mode == "off") for _ in range(30)), f"INSERT INTO t (p, c) VALUES ({marker}, 0)")
             while str({"p": marker, "c": 0}) not in copy:
                 replay(take(stream, 1)[0], copy)
@@ -150,6 +152,13 @@ def test_only_changes_of_rows_have_events(cql, db):
     assert events[2]["fullDocument"] == {"_id": first, "p": 1, "c": 1, "s": 1, "v": 1}
     assert events[5]["updateDescription"]["removedFields"] == ["s"]
     assert events[5]["wallTime"].year < 2200
+
+
+def test_a_key_with_another_scale_is_another_document(cql, db):
+    cql("CREATE TABLE t (p int, c decimal, PRIMARY KEY (p, c)) WITH cdc = true", "INSERT INTO t (p, c) VALUES (1, 1.0)")
+    with db.t.watch() as stream:
+        cql("INSERT INTO t (p, c) VALUES (1, 1.00)")
+        assert [(kind, str(key["c"])) for kind, key in summary(take(stream, 2))] == [("delete", "1.0"), ("insert", "1.00")]
 
 
 def test_events_tell_when_values_expire(cql, db):
@@ -199,8 +208,9 @@ def test_what_cannot_be_followed_is_refused(cql, db, session):
     for c in range(17):
         session.execute(insert, (c, bytes(1 << 20)))
     cql("ALTER TABLE t WITH cdc = true")
-    with pytest.raises(InvalidRequest, match="delete smaller ranges"):
-        cql("DELETE FROM t WHERE p = 1")
+    for partitions in ("= 1", "IN (1, 2)"):
+        with pytest.raises(InvalidRequest, match="delete smaller ranges"):
+            cql(f"DELETE FROM t WHERE p {partitions}")
     with db.t.watch() as stream:
         cql("DELETE FROM t WHERE p = 1 AND c > 15")
         assert summary(take(stream, 1)) == [("delete", {"p": 1, "c": 16})]

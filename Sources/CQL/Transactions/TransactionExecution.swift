@@ -157,6 +157,7 @@ struct TransactionExecution: Sendable {
     /// Throws unless another attempt may succeed. Nothing was written, whatever the error says of its own step.
     private func retry(after error: ProxyError) throws(CQLError) -> StatementOutcome? {
         if case .locked = error { return nil }
+        if case .caller(let refusal as UnrecordableWrite) = error { throw .invalid(refusal.description) }
         switch error.kind {
         case .timeout, .staleSchema: return nil
         case .unavailable: throw CQLError(error, .serial, proxy)

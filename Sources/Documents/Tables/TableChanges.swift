@@ -12,6 +12,8 @@ final class TableChanges: ChangeRecorder {
     private struct Image {
         let document: Document
         let expiry: Document?
+
+        var id: [UInt8]? { withExtendedLifetime(document) { document.first?.bytes.array } }
     }
 
     private let feeds: ChangeFeeds
@@ -24,9 +26,15 @@ final class TableChanges: ChangeRecorder {
         let (before, after) = (try Self.images(of: change.before, in: change), try Self.images(of: change.after, in: change))
         var mutation: RowMutation = RowMutation(timestamp: change.timestamp)
         let keys: [[UInt8]] = Set(before.keys).union(after.keys).sorted { $0.lexicographicallyPrecedes($1) }
-        for (index, key) in keys.enumerated() {
+        var changes: [(old: Image?, new: Image?)] = []
+        for key in keys {
             let (old, new): (Image?, Image?) = (before[key], after[key])
             guard old?.document.array != new?.document.array || old?.expiry?.array != new?.expiry?.array else { continue }
+            // A decimal in the key takes the scale that was written last, and consumers rely on an `_id` that never changes.
+            let hasNewID: Bool = old != nil && new != nil && old?.id != new?.id
+            changes += hasNewID ? [(old, nil), (nil, new)] : [(old, new)]
+        }
+        for (index, (old, new)) in changes.enumerated() {
             mutation.record(
                 old == nil ? .insert : new == nil ? .delete : .update,
                 before: old?.document,
