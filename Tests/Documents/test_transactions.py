@@ -201,6 +201,11 @@ def test_unique_indexes_hold(db, session):
     db.c.insert_one({"_id": 6, "u": "c"})
     assert failure(session.commit_transaction) == (112, TRANSIENT)
     assert {each["_id"]: each["u"] for each in db.c.find()} == {1: "b", 2: "a", 4: "d", 6: "c"}
+    # The snapshot still has a value that has since passed to another document.
+    session.start_transaction()
+    assert db.c.find_one(1, session=session)["u"] == "b"
+    db.c.bulk_write([UpdateOne({"_id": key}, {"$set": {"u": u}}) for key, u in [(1, "f"), (2, "b")]])
+    assert failure(db.c.insert_one, {"u": "b"}, session=session) == (112, TRANSIENT)
 
 
 def test_validators_and_changes_of_the_catalog_stop_a_transaction(db, session):

@@ -188,7 +188,7 @@ struct TransactionWriter {
 
     /// Looks for unique values in the documents that their claims name, as the transaction sees those.
     ///
-    /// A value that another writer has taken since the snapshot is found by the commit.
+    /// A value that another writer takes later is found by the commit.
     private func firstDuplicate(among gains: [(position: Int, claim: Claim)]) async throws(DocumentError) -> Failure? {
         guard !gains.isEmpty else { return nil }
         for index in buffer.collection.uniqueIndexes
@@ -203,7 +203,11 @@ struct TransactionWriter {
             else { continue }
             return Failure(position: position, error: duplicate(claim, in: document))
         }
-        return nil
+        // A newer claim does not name the document that had the value in the snapshot. That one would be among the changed.
+        guard let latest = rows.map(\.version).max(), latest > transaction.snapshot.time ?? .max else { return nil }
+        try await buffer.view.catchUp(atLeastTo: latest, operation)
+        guard !buffer.view.changes.entries.isEmpty else { return nil }
+        throw .writeConflict("a unique value of \(namespace) has been taken or given up since the transaction's snapshot")
     }
 
     private func duplicate(_ claim: Claim, in document: Document?) -> DocumentError {
