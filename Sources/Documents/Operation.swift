@@ -193,6 +193,9 @@ final class Operation: MeteredRequest {
     /// A clock in nanoseconds that stands still while its cursor waits for the client.
     var activeTime: UInt64 { service.clock.monotonicNanoseconds() &- idleTime.load(ordering: .relaxed) }
 
+    /// How many nanoseconds its cursor has waited for the client.
+    var idleDuration: UInt64 { idleTime.load(ordering: .relaxed) }
+
     /// Moves the deadline: the time that a cursor waits for its client does not count.
     func extendDeadline(by nanoseconds: UInt64) {
         idleTime.wrappingAdd(nanoseconds, ordering: .relaxed)

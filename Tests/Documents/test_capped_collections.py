@@ -125,8 +125,11 @@ def test_a_tailable_cursor_follows_until_its_position_is_lost(db):
     insert(c, 3, 2)
     c.delete_one({"_id": 3})
     assert (tail.more(), even.more()) == ([2], [2])
+    insert(c, 1)
+    plain = c.find(batch_size=2)
+    assert ids([next(plain), next(plain)]) == [4, 2]
     insert(c, 10, 11, 12)
-    assert code_of(tail.more) == 136
+    assert code_of(tail.more) == code_of(next, plain) == 136
     tail = Tail(db)
     c.drop()
     assert code_of(tail.more) == 175

@@ -89,6 +89,14 @@ struct CappedCollection: Sendable {
         return (rows.filter { $0.document != nil }, page.next)
     }
 
+    static func positionLost(in table: TableSchema) -> DocumentError {
+        DocumentError(
+            136,
+            "the cursor's position in the capped collection \(table.keyspace).\(table.name) was overwritten; read faster, or raise "
+                + "the collection's limits with collMod"
+        )
+    }
+
     static var rebuilding: DocumentError {
         DocumentError(.temporarilyUnavailable, "the insertion order of the capped collection is being rebuilt; try again")
     }

@@ -111,7 +111,7 @@ final class TailScan: DocumentStream {
         if pending == nil {
             let head: CappedHead = try await currentHead()
             guard position != nil || head.count > 0 else { return nil }
-            if let position, head.evicted >= position { throw positionLost }
+            if let position, head.evicted >= position { throw CappedCollection.positionLost(in: scan.table) }
             pending = (head, CappedCollection.scan(from: (position ?? head.evicted) + 1, through: head.last))
         }
         guard var (head, request) = pending, head.last > position ?? 0 else {
@@ -130,7 +130,7 @@ final class TailScan: DocumentStream {
             // A document is missing. It was deleted, or else evicted by a group that may not have written its head yet.
             try await operation.awaitGroups(in: collection.namespace.database)
             head.evicted = try await capped.head(operation, at: .quorum)?.evicted ?? .max
-            if position != nil, head.evicted > start { throw positionLost }
+            if position != nil, head.evicted > start { throw CappedCollection.positionLost(in: scan.table) }
             rows.removeAll { $0.position <= head.evicted }
         }
         if position != nil || reached > head.evicted { position = reached }
@@ -161,14 +161,6 @@ final class TailScan: DocumentStream {
     private func checkCollection() throws(DocumentError) {
         guard (try? service.catalog.collection(collection.namespace))?.capped?.headTable.id != capped.headTable.id else { return }
         throw DocumentError(.queryPlanKilled, "\(collection.namespace) was dropped, renamed or restored; open a new cursor")
-    }
-
-    private var positionLost: DocumentError {
-        DocumentError(
-            136,
-            "the cursor's position in the capped collection \(collection.namespace) was overwritten; read faster, or raise the "
-                + "collection's limits with collMod"
-        )
     }
 }
 

@@ -260,20 +260,8 @@ final class QueryStream: FoldableStream {
         sort: SortOrder?,
         wanted: Int
     ) async throws(DocumentError) -> any DocumentStream {
-        let head: CappedHead? = try await capped.head(operation)
-        func start(through last: Int64?) async throws(DocumentError) -> IndexStream {
-            let (first, isReversed): (Int64, Bool) = ((head?.evicted ?? 0) + 1, query.naturalDirection == -1)
-            let stream: IndexStream = IndexStream(CappedCollection.scan(from: first, through: last, isReversed: isReversed), scan)
-            guard try await stream.start(wanted: sort == nil ? wanted : .max) == nil else { throw CappedCollection.rebuilding }
-            return stream
-        }
-        // Within the head's bounds it passes no stale postings, and keeps to the limits while a group is being applied.
-        var stream: IndexStream = try await start(through: head?.last)
-        if head?.count ?? 0 > 0, scan.documentsExamined.load(ordering: .relaxed) == 0 {
-            // Newer documents may have evicted all that the head has counted.
-            await operation.proxy.awaitLocalCommits(in: scan.table.keyspace)
-            stream = try await start(through: nil)
-        }
+        let isReversed: Bool = query.naturalDirection == -1
+        let stream: NaturalScan = try await NaturalScan(capped, isReversed: isReversed, scan, wanted: sort == nil ? wanted : .max)
         return sorted(inSnapshot(stream, isSorted: false), by: sort)
     }
 
