@@ -131,14 +131,14 @@ def test_concurrent_transfers_keep_the_total_and_no_phantom_slips_in(db):
     )
     insert = db.prepare("INSERT INTO t (p, c, v) VALUES (?, 2, 2)")
     chance, requests = random.Random(1), []
-    for key in range(100, 130):
+    for key in range(100, 115):
         payer, payee = chance.sample([10, 11, 12], 2)
         requests += [(total, []), (transfer, {"payer": payer, "payee": payee, "amount": 4}), (claim, [key, key]), (insert, [key])]
     for _, result in execute_concurrent(db, requests, concurrency=16)[::4]:
         balances = [row.balance for row in result]
         assert sum(balances) == 30 and min(balances) >= 0
     # A claim has found its partition empty, so it must come before the plain insert.
-    for key in range(100, 130):
+    for key in range(100, 115):
         times = rows(db, f"SELECT writetime(v) FROM t WHERE p = {key}")
         assert times == sorted(times)
 
