@@ -241,7 +241,10 @@ extension TableSchema {
     /// Refuses `USING TIMESTAMP` where the order of writes is that of transactions.
     func refuseTimestamp() throws(CQLError) {
         guard options.isTransactional else { return }
-        throw .invalid("Cannot provide custom timestamp for \(keyspace).\(name), which has transactional_mode; remove USING TIMESTAMP")
+        throw .invalid(
+            "Cannot provide custom timestamp for \(keyspace).\(name), which has transactional_mode; remove USING TIMESTAMP."
+                + " An import needs timestamps, so run it while the option is 'off'"
+        )
     }
 
     /// The column that a statement names.
