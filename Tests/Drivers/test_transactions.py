@@ -11,6 +11,7 @@ from cassandra.query import BatchStatement, SimpleStatement
 from node import BINARY
 
 FULL = "WITH transactional_mode = 'full'"
+COLUMNS = "p int, c int, s int static, v int, w text, l list<int>, m map<text, int>, u point"
 REPLICATION = "WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1}"
 TRANSFER = """BEGIN TRANSACTION
   LET payer = (SELECT balance FROM accounts WHERE id = :payer);
@@ -33,8 +34,7 @@ def db(node):
         for definition in [
             "TYPE point (x int, y int)",
             f"TABLE accounts (id int PRIMARY KEY, balance int) {FULL}",
-            "TABLE t (p int, c int, s int static, v int, w text, l list<int>, m map<text, int>, u point,"
-            f" PRIMARY KEY (p, c)) {FULL}",
+            f"TABLE t ({COLUMNS}, PRIMARY KEY (p, c)) {FULL}",
             f"TABLE txn_other.log (id int PRIMARY KEY, v bigint) {FULL}",
             "TABLE plain (id int PRIMARY KEY, v int)",
         ]:
@@ -176,8 +176,9 @@ def test_refusals_name_their_cause_and_leave_nothing(db):
     for statement, words in statements.items():
         with pytest.raises(InvalidRequest, match=words):
             db.execute(statement)
+    wide = db.prepare("BEGIN TRANSACTION UPDATE t SET v = 1 WHERE p IN ? AND c = 1; COMMIT TRANSACTION")
     with pytest.raises(InvalidRequest, match="at most 10000 partitions"):
-        db.execute(db.prepare("BEGIN TRANSACTION UPDATE t SET v = 1 WHERE p IN ? AND c = 1; COMMIT TRANSACTION"), [range(9, 10_010)])
+        db.execute(wide, [range(9, 10_010)])
     with pytest.raises(InvalidRequest, match="would bypass transactional_mode"):
         db.execute(db.prepare("BULK INSERT INTO t VALUES (?, ?)"), [b"", b""])
     with pytest.raises(WriteTimeout, match="USING TIMEOUT"):

@@ -67,7 +67,8 @@ struct WriteSteps {
         for view in schema.keyspaces[table.keyspace]?.views(of: table) ?? [] {
             steps.append(PlanStep("View", "\(SchemaText.qualifiedName(view)) is updated by each replica"))
         }
-        let level: Consistency = table.options.isTracked ? UpdateOptions(tracked: parameters.consistency).commit : parameters.consistency
+        let level: Consistency =
+            table.options.isTracked ? UpdateOptions(tracked: parameters.consistency).commit : parameters.consistency
         steps.append(placement.replicas(at: level, isWrite: true))
         let operation: String = plan.kind.title.prefix(1) + plan.kind.title.dropFirst().lowercased()
         return PlanStep(operation, SchemaText.qualifiedName(table), steps)

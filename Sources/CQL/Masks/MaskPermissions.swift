@@ -25,7 +25,9 @@ struct MaskPermissions {
         case .batch(let plan): for write in plan.writes { try check(write, schema()) }
         // References can copy and test any value that they read.
         case .transaction(let plan):
-            for table in plan.selects.map(\.table) where !table.masks.isEmpty { try privileges.require(.unmask, on: table.resource) }
+            for table in plan.selects.map(\.table) where !table.masks.isEmpty {
+                try privileges.require(.unmask, on: table.resource)
+            }
         default: break
         }
     }

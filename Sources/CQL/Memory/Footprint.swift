@@ -58,7 +58,8 @@ enum Footprint {
         if case .explain(let explained, _) = statement { return ofJSONColumns(in: explained, schema, keyspace: keyspace) }
         if case .transaction(let transaction) = statement {
             let reads: Int = transaction.selects.reduce(0) { size, select in
-                size + column * (schema.table(select.table.keyspace?.name ?? keyspace ?? "", select.table.name.name)?.columns.count ?? 0)
+                size + column
+                    * (schema.table(select.table.keyspace?.name ?? keyspace ?? "", select.table.name.name)?.columns.count ?? 0)
             }
             let batch: BatchStatement = BatchStatement(kind: .logged, using: UsingClause(), members: transaction.writes)
             return reads + ofJSONColumns(in: .batch(batch), schema, keyspace: keyspace)

@@ -77,7 +77,9 @@ package enum CollectionTables {
             if table.name == TrackedKeyspace.locksName { needed.append(history(of: table.keyspace, id: newID())) }
         }
         for keyspace in Set(schema.tables.filter(\.options.isTracked).map(\.keyspace)).sorted() {
-            let shared: [TableSchema] = [locks(of: keyspace, id: newID()), history(of: keyspace, id: newID()), receipts(of: keyspace, id: newID())]
+            let shared: [TableSchema] = [
+                locks(of: keyspace, id: newID()), history(of: keyspace, id: newID()), receipts(of: keyspace, id: newID()),
+            ]
             needed += shared.filter { table in !needed.contains { $0.keyspace == keyspace && $0.name == table.name } }
         }
         return needed.filter { schema.table($0.keyspace, $0.name) == nil }
