@@ -4,8 +4,10 @@ package import ArgumentParser
 internal import ClientOptions
 internal import ToolSupport
 
-/// The arguments of `tholos import`.
-package struct ImportArguments: ParsableArguments {
+/// `tholos import`: files of records into a table.
+///
+/// Its arguments are not one option group: in a debug build, each level of groups makes parsing several times slower.
+package struct ImportCommand: AsyncParsableCommand {
     @Option(
         help: ArgumentHelp("Write into the database in this folder, without a server.", valueName: "dir"),
         transform: LocalPath.parse

@@ -14,14 +14,14 @@ extension ImportCommand {
     /// Imports and returns the process's exit code.
     private func start() async -> Int32 {
         do throws(ImportError) {
-            let options = try arguments.options()
-            let security = try security(options)
+            let options = try self.options()
+            let security = try loadSecurity(options)
             Interruption.catchSignals()
             let environment = Environment.system()
             if options.format == .cassandra {
                 let output = ImportCommand.output(isQuiet: options.quiet)
                 try await CassandraImport(options: options, environment: environment, output: output, interruption: .bySignal)
-                    .run(embedded: arguments.embedded, host: arguments.host ?? "127.0.0.1", port: arguments.port, security: security)
+                    .run(embedded: embedded, host: host ?? "127.0.0.1", port: port, security: security)
                 return ImportExit.complete
             }
             let target = try await connect(options, security, environment)
@@ -51,10 +51,10 @@ extension ImportCommand {
         }
     }
 
-    private func security(_ options: ImportOptions) throws(ImportError) -> ConnectionSecurity {
-        let isOffline = options.dryRun && options.format != .cassandra && (arguments.host == nil || options.isDocuments)
-        guard arguments.embedded == nil, !isOffline else { return ConnectionSecurity() }
-        do { return try arguments.security.load() } catch { throw .usage(error.message) }
+    private func loadSecurity(_ options: ImportOptions) throws(ImportError) -> ConnectionSecurity {
+        let isOffline = options.dryRun && options.format != .cassandra && (host == nil || options.isDocuments)
+        guard embedded == nil, !isOffline else { return ConnectionSecurity() }
+        do { return try security.load() } catch { throw .usage(error.message) }
     }
 
     /// Opens the database that the arguments name; nil in a dry run that names none.
@@ -64,13 +64,13 @@ extension ImportCommand {
         _ environment: Environment
     ) async throws(ImportError) -> (any ImportTarget)? {
         if options.isDocuments { return nil }
-        if options.dryRun, arguments.embedded == nil, arguments.host == nil { return nil }
-        if let folder = arguments.embedded {
+        if options.dryRun, embedded == nil, host == nil { return nil }
+        if let folder = embedded {
             return try await EmbeddedImportTarget(folder: folder, environment: environment)
         }
         return try await RemoteImportTarget(
-            host: arguments.host ?? "127.0.0.1",
-            port: arguments.port,
+            host: host ?? "127.0.0.1",
+            port: port,
             security: security
         )
     }
@@ -82,9 +82,9 @@ extension ImportCommand {
         _ environment: Environment
     ) async throws(ImportError) -> (any DocumentEndpoint)? {
         guard options.isDocuments, !options.dryRun else { return nil }
-        if let folder = arguments.embedded { return try await EmbeddedImportTarget(folder: folder, environment: environment).documents }
-        let port = arguments.documentPort.map(Int.init) ?? DocumentClient.defaultPort
-        return DocumentClient(host: arguments.host ?? "127.0.0.1", port: port, timeoutSeconds: 120, security: security)
+        if let folder = embedded { return try await EmbeddedImportTarget(folder: folder, environment: environment).documents }
+        let port = documentPort.map(Int.init) ?? DocumentClient.defaultPort
+        return DocumentClient(host: host ?? "127.0.0.1", port: port, timeoutSeconds: 120, security: security)
     }
 
     /// The result on standard output, the progress on standard error.

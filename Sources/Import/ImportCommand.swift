@@ -2,8 +2,7 @@
 
 package import ArgumentParser
 
-/// `tholos import`: files of records into a table.
-package struct ImportCommand: AsyncParsableCommand {
+extension ImportCommand {
     package static let configuration = CommandConfiguration(
         commandName: "import",
         abstract: "Load CSV, TSV or JSON files into a table, or those and BSON files into a collection.",
@@ -43,8 +42,4 @@ package struct ImportCommand: AsyncParsableCommand {
               130  stopped by a signal; the same command resumes
             """
     )
-
-    @OptionGroup package var arguments: ImportArguments
-
-    package init() {}
 }

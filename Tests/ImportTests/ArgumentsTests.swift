@@ -7,7 +7,7 @@ import Testing
 @Suite("The arguments of an import")
 struct ArgumentsTests {
     private func options(_ line: String) throws -> ImportOptions {
-        try ImportArguments.parse(line.split(separator: " ").map { String($0) }).options()
+        try ImportCommand.parse(line.split(separator: " ").map { String($0) }).options()
     }
 
     @Test("Names of fields, and texts for no value, may begin with a dash")

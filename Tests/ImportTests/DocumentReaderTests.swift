@@ -12,7 +12,7 @@ import Testing
 @Suite struct DocumentReaderTests {
     /// The documents as relaxed JSON with single quotes, and `!LINE` for each rejected record.
     private func read(_ bytes: [UInt8], as path: String, arguments: [String] = []) throws -> [String] {
-        try read(bytes, ImportArguments.parse(arguments + ["--documents", "d.c", path]).options())
+        try read(bytes, ImportCommand.parse(arguments + ["--documents", "d.c", path]).options())
     }
 
     private func read(_ bytes: [UInt8], _ options: ImportOptions) throws -> [String] {
@@ -87,7 +87,7 @@ import Testing
 
     @Test func aCutLineCostsNoOtherRecord() throws {
         let line = Array(#"{"a":[{"b":"}\"{"},[1,{"c":null}]],"d":{"e":"\\"}}"#.utf8)
-        let options = try ImportArguments.parse(["--documents", "d.c", "a.json"]).options()
+        let options = try ImportCommand.parse(["--documents", "d.c", "a.json"]).options()
         for cut in 1..<line.count {
             let bytes = Array([line.prefix(cut), line[...], line[...], line.prefix(cut)].joined(separator: [0x0A]))
             #expect(try read(bytes, options).map { $0.hasPrefix("!") } == [true, false, false, true], "cut at \(cut)")
