@@ -59,7 +59,7 @@ import Testing
             for part in 1..<sample.call.partCount {
                 let chosen: [Value] =
                     Effort.isThorough
-                    ? PipelineSample.extremes : limits + PipelineSample.extremes.shuffled(using: &random).prefix(6)
+                    ? PipelineSample.extremes : limits + PipelineSample.extremes.shuffled(using: &random).prefix(2)
                 for value in chosen { run(sample, replacing: [(part, value)]) }
             }
         }

@@ -104,7 +104,10 @@ struct FileSystemConformanceTests {
             try file.trim()
             try append(9)
             file.close()
-            #expect(try read(files, path) == String(decoding: all, as: UTF8.self))
+            let trimmed = try files.open(path)
+            found = [UInt8](repeating: 1, count: trimmed.size)
+            let count = try found.withUnsafeMutableBytes { try trimmed.read(at: 0, into: $0) }
+            #expect(count == all.count && found == all)
         }
     }
 

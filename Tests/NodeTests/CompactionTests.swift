@@ -114,7 +114,7 @@ import Testing
         var random = SplitMix64(seed: 1)
         for number in numbers {
             // What can't be compressed.
-            let value = (0..<400).map { _ in UInt8(truncatingIfNeeded: random.next()) }
+            let value = random.bytes(400)
             try node.write(insert(number, value, at: 1))
         }
         try node.flush()
@@ -408,7 +408,7 @@ import Testing
     private func fill(_ node: TestNode, _ numbers: Range<Int>) throws {
         var random = SplitMix64(seed: UInt64(numbers.lowerBound))
         for number in numbers {
-            let value = (0..<400).map { _ in UInt8(truncatingIfNeeded: random.next()) }
+            let value = random.bytes(400)
             try node.write(insert(number, value, at: 1))
         }
         try node.flush()
@@ -444,7 +444,7 @@ import Testing
         var random = SplitMix64(seed: 1)
         for number in 0..<200 {
             // What can't be compressed.
-            let value = (0..<400).map { _ in UInt8(truncatingIfNeeded: random.next()) }
+            let value = random.bytes(400)
             try first.write(insert(number, value, at: 1))
         }
         try first.close()
@@ -488,7 +488,7 @@ import Testing
         let partition = TestTables.partition("the only one")
         var random = SplitMix64(seed: UInt64(timestamp))
         for number in 0..<rows {
-            let value = (0..<800).map { _ in UInt8(truncatingIfNeeded: random.next()) }
+            let value = random.bytes(800)
             var mutation = TestMutation(partition)
             mutation.begin(table)
             mutation.add(TestTables.row(partition, number), TestValue.insert(value, at: timestamp))

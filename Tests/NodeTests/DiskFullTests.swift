@@ -146,7 +146,7 @@ import Testing
         var mutation = TestMutation(partition)
         mutation.begin(table)
         var random = SplitMix64(seed: UInt64(number))
-        let value = (0..<800).map { _ in UInt8(truncatingIfNeeded: random.next()) }
+        let value = random.bytes(800)
         mutation.add(TestTables.row(partition, number), TestValue.insert(value, at: 10))
         return mutation
     }

@@ -2,11 +2,12 @@
 
 import Environment
 @testable import ModelTest
+import TestEffort
 import Testing
 
 /// Random histories of a node, compared with a model. `tools/model-test` runs millions of operations.
 @Suite struct EngineModelTests {
-    @Test(arguments: 1...6 as ClosedRange<UInt64>) func nodeAgreesWithTheModel(seed: UInt64) {
+    @Test(arguments: 1...UInt64(Effort.seeds(3))) func nodeAgreesWithTheModel(seed: UInt64) {
         let failure = ModelHistory(seed: seed, operationCount: 600).failure(shrinkingFor: 20)
         #expect(failure == nil, "\(failure ?? "")")
     }

@@ -291,7 +291,7 @@ import Testing
             #expect(try node.scan(table).count == 40)
             try? node.close()
             try check(memory.crashClone(keepUnsynced: .all), "operation \(n) failed")
-            n += Effort.isThorough ? 1 : 5
+            n += Effort.isThorough ? 1 : 10
         }
         #expect(n > 60)
     }

@@ -214,7 +214,10 @@ private final class ClosedGate: LargeRowGate {
         _ = try fixture.apply([put(large, RowKey(fixture.tables[0], key(1)), RowKey(fixture.tables[1], key(1)))])
         for machine in fixture.world.machines { machine.crash(.none) }
         try fixture.start()
-        let areWhole = try [0, 1].allSatisfy { value(try fixture.read([1], of: $0, at: .serial)[0]) == large }
+        let areWhole = try [0, 1].allSatisfy { table in
+            let found: [UInt8] = value(try fixture.read([1], of: table, at: .serial)[0]) ?? []
+            return found.withView { found in large.withView { found.equals($0) } }
+        }
         #expect(areWhole)
     }
 }

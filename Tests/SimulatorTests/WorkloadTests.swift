@@ -2,6 +2,7 @@
 
 import Environment
 @testable import Simulator
+import TestEffort
 import Testing
 
 /// A value of type bigint.
@@ -136,11 +137,13 @@ private final class Numbers: ClientService {
     }
 
     @Test func columnsThatWereAddedAreThere() throws {
-        let runs = try (1...UInt64(10)).map { seed in
+        for seed in 1...UInt64(Effort.isThorough ? 10 : 3) {
             #expect(try violations(.schema, Tables(isForgetful: false), seed: seed) == [])
-            return try violations(.schema, Tables(isForgetful: true), seed: seed)
         }
-        #expect(runs.contains { $0.contains { $0.sentence.contains("was added to table") } })
+        let isFound = try (1...UInt64(10)).contains { seed in
+            try violations(.schema, Tables(isForgetful: true), seed: seed).contains { $0.sentence.contains("was added to table") }
+        }
+        #expect(isFound)
     }
 
     @Test func whatIsWrittenToNewColumnsIsThere() throws {

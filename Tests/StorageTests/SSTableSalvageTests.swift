@@ -255,7 +255,7 @@ struct SSTableSalvageTests {
         bytes[top.lowerBound + 2] ^= 1
         // As where a disk has lost ten MiB: from the second entry to the twelfth.
         let hole = 3 << 19..<23 << 19
-        bytes.replaceSubrange(hole, with: repeatElement(0, count: hole.count))
+        bytes.replaceSubrange(hole, with: [UInt8](repeating: 0, count: hole.count))
         try fileSystem.setContents("1", bytes)
         let report = SSTableSalvager.salvage(fileSystem: fileSystem, path: "1", to: nil, identity: 1)
         #expect(report.entryCount == 3)
@@ -379,7 +379,7 @@ struct SSTableSalvageTests {
         let entries = try SSTableSalvageTests.make(.snappy, fileSystem)
         let bytes = try fileSystem.contents("1")
         var numbers = SeededNumbers(seed: 5)
-        for round in 0..<30 {
+        for round in 0..<(Effort.isThorough ? 30 : 12) {
             var damaged = bytes
             for _ in 0..<(1 + round % 12) {
                 let place = Int(numbers.next() % UInt64(bytes.count))

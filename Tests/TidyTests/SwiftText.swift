@@ -35,7 +35,12 @@ enum SwiftText {
 
         mutating func scan() {
             while index < bytes.count {
-                if starts(with: "//", at: index) {
+                let byte = bytes[index]
+                if byte != 0x2F, byte != 0x23, byte != 0x22 {
+                    // Only a slash, a hash or a quote begins a comment or a literal.
+                    code.append(byte)
+                    index += 1
+                } else if starts(with: "//", at: index) {
                     while index < bytes.count, bytes[index] != Self.newline { index += 1 }
                 } else if starts(with: "/*", at: index) {
                     skipBlockComment()

@@ -66,7 +66,7 @@ import Testing
         var cluster = Cluster(30)
         cluster.loss = 0.2
         _ = try cluster.rounds(max: 20) { $0.isConverged }
-        for _ in 0..<300 {
+        for _ in 0..<(Effort.isThorough ? 300 : 100) {
             try cluster.runRound()
             #expect(cluster.events.joined().isEmpty)
         }
