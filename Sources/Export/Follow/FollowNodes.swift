@@ -100,7 +100,9 @@ final class FollowNodes {
             do throws(ClientError) { return .success(try await client.run(command, in: database)) } catch { return .failure(error) }
         }
         let watch: Task<Void, Never> = Task {
-            while seconds == nil, !Task.isCancelled, !Interruption.bySignal.isRequested { await FollowNodes.pause(milliseconds: 100) }
+            while seconds == nil, !Task.isCancelled, !Interruption.bySignal.isRequested {
+                await FollowNodes.pause(milliseconds: 100)
+            }
             await FollowNodes.pause(milliseconds: 1000 * (seconds ?? 1))
             reply.cancel()
         }
