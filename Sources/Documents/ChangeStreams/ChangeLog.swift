@@ -105,7 +105,7 @@ struct ChangeLog: Sendable {
             let (name, horizon): (String, Value) = (ExtendedJSON.quoted(name), Value(clusterTime: history.horizon + 1))
             throw Self.lost(
                 "the history of \(name) begins at \(ExtendedJSON.text(horizon)), after the stream's position: it starts with a "
-                    + "database's first change stream, and old events are removed"
+                    + "database's first change stream, and is limited by document_history_retention and document_history_space"
             )
         }
     }
