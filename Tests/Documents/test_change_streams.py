@@ -275,12 +275,13 @@ def test_expanded_events_show_definitions(db):
         db.c.update_one({}, {"$set": {"a.0.1": 2}})
         db.c.create_index("x")
         db.command("collMod", "c", validationLevel="off")
+        db.command("collMod", "c")
         db.c.drop_index("x_1")
         db.command("create", "view", viewOn="c")
         db.view.drop()
         db.c.drop()
-        events, others = take(stream, 9), list(plain)
-    types = ["create", "insert", "update", "createIndexes", "modify", "dropIndexes"]
+        events, others = take(stream, 10), list(plain)
+    types = ["create", "insert", "update", "createIndexes", "modify", "modify", "dropIndexes"]
     assert summary(events) == [(each, "c") for each in types] + [("create", "view"), ("drop", "view"), ("drop", "c")]
     assert len({event["collectionUUID"] for event in events if event["ns"]["coll"] == "c"}) == 1
     assert events[2]["updateDescription"]["disambiguatedPaths"] == {"a.0.1": ["a", 0, "1"]}

@@ -33,7 +33,7 @@ enum DefinitionEvents {
         if old == nil {
             let idIndex: Document = new.isDocumentView ? [:] : ["idIndex": .document(IndexDefinition.id.specification)]
             events.append(event("create", new, PlanReport.joined(options, idIndex)))
-        } else if old.map(CollectionTables.options) != options {
+        } else if old.map(CollectionTables.options) != options || old === new {
             events.append(event("modify", new, options))
         }
         for index in before {

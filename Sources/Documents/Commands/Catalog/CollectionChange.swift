@@ -35,7 +35,10 @@ struct CollectionChange: Sendable {
             }
             let changes: Document = try CollectionOptions.parse(namespace, invocation)
             let collection: Collection = try Catalog.existing(namespace, in: schema)
-            guard !changes.isEmpty || indexChange != nil || rateLimit != nil else { return [] }
+            guard !changes.isEmpty || indexChange != nil || rateLimit != nil else {
+                // As in MongoDB, change streams get the event `modify` all the same.
+                return collection.history == nil ? [] : [.putTable(collection.table)]
+            }
             let result: IndexChange.Result? = try indexChange?.apply(to: collection, checkedClaims: checked, newID: catalog.newID)
             reply.change { $0 = result?.reply ?? Document() }
             let definition: [UInt8] = CollectionTables.definition(options: Self.merging(changes, into: collection.options))
