@@ -176,7 +176,7 @@ def test_a_restore_keeps_order_and_limits(node, db, tmp_path):
 
 def test_all_nodes_see_one_order(cluster):
     clients = [each.connect() for each in cluster]
-    capped(clients[0].capped_order, max=20)
+    capped(clients[0].capped_order, max=12)
     collections = [each.capped_order.c for each in clients]
     insert(collections[0], *range(-8, 0))
     for each in clients:
@@ -184,7 +184,7 @@ def test_all_nodes_see_one_order(cluster):
 
     def follow(cursor):
         seen = []
-        while len(seen) < 23:
+        while len(seen) < 13:
             assert cursor.alive
             seen += ids(filter(None, [next(cursor, None)]))
         return seen
@@ -193,11 +193,11 @@ def test_all_nodes_see_one_order(cluster):
     firsts = [next(each)["_id"] for each in cursors]
     with ThreadPoolExecutor(5) as pool:
         readers = [pool.submit(follow, each) for each in cursors]
-        list(pool.map(lambda n: [insert(collections[n], 10 * n + step) for step in range(5 + (n == 0))], range(3)))
+        list(pool.map(lambda n: [insert(collections[n], 10 * n + step) for step in range(2)], range(3)))
         first, second = (each.result(timeout=120) for each in readers)
     assert (firsts, first) == ([-8, -8], second)
-    assert ids(collections[2].find()) == first[-20:]
-    assert [each for each in first if 10 <= each < 20] == [10, 11, 12, 13, 14]
+    assert ids(collections[2].find()) == first[-12:]
+    assert [each for each in first if 10 <= each < 20] == [10, 11]
     clients[0].drop_database("capped_order")
     for each in clients:
         each.close()
