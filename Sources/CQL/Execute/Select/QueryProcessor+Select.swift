@@ -17,7 +17,9 @@ extension QueryProcessor {
     ) throws(CQLError) {
         try parameters.requireReadable()
         let mode: TableOptions.TransactionalMode = plan.table.options.transactionalMode
-        if mode == .full || mode == .mixedReads && parameters.consistency.isSerial, plan.restrictions.namesPartitions, plan.nearest == nil {
+        if mode == .full || mode == .mixedReads && parameters.consistency.isSerial, plan.restrictions.namesPartitions,
+            plan.nearest == nil
+        {
             return try selectSerially(plan, statement, parameters, origin, completion)
         }
         try selectRows(plan, statement, parameters, origin, completion)
