@@ -29,10 +29,11 @@ struct ThriftyRounds {
     /// In microseconds.
     private let start: Int64
 
-    /// Has no spares while ranges move, or if other data centers take part, whose distances it does not know.
+    /// Has no spares before any node has won, while ranges move, or if other data centers take part.
     init(_ participants: [Replica], _ view: ClusterView, silent: [NodeID], _ statistics: Statistics, at now: Int64) {
         let majority: Int = participants.count / 2 + 1
         (winnersLeft, start) = (majority, now)
+        guard !statistics.lastWins.isEmpty else { return }
         guard participants.allSatisfy({ !$0.isPending && !$0.isJoint && $0.dataCenter == view.localDataCenter }) else { return }
         func rank(_ id: NodeID) -> Int64 {
             silent.contains(id) ? -1 : (statistics.lastWins[id] ?? 0) + (id == view.local ? Self.localBonus : 0)
