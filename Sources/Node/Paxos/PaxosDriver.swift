@@ -473,7 +473,7 @@ final class PaxosDriver: @unchecked Sendable {  // Owner: the shard's executor.
             for (request, answers) in zip(operation.reads, answers) {
                 merged.append(
                     try AnswerMerge.merge(
-                        try lastLock(in: request).map { [(view.local, $0)] } ?? answers,
+                        try lastLock(in: request, answers).map { [(view.local, $0)] } ?? answers,
                         ReplicaRead.Run(request).unlimited,
                         operation.table(of: request)
                     )
@@ -491,14 +491,28 @@ final class PaxosDriver: @unchecked Sendable {  // Owner: the shard's executor.
     /// The lock that the last decision has written, if a read is of that.
     ///
     /// It holds until a later decision is seen: a repair may have spread a follow-up's deletion of the lock without its other rows.
-    private func lastLock(in read: ReadRequest) throws(MalformedBytes) -> ReadAnswer.Data? {
+    /// A later value in the row also ends it, since a node that was alone meanwhile has written without Paxos.
+    private func lastLock(
+        in read: ReadRequest,
+        _ answers: [(id: NodeID, data: ReadAnswer.Data)]
+    ) throws(MalformedBytes) -> ReadAnswer.Data? {
         guard case let table = operation.table(of: read), table.collection != nil, table.name == TrackedKeyspace.locksName else { return nil }
-        var isLock: Bool = false
-        try MutationReader.forEachEntry(of: proposer.lastDecision) { (id, key, value) throws(MalformedBytes) in
-            if id == read.storageID, key.array == read.bounds.lower { isLock = try TrackedKeyspace.value(in: value) != nil }
+        guard let time = try Self.timeOfValue(for: read, in: proposer.lastDecision) else { return nil }
+        for answer in answers {
+            if let other = try Self.timeOfValue(for: read, in: answer.data.mutation), other > time { return nil }
         }
-        guard isLock else { return nil }
         return ReadAnswer.Data(horizon: nil, rowCount: 1, mutation: try MutationReader.entries(of: proposer.lastDecision, for: read.storageID))
+    }
+
+    /// The timestamp of the value that a mutation gives to a row of `$locks`; nil if it gives none.
+    private static func timeOfValue(for read: ReadRequest, in mutation: [UInt8]) throws(MalformedBytes) -> Int64? {
+        var time: Int64?
+        try MutationReader.forEachEntry(of: mutation) { (id, key, value) throws(MalformedBytes) in
+            guard id == read.storageID, key.array == read.bounds.lower, try TrackedKeyspace.value(in: value) != nil else { return }
+            var row: RowFragment = try RowFragment(value)
+            time = try row.nextCell()?.timestamp
+        }
+        return time
     }
 
     private func finish(_ outcome: PaxosOutcome) {
