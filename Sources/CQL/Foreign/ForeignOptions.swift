@@ -122,7 +122,17 @@ struct ForeignOptions {
             var rule: Rule? = rules[name]
             // In Cassandra it is a boolean, which the planner reads.
             if name == "cdc", case .map = property.value {
-                rule = .missing(feature: "change data capture", key: "enabled", harmless: ["false", "0"])
+                if ["false", "0"].contains(try list.map(name)?["enabled"]?.lowercased()) {
+                    replace("map of the option cdc", by: "cdc = false")
+                    kept.append(
+                        Property(name: property.name, value: .literal(Literal(.string, "false", at: property.name.position)))
+                    )
+                    continue
+                }
+                rule = .missing(
+                    feature: "change data capture into ScyllaDB's log tables (cdc = true gives change streams)",
+                    harmless: []
+                )
             }
             if name == "memtable", ["trie", "skiplist"].contains(try list.string(name)) {
                 rule = .ignored("there is one kind of memtable")
