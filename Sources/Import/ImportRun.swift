@@ -131,7 +131,7 @@ final class ImportRun {
             try await target.write(batch)
             return Written(number: number, batch: batch)
         }
-        while window.inFlight >= job.options.batchesInFlight {
+        while window.inFlight >= (target.needsOrder ? 1 : job.options.batchesInFlight) {
             guard let written = try await nextWritten(&group) else { return }
             settle(written)
         }

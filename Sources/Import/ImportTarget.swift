@@ -32,6 +32,9 @@ package protocol ImportTarget: AnyObject, Sendable {
     /// - Parameter timer: schedules the pauses before a write is tried again.
     func begin(_ table: ImportTable, columns: [ImportColumn], consistency: Consistency, timer: any Executor) async throws
 
+    /// Whether the table ignores the rows' timestamps, so that a batch must wait for the one before. Known after `begin`.
+    var needsOrder: Bool { get }
+
     /// Writes all rows of a batch as upserts, or as increments of counters, and returns once they are acknowledged: they will be
     /// found after a crash. Cells hold CQL values in the serialized form of the native protocol.
     ///
@@ -43,6 +46,10 @@ package protocol ImportTarget: AnyObject, Sendable {
 
     /// Gives back what the target holds. What was acknowledged stays so, whatever this throws.
     func close() async throws(ImportError)
+}
+
+extension ImportTarget {
+    package var needsOrder: Bool { false }
 }
 
 /// A table that rows are imported into.

@@ -215,3 +215,21 @@ def test_the_shell_sends_a_transaction_as_one_statement(node, db):
     assert "payer.balance" in done.stdout and "77" in done.stdout
     assert done.returncode != 0 and "COMMIT TRANSACTION" in done.stderr
     assert rows(db, "SELECT balance FROM accounts WHERE id IN (20, 21)") == [(76,), (78,)]
+
+
+def test_an_import_keeps_the_last_record_of_a_key_and_refuses_timestamps(node, db, tmp_path):
+    db.execute(f"CREATE TABLE imported (id int PRIMARY KEY, v int) {FULL}")
+    (tmp_path / "rows.csv").write_text("id,v\n" + "".join(f"{v % 3},{v}\n" for v in range(29, -1, -1)))
+    command = [BINARY, "import", "--host", "127.0.0.1", "--port", str(node.port), "--batch-rows", "8", "txn.imported", "rows.csv"]
+    done = subprocess.run(command, cwd=tmp_path, capture_output=True, text=True, timeout=60, check=False)
+    assert done.returncode == 0, done.stderr
+    assert sorted(rows(db, "SELECT id, v FROM imported")) == [(0, 0), (1, 1), (2, 2)]
+    command += ["--fresh", "--timestamp", "5"]
+    done = subprocess.run(command, cwd=tmp_path, capture_output=True, text=True, timeout=60, check=False)
+    assert done.returncode == 3 and "has transactional_mode" in done.stderr
+
+
+def test_scylladbs_map_turns_cdc_off(db):
+    db.execute("CREATE TABLE followed (id int PRIMARY KEY) WITH cdc = true")
+    db.execute("ALTER TABLE followed WITH cdc = {'enabled': false}")
+    assert "cdc = false" in db.execute("DESCRIBE TABLE followed").one().create_statement

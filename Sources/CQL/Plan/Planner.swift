@@ -238,12 +238,11 @@ extension Schema {
 }
 
 extension TableSchema {
-    /// Refuses `USING TIMESTAMP` where the order of writes is that of transactions.
+    /// Refuses `USING TIMESTAMP` where the order of writes is that of transactions. The importer looks for this text.
     func refuseTimestamp() throws(CQLError) {
         guard options.isTransactional else { return }
         throw .invalid(
-            "Cannot provide custom timestamp for \(keyspace).\(name), which has transactional_mode; remove USING TIMESTAMP."
-                + " An import needs timestamps, so run it while the option is 'off'"
+            "Cannot provide custom timestamp for \(keyspace).\(name), which has transactional_mode; remove USING TIMESTAMP"
         )
     }
 

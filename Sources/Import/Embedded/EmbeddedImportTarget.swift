@@ -82,8 +82,8 @@ package final class EmbeddedImportTarget: ImportTarget {
         }
         guard !schema.options.isTracked else {
             throw ImportError.failure(
-                "\(table.name) has transactional_mode or cdc, which a direct import would bypass: set the option after the import;"
-                    + " with cdc alone you can also import through a running node"
+                "\(table.name) has transactional_mode or cdc, which a direct import would bypass: set the option after the import,"
+                    + " or import through a running node"
             )
         }
         let fresh = RowMutationPlan(schema, columns: columns, shards: node.shardMap)

@@ -162,9 +162,17 @@ package final class RemoteImportTarget: ImportTarget {
     // MARK: Rows
 
     package func begin(_ table: ImportTable, columns: [ImportColumn], consistency: Consistency, timer: any Executor) async throws {
-        let fresh = try await RemoteRowWriter(client, table, columns, consistency, timer: timer)
+        var fresh: RemoteRowWriter?
+        do {
+            fresh = try await RemoteRowWriter(client, table, columns, consistency, isTransactional: false, timer: timer)
+        } catch let error as ClientError where error.message.contains("which has transactional_mode") {
+            // `system_schema.tables` lacks the option, so only the refusal of `USING TIMESTAMP` tells.
+            fresh = try await RemoteRowWriter(client, table, columns, consistency, isTransactional: true, timer: timer)
+        }
         writer.withLock { $0 = fresh }
     }
+
+    package var needsOrder: Bool { writer.withLock { $0?.isTransactional == true } }
 
     /// Whether rows of these columns are the same when they are written twice: each has its timestamp, but the
     /// elements of a list get new places each time, so that it would have them twice.

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import Bytes
 internal import CQLProtocol
 internal import Client
 internal import Environment
@@ -16,7 +17,11 @@ final class RemoteRowWriter: Sendable {
     /// Small enough for a node's limits, also where shards can't be told apart; large enough that a request's cost is shared.
     private static let recordsPerRequest: Int = 64
     private static let retryDelays: [UInt64] = [50, 200, 500, 1000, 2000, 4000].map { $0 * 1_000_000 }
+    /// How many writes of a transactional table run at a time.
+    private static let laneCount: Int = 64
 
+    /// Whether the server sets the timestamps.
+    let isTransactional: Bool
     private let client: ClusterClient
     private let table: ImportTable
     private let columns: [ImportColumn]
@@ -36,6 +41,7 @@ final class RemoteRowWriter: Sendable {
         _ table: ImportTable,
         _ columns: [ImportColumn],
         _ consistency: Consistency,
+        isTransactional: Bool,
         timer: any Executor
     )
         async throws
@@ -44,6 +50,7 @@ final class RemoteRowWriter: Sendable {
         self.table = table
         self.columns = columns
         self.consistency = consistency
+        self.isTransactional = isTransactional
         self.timer = timer
         hasCounters = table.hasCounters
         isIdempotent = RemoteImportTarget.isIdempotent(columns)
@@ -53,16 +60,23 @@ final class RemoteRowWriter: Sendable {
 
     private func statement(_ kind: WriteStatement.Kind) async throws(ClientError) -> (WriteStatement, PreparedStatement) {
         if let known = statements.withLock({ $0[kind] }) { return known }
-        let statement = WriteStatement(table, columns: columns, kind: kind)
+        let statement = WriteStatement(table, columns: columns, kind: kind, isTransactional: isTransactional)
         let prepared = try await client.prepare(statement.text)
         statements.withLock { $0[kind] = (statement, prepared) }
         return (statement, prepared)
     }
 
     func write(_ batch: RowBatch) async throws {
+        if isTransactional, (0..<batch.rowCount).contains(where: { batch.write(row: $0).timestamp != nil }) {
+            throw ImportError.failure(
+                "\(table.name) has transactional_mode, so the server sets its timestamps: import without --timestamp and write times"
+            )
+        }
         let requests = try await requests(of: batch)
         let failure = await withTaskGroup(of: ClientError?.self) { tasks in
-            for records in requests { tasks.addTask { await self.send(records) } }
+            for records in requests {
+                tasks.addTask { await self.isTransactional ? self.sendInOrder(records) : self.send(records) }
+            }
             return await tasks.reduce(nil) { $0 ?? $1 }
         }
         guard let failure else { return }
@@ -70,13 +84,14 @@ final class RemoteRowWriter: Sendable {
         throw ImportError.failure("\(failure); bring the replicas back, or pass a lower --consistency than \(consistency)")
     }
 
-    /// The batch's records in groups of one owner each.
+    /// The batch's records in groups of one owner each; for a transactional table in lanes, which keep a partition's records together.
     private func requests(of batch: RowBatch) async throws(ClientError) -> [[Record]] {
         // A record by itself may be sent again when it is refused, also if it must not be written twice.
         var groups = RequestGroups<ClusterClient.Owner, Record>(rowCountMax: isIdempotent ? Self.recordsPerRequest : 1)
         var builder = BoundValuesBuilder(capacity: 512)
         var last: (kind: WriteStatement.Kind, statement: WriteStatement, prepared: PreparedStatement)?
         var record: Record = []
+        var lanes: [[Record]] = Array(repeating: [], count: isTransactional ? Self.laneCount : 0)
         for row in 0..<batch.rowCount {
             let isStatic = firstClustering.map { batch.isUnset(row: row, column: $0) } ?? false
             let kind = WriteStatement.Kind(isStatic: isStatic, isAppend: hasCounters || batch.write(row: row).isAppend)
@@ -87,11 +102,33 @@ final class RemoteRowWriter: Sendable {
             guard let last else { continue }
             record.append(BoundStatement(last.prepared, last.statement.bind(batch, row: row, with: &builder)))
             guard row + 1 == batch.rowCount || batch.write(row: row + 1).part == 0 else { continue }
-            let owner = client.owner(of: record[0].statement, record[0].values)
-            groups.add(record, of: owner, byteCount: record.reduce(0) { $0 + $1.values.byteCount })
+            if isTransactional {
+                lanes[lane(of: row, in: batch)].append(record)
+            } else {
+                let owner = client.owner(of: record[0].statement, record[0].values)
+                groups.add(record, of: owner, byteCount: record.reduce(0) { $0 + $1.values.byteCount })
+            }
             record = []
         }
-        return groups.all
+        return groups.all + lanes
+    }
+
+    /// A hash of the partition key, without the columns whose equal values may differ in their bytes.
+    private func lane(of row: Int, in batch: RowBatch) -> Int {
+        var hash: Int = 0
+        for (index, column) in columns.enumerated() where !column.type.isComposed && column.type != .decimal {
+            guard case .partitionKey = column.role, case .value(let view) = batch.cell(row: row, column: index) else { continue }
+            hash = view.buffer.reduce(hash) { ($0 * 31 + Int($1)) % 65_521 }
+        }
+        return hash % Self.laneCount
+    }
+
+    /// Sends each statement by itself: those of one request would share a timestamp, and the later one might lose.
+    private func sendInOrder(_ records: [Record]) async -> ClientError? {
+        for statement in records.joined() {
+            if let failure = await send([[statement]]) { return failure }
+        }
+        return nil
     }
 
     private func send(_ records: [Record]) async -> ClientError? {

@@ -25,11 +25,11 @@ struct WriteStatement: Sendable {
     let text: String
     private let markers: [Marker]
 
-    init(_ table: ImportTable, columns: [ImportColumn], kind: Kind) {
+    init(_ table: ImportTable, columns: [ImportColumn], kind: Kind, isTransactional: Bool) {
         let used = columns.indices.filter { !kind.isStatic || (columns[$0].role != .regular && !columns[$0].role.isClustering) }
         let names = columns.map { CQLIdentifier.quotedIfNeeded($0.name) }
-        let using = table.hasCounters ? "" : " USING TIMESTAMP ? AND TTL ?"
-        let times: [Marker] = table.hasCounters ? [] : [.timestamp, .timeToLive]
+        let using = table.hasCounters ? "" : isTransactional ? " USING TTL ?" : " USING TIMESTAMP ? AND TTL ?"
+        let times: [Marker] = table.hasCounters ? [] : isTransactional ? [.timeToLive] : [.timestamp, .timeToLive]
         guard kind.isAppend else {
             let (list, values) = (used.map { names[$0] }.joined(separator: ", "), used.map { _ in "?" }.joined(separator: ", "))
             text = "INSERT INTO \(table.name.cql) (\(list)) VALUES (\(values))\(using)"
