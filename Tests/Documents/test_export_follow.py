@@ -189,6 +189,22 @@ def test_a_token_is_only_for_its_own_source_and_output(node, shop, follow, tmp_p
         assert mirror(lines(out)) == [{"_id": 1}, {"_id": 2}]
 
 
+def test_a_token_file_of_version_1_is_read_unless_it_lacks_its_token(follow, tmp_path):
+    fixture = {
+        "version": 1,
+        "source": "k.t",
+        "uuid": {"$binary": {"base64": "3kzR2ZfSTFadxKQ7LXAj1g==", "subType": "04"}},
+        "options": "--format ndjson",
+        "token": {"_data": "010006639D20D17A8B000000000000000000000000000000000000000000A809"},
+        "copied": True,
+        "file": None,
+    }
+    (tmp_path / "token").write_text(json.dumps(fixture))
+    assert "another cluster" in ends(follow("k.t", "--token-file", "token"), 4)
+    (tmp_path / "token").write_text(json.dumps(fixture | {"token": None}))
+    assert "is damaged" in ends(follow("k.t", "--token-file", "token"), 2)
+
+
 def test_options_that_cannot_be_obeyed_are_refused_by_name(follow, tmp_path):
     options = ["--query={}", "--consistency=ONE", "--compression=gzip", "--format=csv"]
     for option, export in [(option, follow("shop.any", "out", option)) for option in options]:

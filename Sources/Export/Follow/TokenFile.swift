@@ -70,7 +70,8 @@ final class TokenFile {
         }
         let stored: Document = (try? ExtendedJSON.parse(bytes))?.asDocument ?? Document()
         guard stored["version"] == Self.version, let source = stored["source"]?.asString, let id = stored["uuid"],
-            let options = stored["options"]?.asString, let token = stored["token"], let isCopied = stored["copied"]?.asBool
+            let options = stored["options"]?.asString, let token = stored["token"], token.asDocument != nil,
+            let isCopied = stored["copied"]?.asBool
         else { throw .usage("\(path) is damaged, or is not a token file of this version of tholos export; name another file") }
         var checkpoint: Checkpoint = Checkpoint(source: source, sourceID: id, options: options, token: token, isCopied: isCopied)
         if let file = stored["file"]?.asDocument, let name = file["name"]?.asString, let size = file["size"]?.asExactInt64,
