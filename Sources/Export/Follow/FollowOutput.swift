@@ -79,9 +79,12 @@ final class FollowOutput {
         let bytes: [UInt8] =
             isTerminal ? Array(TerminalText.escaped(String(decoding: lines, as: UTF8.self), keepingLayout: true).utf8) : lines
         var start: Int = 0
+        // After a signal the reader gets a second, since the next run would repeat the lines of an unfinished batch.
+        var pollsLeft: Int = 10
         repeat {
             while try !poll(for: POLLOUT, milliseconds: bytes.isEmpty ? 0 : 100), !bytes.isEmpty {
-                if Interruption.bySignal.isRequested { throw .interrupted }
+                if Interruption.bySignal.isRequested { pollsLeft -= 1 }
+                if pollsLeft == 0 { throw .interrupted }
             }
             var end: Int = bytes.count
             // If this process is killed, the reader must not get half a line.
