@@ -95,6 +95,10 @@ package enum PaxosAcceptor {
         if let accepted = state.accepted, accepted.ballot <= vote.ballot { next.accepted = nil }
         next.promised = max(state.promised ?? vote.ballot, vote.ballot)
         if state.committed.map({ $0.ballot < vote.ballot }) ?? true { next.committed = vote }
+        if let followUp = state.committed?.renewedFollowUp(beside: vote) {
+            next.committed = followUp
+            next.promised = max(next.promised ?? followUp.ballot, followUp.ballot)
+        }
         return PaxosTransition(
             state: next == state ? nil : next,
             mutation: mutation,

@@ -37,6 +37,15 @@ package struct PaxosVote: Hashable, Sendable {
         let next: Ballot = Ballot(micros: ballot.micros + 1, tag: 0)
         self.init(ballot: next, value: PaxosValue(origin: next, bytes: bytes))
     }
+
+    /// Of two commits, one may be a follow-up, and the other its predecessor, which a proposer has finished under a later ballot.
+    ///
+    /// Returns the follow-up of that ballot, without which the predecessor would count as the last decision; nil in any other case.
+    func renewedFollowUp(beside other: PaxosVote) -> PaxosVote? {
+        let (earlier, later): (PaxosVote, PaxosVote) = ballot < other.ballot ? (self, other) : (other, self)
+        guard earlier.value.origin.tag == 0, later.value.origin < earlier.value.origin else { return nil }
+        return PaxosVote(ballot: Ballot(micros: later.ballot.micros + 1, tag: 0), value: earlier.value)
+    }
 }
 
 /// What a replica keeps of a partition for Paxos; durable before any answer that follows from it.

@@ -36,6 +36,9 @@ package struct RecentProposals: Sendable {
             case .committed(let ballot): return PaxosTransition(answer: .recalled(origin, committedUnder: ballot))
             case nil: break
             }
+        case .propose(let vote) where vote.value.origin == vote.ballot && state.promised != vote.ballot:
+            // This replica may have missed the prepare. Either answer proves that it has not committed the value.
+            if case .declined = transition.answer { enter(vote.ballot) } else if transition.state != nil { enter(vote.ballot) }
         case .prepare, .propose: break
         }
         return transition

@@ -47,14 +47,15 @@ struct ThriftyRounds {
     /// Those of `ids` that get a request now.
     mutating func recipients(of request: PaxosRequest, among ids: [NodeID]) -> [NodeID] {
         guard !spares.isEmpty else { return ids }
-        switch (request, withheld) {
-        case (.prepare, nil), (.propose, _):
-            withheld = request
-            return ids.filter { !spares.contains($0) }
-        default:
-            (spares, withheld) = ([], nil)
-            return ids
-        }
+        let isWithheld: Bool =
+            switch request {
+            case .prepare: withheld == nil
+            // An empty value is never committed, and the next proposer must prepare twice if a replica lacks it.
+            case .propose(let vote): !vote.value.isEmpty
+            case .commit, .inquire: false
+            }
+        (spares, withheld) = isWithheld ? (spares, request) : ([], nil)
+        return ids.filter { !spares.contains($0) }
     }
 
     /// Ends the thrift, and returns what the spares must be sent.

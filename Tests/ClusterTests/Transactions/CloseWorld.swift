@@ -118,6 +118,8 @@ struct CloseWorld: ExplorableWorld {
     private var lastBallot: UInt64 = 0
     /// The writes up to the closed time, as a reader found them when it was closed.
     private var closed: [[UInt8]]?
+    /// Whether a majority has confirmed a follow-up.
+    private var isFollowedUp: Bool = false
     private(set) var violation: String?
 
     /// - Parameter quorumCount: how many of the three majorities a round may reach. Fewer make a much smaller world.
@@ -179,9 +181,7 @@ struct CloseWorld: ExplorableWorld {
         for index in [1, 2] { take(.close(index)) }
         // Also without an open write, since a later write would finish what this finishes.
         coordinators = [Coordinator(operation: .settle)]
-        // A follow-up has taken the next ballot.
-        lastBallot += 1
-        for _ in 0..<20 where !isIdle { take(.deliver(0, to: [0, 1, 2])) }
+        for _ in 0..<20 where !isIdle || coordinators[0].proposer != nil { take(isIdle ? .retry(0) : .deliver(0, to: [0, 1, 2])) }
         if closed == nil || replicas.contains(where: { !$0.open.partitions.isEmpty }) {
             violate("a write is still open after recovery")
         }
@@ -309,6 +309,7 @@ struct CloseWorld: ExplorableWorld {
         var lock: [UInt8]? = isApplied || rows.contains(Self.lockDeletion) ? nil : rows.first { $0[0] == Operation.lock.rawValue }
         if bug != .plainUnlock, proposer.lastDecision.first == Operation.lock.rawValue { lock = proposer.lastDecision }
         if lock == nil, !isApplied, rows.contains(Self.lockDeletion) { violate("a lock has ended, and its write is not seen") }
+        if lock != nil, isFollowedUp, coordinators.count == 1 { violate("a lock outlasts its follow-up") }
         let found: LockRecord? = lock.map { .part(Self.group, mutation: $0) }
         let version: Int64 = bug == .timestampBelowVersion ? 0 : Int64(rows.reduce(Self.firstVersion) { max($0, $1[1]) })
         let clock: Int64 = bug == .promiseWithoutClock ? 0 : proposer.promisedClock
@@ -340,6 +341,7 @@ struct CloseWorld: ExplorableWorld {
             if coordinator.releasable.contains(value.origin) {
                 release((bug == .releaseLatestBallot ? ballot : value.origin).andEarlier)
             }
+            if value.origin.tag == 0 { isFollowedUp = true }
             guard coordinator.operation == .group else { break }
             let followUp: PaxosVote = PaxosVote(following: vote.ballot, with: [Operation.settle.rawValue, value.bytes[1] + 1])
             coordinators[index] = Coordinator(operation: .settle, releasable: [followUp.ballot])
