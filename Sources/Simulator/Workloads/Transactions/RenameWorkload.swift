@@ -71,7 +71,9 @@ final class RenameWorkload: Workload {
         guard reader.token != nil else { return done() }
         insert { [self] id in
             guard let id else { return context.world.after(200 * SimulatedTime.millisecond) { [self] in finish(done) } }
-            reader.read(through: { $0.eventKey == id }) { [self] in
+            // The database's stream also has the events of other workloads, with the same keys.
+            let name = Value.string(client.collection)
+            reader.read(through: { $0.eventKey == id && $0["ns"]?.asDocument?["coll"] == name }) { [self] in
                 violations = reader.faults.map(violation)
                 if reader.isHistoryLost || !context.keepsReceipts { done() } else { check(done) }
             }
