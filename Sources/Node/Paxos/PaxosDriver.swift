@@ -295,6 +295,19 @@ final class PaxosDriver: @unchecked Sendable {  // Owner: the shard's executor.
         perform(proposer.receive(answer, from: id, at: moment))
     }
 
+    /// Of the values in `$locks`, only locks never expire.
+    private func isLock(_ value: PaxosValue) -> Bool {
+        guard operation.onPromises != nil, operation.level == .quorum, let locks = TrackedKeyspace(keyspace, in: owner.schema)?.locks
+        else { return false }
+        var isLock: Bool = false
+        try? MutationReader.forEachEntry(of: value.bytes) { (id, _, fragment) throws(MalformedBytes) in
+            guard id == locks.storageID else { return }
+            var row: RowFragment = try RowFragment(fragment)
+            if let cell = try row.nextCell(), cell.flags.hasValue, !cell.flags.contains(.expiring) { isLock = true }
+        }
+        return isLock
+    }
+
     private func askSpares() {
         if !isOver, let (request, ids) = rounds.widen() { send(request, to: ids) }
     }
@@ -311,10 +324,11 @@ final class PaxosDriver: @unchecked Sendable {  // Owner: the shard's executor.
     private func perform(_ actions: [PaxosAction]) {
         for action in actions where !isOver {
             switch action {
-            case .send(let request, let ids):
+            case .send(let request, let all):
+                let ids: [NodeID] = rounds.recipients(of: request, among: all, isLock: isLock)
                 if case .commit(let vote) = request { note(vote, ids) }
                 operation.onSend?(request)
-                send(request, to: rounds.recipients(of: request, among: ids))
+                send(request, to: ids)
             case .decide(let reads): decide(reads)
             case .finish(let outcome): finish(outcome)
             }

@@ -45,14 +45,18 @@ struct ThriftyRounds {
     }
 
     /// Those of `ids` that get a request now.
-    mutating func recipients(of request: PaxosRequest, among ids: [NodeID]) -> [NodeID] {
+    ///
+    /// - Parameter isLock: whether a value is a group's lock. Spares get only the write that ends it.
+    mutating func recipients(of request: PaxosRequest, among ids: [NodeID], isLock: (PaxosValue) -> Bool) -> [NodeID] {
         guard !spares.isEmpty else { return ids }
         let isWithheld: Bool =
             switch request {
             case .prepare: withheld == nil
             // An empty value is never committed, and the next proposer must prepare twice if a replica lacks it.
             case .propose(let vote): !vote.value.isEmpty
-            case .commit, .inquire: false
+            case .commit(let vote):
+                if case .propose(let own) = withheld { own.ballot == vote.ballot && isLock(vote.value) } else { false }
+            case .inquire: false
             }
         (spares, withheld) = isWithheld ? (spares, request) : ([], nil)
         return ids.filter { !spares.contains($0) }
