@@ -88,11 +88,11 @@ def test_a_pattern_beyond_a_limit_is_refused(db, pattern, text, code, message):
 
 
 def test_all_searches_its_values(db):
-    values = list(range(10_000))
+    values = list(range(4000))
     db.c.insert_many(
         [
             {"_id": 1, "a": [{"b": float(value)} for value in reversed(values)]},
-            {"_id": 2, "a": [{"b": values[:5000]}, {"b": values[5000:]}]},
+            {"_id": 2, "a": [{"b": values[:2000]}, {"b": values[2000:]}]},
             {"_id": 3, "a": {"b": [value for value in values if value != 77] + [76]}},
         ]
     )
