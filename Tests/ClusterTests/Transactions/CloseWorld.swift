@@ -118,8 +118,6 @@ struct CloseWorld: ExplorableWorld {
     private var lastBallot: UInt64 = 0
     /// The writes up to the closed time, as a reader found them when it was closed.
     private var closed: [[UInt8]]?
-    /// Whether a majority has confirmed a follow-up.
-    private var isFollowedUp: Bool = false
     private(set) var violation: String?
 
     /// - Parameter quorumCount: how many of the three majorities a round may reach. Fewer make a much smaller world.
@@ -236,6 +234,12 @@ struct CloseWorld: ExplorableWorld {
         defer { replicas[index] = replica }
         replica.state = transition.state ?? replica.state
         if let mutation = transition.mutation { replica.rows = Self.merged(replica.rows + [mutation]) }
+        // Other replicas may still name the lock, until the next proposer brings it to this one.
+        if replica.state.committed?.value.bytes.first == Operation.lock.rawValue,
+            replica.rows.contains(where: { $0[0] == Operation.settle.rawValue })
+        {
+            violate("a lock outlasts its follow-up at replica \(index)")
+        }
         switch (request, transition.answer) {
         case (.prepare(_, let isRead), .promised(let ballot, var promise)):
             (promise.read, promise.clock) = (
@@ -309,7 +313,6 @@ struct CloseWorld: ExplorableWorld {
         var lock: [UInt8]? = isApplied || rows.contains(Self.lockDeletion) ? nil : rows.first { $0[0] == Operation.lock.rawValue }
         if bug != .plainUnlock, proposer.lastDecision.first == Operation.lock.rawValue { lock = proposer.lastDecision }
         if lock == nil, !isApplied, rows.contains(Self.lockDeletion) { violate("a lock has ended, and its write is not seen") }
-        if lock != nil, isFollowedUp, coordinators.count == 1 { violate("a lock outlasts its follow-up") }
         let found: LockRecord? = lock.map { .part(Self.group, mutation: $0) }
         let version: Int64 = bug == .timestampBelowVersion ? 0 : Int64(rows.reduce(Self.firstVersion) { max($0, $1[1]) })
         let clock: Int64 = bug == .promiseWithoutClock ? 0 : proposer.promisedClock
@@ -341,7 +344,6 @@ struct CloseWorld: ExplorableWorld {
             if coordinator.releasable.contains(value.origin) {
                 release((bug == .releaseLatestBallot ? ballot : value.origin).andEarlier)
             }
-            if value.origin.tag == 0 { isFollowedUp = true }
             guard coordinator.operation == .group else { break }
             let followUp: PaxosVote = PaxosVote(following: vote.ballot, with: [Operation.settle.rawValue, value.bytes[1] + 1])
             coordinators[index] = Coordinator(operation: .settle, releasable: [followUp.ballot])
