@@ -1,95 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import Bytes
-package import Cluster
+internal import Cluster
 internal import Environment
-package import Model
+internal import Model
 internal import Storage
-
-/// A conditional write or a serial read of one partition.
-package struct PaxosOperation: Sendable {
-    package private(set) var table: TableSchema
-    /// The partition part of its keys.
-    package let partition: [UInt8]
-    /// What the decision is made from, or what a serial read is of: runs of keys, all of the partition.
-    package private(set) var reads: [ReadRequest]
-    /// What to make of the rows; nil for a read. Gets the merged rows of each run and the time that the
-    /// mutation has to carry, in microseconds.
-    package let decide: (@Sendable ([MergedAnswers], Int64) -> PaxosDecision?)?
-    /// `serial` or `localSerial`.
-    package let serial: Consistency
-    /// How many replicas must have the write before the client is told.
-    package let level: Consistency
-    /// In nanoseconds.
-    package private(set) var timeout: UInt64
-    /// When the client gives up, on the monotonic clock. Commits that are under way outlast it.
-    var deadline: UInt64 = .max
-    /// How many nanoseconds `level` is waited for after the decision; nil for the rest of `timeout`.
-    var commitTimeout: UInt64?
-    /// The tables of those `reads` that are not of `table`.
-    var otherTables: [TableSchema] = []
-    /// Whether the write is abandoned if the table has gained an index since `table`.
-    var fencesIndexes = false
-    /// Whether the write only deletes, so that replicas with a full disk take part.
-    var isDeletion: Bool = false
-    /// Set in a tracked keyspace. Called before each `decide` with the attempt's ballot and the latest clock of its promises.
-    var onPromises: (@Sendable (Ballot, Int64) -> Void)?
-    /// Its ballots are later than this one.
-    var knownBallot: Ballot?
-    /// Is committed at once, without a call of `decide`.
-    var followUp: PaxosVote?
-    /// Called before a request is sent.
-    var onSend: (@Sendable (PaxosRequest) -> Void)?
-
-    /// - Parameter decide: nil gives up: the caller knows why.
-    package init(
-        table: TableSchema,
-        partition: [UInt8],
-        reads: [ReadRequest],
-        serial: Consistency,
-        level: Consistency,
-        timeout: UInt64,
-        decide: (@Sendable ([MergedAnswers], Int64) -> PaxosDecision?)?
-    ) {
-        self.table = table
-        self.partition = partition
-        self.reads = reads
-        self.serial = serial
-        self.level = level
-        self.timeout = timeout
-        self.decide = decide
-    }
-
-    func table(of read: ReadRequest) -> TableSchema { otherTables.first { $0.storageID == read.storageID } ?? table }
-
-    /// The same when some nanoseconds of its time are over.
-    func after(_ nanoseconds: UInt64) -> PaxosOperation {
-        var rest = self
-        rest.timeout = timeout > nanoseconds ? timeout - nanoseconds : 0
-        return rest
-    }
-
-    /// A read of what its table has now, if that was truncated meanwhile. Others stay: what they write is for the data of before.
-    func renewed(in schema: Schema) -> PaxosOperation {
-        guard decide == nil, let latest = schema.table(id: table.id), latest.storageID != table.storageID else { return self }
-        var renewed = self
-        renewed.table = latest
-        for index in reads.indices { renewed.reads[index].storageID = latest.storageID }
-        return renewed
-    }
-}
-
-/// What came of a `PaxosOperation`.
-package enum PaxosResult: Sendable {
-    /// With the rows of each run of keys; of a serial read's, where they have many bytes, maybe of the first ones alone.
-    case finished(PaxosOutcome, [MergedAnswers])
-    /// `decide` gave up, or the table has gained an index (`fencesIndexes`).
-    case abandoned
-    /// So many requests wait for replicas that this one wasn't begun.
-    case overloaded(limit: Int)
-    /// A replica's answer can't be decoded, or too few have what a serial read would show.
-    case refused(ReadRefusal)
-}
 
 /// Performs what a `PaxosProposer` asks for. Used on its owner's executor only.
 final class PaxosDriver: @unchecked Sendable {  // Owner: the shard's executor.
