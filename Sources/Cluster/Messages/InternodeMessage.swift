@@ -145,13 +145,12 @@ extension MessageBody {
 
     /// Reads a whole body.
     package init(decoding bytes: [UInt8]) throws(MalformedBytes) {
-        self = try bytes.withView { (view) throws(MalformedBytes) in
-            var reader = ByteReader(view)
-            let body = try Self(from: &reader)
-            guard reader.isAtEnd else {
-                throw MalformedBytes(offset: reader.offset, expected: "the end of the message")
-            }
-            return body
-        }
+        self = try bytes.withView { (view) throws(MalformedBytes) in try Self(decoding: view) }
+    }
+
+    package init(decoding view: ByteView) throws(MalformedBytes) {
+        var reader = ByteReader(view)
+        try self.init(from: &reader)
+        guard reader.isAtEnd else { throw MalformedBytes(offset: reader.offset, expected: "the end of the message") }
     }
 }

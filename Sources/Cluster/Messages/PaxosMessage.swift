@@ -6,8 +6,9 @@ package import Model
 /// A step of Paxos for one partition, on its way to a replica. The answer is a `PaxosAnswer`.
 ///
 ///     body = timeout (varint, microseconds) storage-id (16) partition (length-prefixed)
-///            count (varint) read* request [index-fence (varint)] [flags (1) [coordinator (16) [index-fence of a prepare]]]
-///     read = `ReadRequest`, length-prefixed          flags = 01 uses the reserve, 02 has a coordinator
+///            count (varint) read* request [index-fence (varint)] [flags (1) [digest (16)] [coordinator (16) [index-fence of a prepare]]]
+///     read = `ReadRequest`, length-prefixed
+///     flags = 01 uses the reserve, 02 has a coordinator, 04 concludes, 08 is unawaited, 10 has a digest
 package struct PaxosMessage: MessageBody {
     /// The most runs of keys that a conditional write reads: a row for each statement of the largest batch, and the static row.
     package static let readsMax = 65_536
@@ -27,6 +28,12 @@ package struct PaxosMessage: MessageBody {
     package var usesReserve: Bool = false
     /// Set for the prepare of a write in a tracked keyspace. The replica opens a write, and its promise has its clock.
     package var coordinator: NodeID?
+    /// Whether the rest of a majority has accepted the proposal. A replica that accepts it may commit it too, and say so.
+    package var concludes: Bool = false
+    /// Whether nobody waits for the commit, so that its sync may be put off.
+    package var isUnawaited: Bool = false
+    /// The `digest` of a promise that the coordinator has. A replica whose promise has the same answers with an `abridged` one.
+    package var knownDigest: ReadAnswer.Digest?
 
     package init(
         timeout: UInt64,
@@ -47,12 +54,17 @@ package struct PaxosMessage: MessageBody {
         writer.appendUUID(storageID)
         partition.withView { writer.appendLengthPrefixed($0) }
         writer.appendVarint(reads.count)
-        for read in reads { read.bytes.withView { writer.appendLengthPrefixed($0) } }
+        writer.appendLengthPrefixed(each: reads)
         request.encode(to: &writer)
         // The flag follows a proposal's fence, and the highest fence refuses nothing.
-        let flags: UInt8 = (usesReserve ? 1 : 0) | (coordinator == nil ? 0 : 2)
+        var flags: UInt8 = (usesReserve ? 1 : 0) | (coordinator == nil ? 0 : 2)
+        flags |= (concludes ? 4 : 0) | (isUnawaited ? 8 : 0) | (knownDigest == nil ? 0 : 16)
         if case .propose = request, indexFence != nil || flags != 0 { writer.appendVarint(UInt64(indexFence ?? .max)) }
         if flags != 0 { writer.append(flags) }
+        if let knownDigest {
+            writer.appendBigEndian(knownDigest.high)
+            writer.appendBigEndian(knownDigest.low)
+        }
         if let coordinator { writer.appendUUID(coordinator.uuid) }
         if case .prepare = request, coordinator != nil, let indexFence { writer.appendVarint(UInt64(indexFence)) }
     }
@@ -66,15 +78,16 @@ package struct PaxosMessage: MessageBody {
             throw MalformedBytes(offset: reader.offset, expected: "the partition part of a key")
         }
         reads = []
-        for _ in 0..<(try reader.readCount(max: PaxosMessage.readsMax)) {
-            reads.append(try ReadRequest(decoding: try reader.readLengthPrefixed().array))
-        }
+        let count: Int = try reader.readCount(max: PaxosMessage.readsMax)
+        if count > 0 { reads.reserveCapacity(min(count, 8)) }
+        for _ in 0..<count { reads.append(try ReadRequest(decoding: try reader.readLengthPrefixed())) }
         request = try PaxosRequest(from: &reader)
         if case .propose = request, !reader.isAtEnd { indexFence = UInt32(try reader.readCount(max: Int(UInt32.max))) }
         guard !reader.isAtEnd else { return }
         let flags: UInt8 = try reader.readByte()
-        guard (1...3).contains(flags) else { throw MalformedBytes(offset: reader.offset - 1, expected: "the flags of a step") }
-        usesReserve = flags & 1 != 0
+        guard (1...31).contains(flags) else { throw MalformedBytes(offset: reader.offset - 1, expected: "the flags of a step") }
+        (usesReserve, concludes, isUnawaited) = (flags & 1 != 0, flags & 4 != 0, flags & 8 != 0)
+        if flags & 16 != 0 { knownDigest = ReadAnswer.Digest(high: try reader.readBigEndian(), low: try reader.readBigEndian()) }
         if flags & 2 != 0 { coordinator = NodeID(try reader.readUUID()) }
         if case .prepare = request, coordinator != nil, !reader.isAtEnd {
             indexFence = UInt32(try reader.readCount(max: Int(UInt32.max)))
@@ -89,9 +102,36 @@ extension PaxosAnswer: MessageBody {
 extension PaxosPromise {
     /// Puts in what was read: the answers to `PaxosMessage.reads`, in their order.
     package mutating func put(_ answers: [ReadAnswer]) {
-        var writer = ByteWriter(capacity: 256)
-        for answer in answers { answer.bytes.withView { writer.appendLengthPrefixed($0) } }
+        var writer = ByteWriter(capacity: 1024)
+        writer.appendLengthPrefixed(each: answers)
         read = writer.array
+    }
+
+    /// A hash of the large parts: the rows, and the last commit, which its ballot identifies.
+    package var digest: ReadAnswer.Digest {
+        let (micros, tag): (UInt64, UInt64) = (committed?.ballot.micros ?? 0, committed?.ballot.tag ?? 0)
+        return read.withView { ReadAnswer.Digest(high: Checksum.xxh3($0, seed: 1) ^ micros, low: Checksum.xxh3($0, seed: 2) ^ tag) }
+    }
+
+    /// The promise without its large parts. A whole one has an answer to each read, so its `read` is not empty.
+    package var abridged: PaxosPromise { completed(from: PaxosPromise()) }
+
+    /// The promise with the large parts of another.
+    package func completed(from other: PaxosPromise) -> PaxosPromise {
+        var promise: PaxosPromise = PaxosPromise(accepted: accepted, committed: other.committed, promisedWrite: promisedWrite, read: other.read)
+        promise.clock = clock
+        return promise
+    }
+}
+
+extension ByteWriter {
+    fileprivate mutating func appendLengthPrefixed(each bodies: [some MessageBody]) {
+        var scratch: ByteWriter = ByteWriter(capacity: bodies.isEmpty ? 0 : 1024)
+        for body in bodies {
+            scratch.removeAll()
+            body.append(to: &scratch)
+            appendLengthPrefixed(scratch.view)
+        }
     }
 }
 
@@ -101,8 +141,9 @@ extension PaxosRead {
         try bytes.withView { (view) throws(MalformedBytes) in
             var reader = ByteReader(view)
             var answers: [ReadAnswer] = []
+            answers.reserveCapacity(3)
             while !reader.isAtEnd {
-                answers.append(try ReadAnswer(decoding: try reader.readLengthPrefixed().array))
+                answers.append(try ReadAnswer(decoding: try reader.readLengthPrefixed()))
             }
             return answers
         }

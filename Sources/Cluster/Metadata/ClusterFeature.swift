@@ -27,6 +27,7 @@ package struct FeatureLevel: Hashable, Comparable, Sendable {
 /// The raw value names it in error messages.
 package enum ClusterFeature: String, Sendable {
     case collections = "document collections"
+    case chainedRounds = "chained rounds of Paxos"
     case roles = "roles and users"
     case columnMasks = "column masks"
     case readdedColumns = "adding a dropped column again"
@@ -39,6 +40,7 @@ package enum ClusterFeature: String, Sendable {
 
     package var level: FeatureLevel {
         switch self {
+        case .chainedRounds: .replicationChanges
         case .collections, .roles, .columnMasks, .readdedColumns, .partitionRateLimits, .vectorIndexes: .documents
         case .replicationChanges, .deletionsOnFullDisks, .transactions: .replicationChanges
         case .cappedCollections: .replicationChanges

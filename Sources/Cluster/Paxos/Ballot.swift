@@ -37,6 +37,8 @@ package struct Ballot: Hashable, Comparable, Sendable, CustomStringConvertible {
 
     package static func < (a: Ballot, b: Ballot) -> Bool { (a.micros, a.tag) < (b.micros, b.tag) }
 
+    package func hash(into hasher: inout Hasher) { hasher.combine(micros ^ tag) }
+
     /// The ballot as a version 1 UUID, which users see as a timeuuid.
     package var uuid: UUID {
         let ticks = micros * 10 + Self.epochOffset

@@ -7,20 +7,22 @@ extension PaxosProposer {
 
     /// What the owners have read. Who is yet to get the rows may have some from long ago, whose deletions are purged by now.
     var reads: [PaxosRead] {
-        promises.filter { !request.pending.contains($0.replica) }.map { PaxosRead(replica: $0.replica, bytes: $0.promise.read) }
+        let all: [PaxosRead] = promises.map { PaxosRead(replica: $0.replica, bytes: $0.promise.read) }
+        return request.pending.isEmpty ? all : all.filter { !request.pending.contains($0.replica) }
     }
 
     /// The latest that is known to be committed anywhere.
-    var latestCommit: PaxosVote? {
-        promises.compactMap(\.promise.committed).max { $0.ballot < $1.ballot }
-    }
+    var latestCommit: PaxosVote? { promises.reduce(nil) { Self.later($0, $1.promise.committed) } }
 
-    private var latestAccepted: PaxosVote? {
-        promises.compactMap(\.promise.accepted).max { $0.ballot < $1.ballot }
-    }
+    private var latestAccepted: PaxosVote? { promises.reduce(nil) { Self.later($0, $1.promise.accepted) } }
 
     /// The latest proposal that the promises show, accepted or committed.
-    private var latestVote: PaxosVote? { [latestAccepted, latestCommit].compactMap { $0 }.max { $0.ballot < $1.ballot } }
+    private var latestVote: PaxosVote? { Self.later(latestAccepted, latestCommit) }
+
+    private static func later(_ a: PaxosVote?, _ b: PaxosVote?) -> PaxosVote? {
+        guard let first = a?.ballot, let second = b?.ballot else { return a ?? b }
+        return first < second ? b : a
+    }
 
     /// Whether all promises were made after the latest proposal was sent, and so after a majority had committed all earlier
     /// values: see the type's comment, 2.
@@ -85,8 +87,8 @@ extension PaxosProposer {
 
     private mutating func begin(_ next: Phase, _ moment: PaxosMoment) {
         phase = next
-        yes = ReplicaList()
-        no = ReplicaList()
+        yes.removeAll()
+        no.removeAll()
         rejections = 0
         roundDeadline = moment.now + (isSlow ? settings.slowRoundTimeout : settings.roundTimeout)
     }
@@ -94,11 +96,7 @@ extension PaxosProposer {
     /// A majority has promised.
     mutating func promised(_ moment: PaxosMoment) {
         roundTime = moment.now - attemptStart
-        for (_, promise) in promises {
-            for seen in [promise.accepted?.ballot, promise.committed?.ballot] {
-                if let seen { latestSeen = max(latestSeen, seen) }
-            }
-        }
+        if let seen = latestVote?.ballot { latestSeen = max(latestSeen, seen) }
         usePromises(moment)
     }
 
@@ -158,12 +156,11 @@ extension PaxosProposer {
             caughtUp(moment)
             return
         }
+        if isMajority({ id in promises.contains { $0.replica == id && $0.promise.committed?.ballot == commit.ballot } }) {
+            return caughtUp(moment)
+        }
         let have = promises.filter { $0.promise.committed?.ballot == commit.ballot }.map(\.replica)
         let lack = request.alive.filter { !have.contains($0) }
-        if isMajority(have.contains) {
-            caughtUp(moment)
-            return
-        }
         begin(.catchingUp, moment)
         yes = ReplicaList(have)
         actions.append(.send(.commit(commit), to: lack))
@@ -176,7 +173,6 @@ extension PaxosProposer {
             propose(PaxosValue(origin: ballot, bytes: []), .empty, moment)
         } else {
             begin(.deciding, moment)
-            roundDeadline = .max
             actions.append(.decide(reads))
         }
     }
@@ -207,11 +203,12 @@ extension PaxosProposer {
         }
     }
 
-    mutating func commitOwn(_ vote: PaxosVote, _ moment: PaxosMoment) {
+    mutating func commitOwn(_ vote: PaxosVote, confirmedBy replica: NodeID? = nil, _ moment: PaxosMoment) {
         begin(.committing(vote, .own), moment)
         if settings.expectsLargeValues { roundDeadline += Int64(vote.value.bytes.count / 4) }
         if let timeout = request.commitTimeout { request.deadline = min(request.deadline, moment.now + timeout) }
-        actions.append(.send(.commit(vote), to: request.commitTargets))
+        if let replica { yes.insert(replica) }
+        actions.append(.send(.commit(vote), to: replica == nil ? request.commitTargets : request.commitTargets.filter { $0 != replica }))
         checkCommit(.own, moment)
     }
 
@@ -277,7 +274,7 @@ extension PaxosProposer {
     /// Pauses, then tries anew.
     mutating func retry(_ moment: PaxosMoment) {
         switch phase {
-        case .committing(_, .own), .deciding, .over, .idle: return
+        case .committing(_, .own), .over, .idle: return
         case .proposing(let value, .own):
             let isGone = value.origin == ballot && isDeclined(ballot)
             if !isGone, !isAmbiguous(value) { ambiguous.append(value) }

@@ -299,6 +299,7 @@ package struct PaxosProposer: Sendable {
                 !promises.contains(where: { $0.replica == replica })
             else { break }
             let next = promises.firstIndex { (participants.firstIndex(of: $0.replica) ?? 0) > place }
+            promises.reserveCapacity(majority)
             promises.insert((replica, promise), at: next ?? promises.count)
             no.remove(replica)
             if isMajority({ id in promises.contains { $0.replica == id } }) { promised(moment) }
@@ -306,6 +307,9 @@ package struct PaxosProposer: Sendable {
             guard request.participants.contains(where: { $0 == replica }) else { break }
             yes.insert(replica)
             if isMajority(yes.contains) { decided(value, purpose, moment) }
+        case (.committed(ballot), .proposing(let value, .own)):
+            // The replica's acceptance has completed a majority (`ThriftyRounds`).
+            commitOwn(PaxosVote(ballot: ballot, value: value), confirmedBy: replica, moment)
         case (.committed(let committed), .catchingUp):
             guard committed == latestCommit?.ballot else { break }
             guard request.participants.contains(where: { $0 == replica }) else { break }

@@ -179,10 +179,17 @@ extension PaxosVote {
     /// The vote in binary form.
     package var bytes: [UInt8] {
         var writer = ByteWriter(capacity: value.bytes.count + 48)
-        writer.append(formatVersion)
-        writer.append(self)
+        encode(to: &writer)
         return writer.array
     }
+
+    package func encode(to writer: inout ByteWriter) {
+        writer.append(formatVersion)
+        writer.append(self)
+    }
+
+    /// The length of `bytes`.
+    package var byteCount: Int { 33 + Varint.length(UInt64(value.bytes.count)) + value.bytes.count }
 
     /// Reads what `bytes` gave.
     package init(from reader: inout ByteReader) throws(MalformedBytes) {

@@ -52,7 +52,8 @@ package struct RecentProposals: Sendable {
         current[ballot] = .promised
     }
 
-    private mutating func note(_ commit: PaxosVote) {
+    /// Records a commit that has not come through `answer`.
+    package mutating func note(_ commit: PaxosVote) {
         let origin: Ballot = commit.value.origin
         if let index = current.index(forKey: origin) {
             current.values[index] = .committed(under: commit.ballot)

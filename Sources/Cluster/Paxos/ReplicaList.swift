@@ -17,9 +17,12 @@ struct ReplicaList: Sendable {
     @discardableResult
     mutating func insert(_ id: NodeID) -> Bool {
         guard !contains(id) else { return false }
+        if ids.isEmpty { ids.reserveCapacity(3) }
         ids.append(id)
         return true
     }
 
-    mutating func remove(_ id: NodeID) { ids.removeAll { $0 == id } }
+    mutating func remove(_ id: NodeID) { if contains(id) { ids.removeAll { $0 == id } } }
+
+    mutating func removeAll() { if !ids.isEmpty { ids.removeAll(keepingCapacity: true) } }
 }

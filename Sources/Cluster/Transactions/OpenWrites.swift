@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import Bytes
 package import Model
 
 /// A partition of a table, which has one Paxos state and at most one lock.
@@ -9,6 +10,9 @@ package struct TablePartition: Hashable, Comparable, Sendable {
     package let key: [UInt8]
 
     package init(_ storageID: UUID, _ key: [UInt8]) { (self.storageID, self.key) = (storageID, key) }
+
+    /// An array would feed the hasher byte by byte.
+    package func hash(into hasher: inout Hasher) { hasher.combine(key.withView { Checksum.xxh3($0, seed: storageID.low ^ storageID.high) }) }
 
     package static func < (a: TablePartition, b: TablePartition) -> Bool {
         a.storageID == b.storageID ? a.key.lexicographicallyPrecedes(b.key) : a.storageID < b.storageID

@@ -337,30 +337,11 @@ package final class Coordinator: Sendable {
         restarts: Int = 0,
         completion: @escaping @Sendable (PaxosResult) -> Void
     ) {
-        let view = view
-        guard let placement = view.placement(of: keyspace) else {
+        guard let route = operation.route(in: keyspace, self, owner) else {
             return completion(.finished(.unavailable(required: 1, alive: 0), []))
         }
         guard refusal(owner) == nil else { return completion(.overloaded(limit: options.inFlightMax)) }
-        let token = operation.partition.withView { Key.token(of: $0) }
-        let begun = node.environment.clock.monotonicNanoseconds()
-        let restart = { @Sendable [self] in
-            let rest = operation.after(node.environment.clock.monotonicNanoseconds() - begun)
-            let latest = rest.renewed(in: owner.schema)
-            perform(latest, in: keyspace, owner: owner, restarts: restarts + 1, completion: completion)
-        }
-        PaxosDriver(
-            operation,
-            in: keyspace,
-            replicas: replicas(of: token, placement, in: view),
-            view: view,
-            factors: placement.factors,
-            requests: pending[owner.index],
-            coordinator: self,
-            owner: owner,
-            restart: restarts < Self.restartsMax ? restart : nil,
-            completion: completion
-        ).start()
+        PaxosDriver(operation, in: keyspace, over: route, self, owner: owner, restarts: restarts, completion: completion).start()
     }
 
     /// Writes a mutation to each of some nodes.
@@ -441,13 +422,20 @@ package final class Coordinator: Sendable {
         }
     }
 
-    /// Does a write, or answers a read of one row, in the turn in which it comes, if that is the turn of the shard that has it:
+    /// Does a write or a step of Paxos, or answers a read of one row, in the turn in which it comes, if that is the turn of the shard that has it:
     /// no message is made of the bytes then.
     ///
     /// - Returns: false for any other message, and where it takes more.
     private func answersAtOnce(_ header: InternodeMessage.Header, _ body: ByteView, from address: NodeAddress) -> Bool {
-        guard header.kind == .read || header.kind == .write, serves(header.epoch), !isMistaken(by: address) else {
+        guard header.kind == .read || header.kind == .write || header.kind == .paxos, serves(header.epoch), !isMistaken(by: address) else {
             return false
+        }
+        if header.kind == .paxos {
+            guard let step = try? PaxosMessage(decoding: body), step.reads.allSatisfy(\.hasStart) else { return false }
+            replica.paxos(step, replica.terms(of: InternodeMessage(header, body: .empty), step.timeout)) { [self] in
+                finish(header, from: address, $0)
+            }
+            return true
         }
         if header.kind == .write {
             return replica.writesAtOnce(body, under: header.epoch) { [self] in finish(header, from: address, $0) }
@@ -461,6 +449,19 @@ package final class Coordinator: Sendable {
         }
         network.send(answer.view, to: address)
         return true
+    }
+
+    private func finish(_ step: InternodeMessage.Header, from address: NodeAddress, _ result: Result<PaxosAnswer, RequestFailure>) {
+        let request: InternodeMessage = InternodeMessage(step, body: .empty)
+        switch result {
+        case .failure(let failure): answer(request, from: address, under: view.epoch, .failure, failure.bytes)
+        case .success(let reply):
+            var writer: ByteWriter = ByteWriter(capacity: 128)
+            InternodeMessage.Header(.paxosAnswer, request: step.request, epoch: step.epoch).append(to: &writer)
+            reply.encode(to: &writer)
+            guard writer.count > options.answerSizeMax else { return network.send(writer.view, to: address) }
+            answer(request, from: address, under: step.epoch, .paxosAnswer, reply.bytes)
+        }
     }
 
     /// Tells who has sent a write what became of it.

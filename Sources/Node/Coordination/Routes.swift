@@ -16,6 +16,7 @@ final class Routes: @unchecked Sendable {  // Owner: the shard's executor.
         let level: Consistency
     }
 
+    static let paxosMax: Int = 1024
     private static let readsMax = 16
     private static let writePlaceCount = 4096
 
@@ -28,6 +29,7 @@ final class Routes: @unchecked Sendable {  // Owner: the shard's executor.
     private var writes: [WriteEntry?] = []
     /// The places that are taken: mostly few, and clusters that change often have the others left alone.
     private var takenPlaces: [Int] = []
+    var paxos: [PaxosRoute.Key: PaxosRoute] = [:]
     /// The keyspace that was asked for last, which nearly always is the next one, too.
     private var lastKeyspace = ""
     private var lastPlacement: ClusterView.Placement?
@@ -45,6 +47,7 @@ final class Routes: @unchecked Sendable {  // Owner: the shard's executor.
         for place in takenPlaces { writes[place] = nil }
         takenPlaces.removeAll(keepingCapacity: true)
         lastPlacement = nil
+        paxos.removeAll()
     }
 
     /// Where a keyspace's rows are; nil for one that isn't there, or of which every node has its own.

@@ -11,20 +11,19 @@ final class PaxosDriver: @unchecked Sendable {  // Owner: the shard's executor.
     private let operation: PaxosOperation
     private var proposer: PaxosProposer
     private var rounds: ThriftyRounds
-    private var view: ClusterView
+    private var route: PaxosRoute
     private let keyspace: String
     private let requests: PendingRequests
     private let coordinator: Coordinator
     private let owner: Shard
     private let completion: @Sendable (PaxosResult) -> Void
-    /// Begins anew under a later epoch; nil when that was done too often.
-    private let restart: (@Sendable () -> Void)?
-    /// Those that decide.
-    private var participants: [Replica]
+    /// How often the operation has begun anew.
+    private let restarts: Int
     private var dead: [NodeID]
     /// The dead replicas that have a hint for the last commit.
     private var hinted: (ballot: Ballot?, replicas: [NodeID]) = (nil, [])
     /// In the clock of `PaxosMoment.now`.
+    private let begun: Int64
     private let deadline: Int64
     private var number: UInt64 = 0
     private var merged: [MergedAnswers] = []
@@ -37,78 +36,68 @@ final class PaxosDriver: @unchecked Sendable {  // Owner: the shard's executor.
     private var unconfirmed: [(vote: PaxosVote, replicas: [NodeID])] = []
     /// When the proposer is woken next, in the clock of `PaxosMoment.now`.
     private var wakeAt = Int64.max
+    /// Until this time it needs no timer for a later one, since it hears that it is slow. Most operations end before.
+    private var slowAt: Int64
+    /// What the own replica has promised first, which completes the abridged promises of others.
+    private var ownPromise: PaxosPromise?
+    /// An answer of the own replica that has come within `perform`, and waits for its end.
+    private var ownAnswer: PaxosAnswer?
+    private var isPerforming: Bool = false
 
     init(
         _ operation: PaxosOperation,
         in keyspace: String,
-        replicas: [Replica],
-        view: ClusterView,
-        factors: ReplicationFactors,
-        requests: PendingRequests,
-        coordinator: Coordinator,
+        over route: PaxosRoute,
+        _ coordinator: Coordinator,
         owner: Shard,
-        restart: (@Sendable () -> Void)?,
+        restarts: Int,
         completion: @escaping @Sendable (PaxosResult) -> Void
     ) {
-        self.restart = restart
+        self.restarts = restarts
         self.keyspace = keyspace
         self.operation = operation
-        self.view = view
-        self.requests = requests
+        self.route = route
+        requests = coordinator.pending[owner.index]
         self.coordinator = coordinator
         self.owner = owner
         self.completion = completion
-        participants = PaxosDriver.participants(among: replicas, operation, view)
-        dead = replicas.filter { !$0.isAlive }.map(\.id)
-        let environment = coordinator.node.environment
-        let now: Int64 = Int64(environment.clock.monotonicNanoseconds() / 1000)
-        let end = now + Int64(operation.timeout / 1000)
-        let deadline = min(end, Int64(operation.deadline / 1000) + 1)
-        self.deadline = deadline
-        let request = PaxosDriver.request(for: operation, replicas, factors, view, deadline: deadline, environment.clock)
+        dead = route.dead
+        let clock: any Clock = coordinator.node.environment.clock
+        begun = Int64(clock.monotonicNanoseconds() / 1000)
+        slowAt = begun + owner.paxosStatistics.patience
+        deadline = min(begun + Int64(operation.timeout / 1000), Int64(operation.deadline / 1000) + 1)
+        let request = PaxosDriver.request(for: operation, over: route, deadline: deadline, clock)
         var settings = PaxosProposer.Settings()
         settings.expectsLargeValues = operation.table.collection != nil || operation.reads.count > 256
-        proposer = PaxosProposer(request, seed: environment.random.next(), settings: settings)
+        proposer = PaxosProposer(request, seed: coordinator.node.environment.random.next(), settings: settings)
         proposer.silent = coordinator.silentNodes
-        rounds = ThriftyRounds(participants, view, silent: proposer.silent, owner.paxosStatistics, at: now)
+        let savesSyncs: Bool = operation.decide != nil && coordinator.node.shardMap.shard(of: operation.token) == owner.index
+            && route.savesSyncs(of: operation.table, at: operation.level, on: owner)
+        rounds = route.rounds(silent: proposer.silent, savesSyncs: savesSyncs, on: owner)
         if let ballot = operation.knownBallot { proposer.outbid(ballot) }
     }
 
-    private static func participants(among replicas: [Replica], _ operation: PaxosOperation, _ view: ClusterView) -> [Replica] {
-        operation.serial == .localSerial ? replicas.filter { $0.dataCenter == view.localDataCenter } : replicas
-    }
-
-    private static func request(
-        for operation: PaxosOperation,
-        _ replicas: [Replica],
-        _ factors: ReplicationFactors,
-        _ view: ClusterView,
-        deadline: Int64,
-        _ clock: any Clock
-    ) -> PaxosProposer.Request {
-        let participants = participants(among: replicas, operation, view)
-        let rule = ConsistencyRule(operation.level, factors, localDataCenter: view.localDataCenter)
-        let pendingCount = factors.joint == nil ? participants.count(where: \.isPending) : 0
-        var request = PaxosProposer.Request(
-            participants: participants.map(\.id),
-            majority: participants.count { !$0.isPending } / 2 + 1 + pendingCount,
-            pending: participants.filter(\.isPending).map(\.id),
-            alive: participants.filter(\.isAlive).map(\.id),
-            commitTargets: replicas.filter(\.isAlive).map(\.id),
-            commitNeeds: operation.decide == nil ? [] : rule.quorums(of: replicas),
-            isRead: operation.decide == nil,
-            deadline: deadline,
-            floor: PaxosStore.floor(of: operation.table, now: clock.secondsSinceEpoch())
-        )
-        if factors.joint != nil { request.jointMajorities = Quorum.jointMajorities(of: participants) }
+    private static func request(for operation: PaxosOperation, over route: PaxosRoute, deadline: Int64, _ clock: any Clock) -> PaxosProposer.Request {
+        var request: PaxosProposer.Request = route.request
+        (request.deadline, request.floor) = (deadline, PaxosStore.floor(of: operation.table, now: clock.secondsSinceEpoch()))
         request.commitTimeout = operation.commitTimeout.map { Int64($0 / 1000) }
         return request
     }
 
     func start() {
-        let slow: UInt64? = rounds.spares.isEmpty || operation.followUp != nil ? nil : owner.paxosStatistics.patience
-        number = requests.add(timeout: operation.timeout + 1_000_000_000, slow: slow) { [self] in hear($0) }
+        number = requests.add(timeout: operation.timeout + 1_000_000_000, slow: UInt64(slowAt - begun) * 1000) { [self] in hear($0) }
         perform(operation.followUp.map { proposer.start(with: $0, at: moment) } ?? proposer.start(at: moment))
+    }
+
+    private var view: ClusterView { route.view }
+
+    /// Begins anew under a later epoch; nil when that was done too often.
+    private var restart: (@Sendable () -> Void)? {
+        guard restarts < Coordinator.restartsMax else { return nil }
+        return { [self] in
+            let rest: PaxosOperation = operation.after(UInt64(moment.now - begun) * 1000).renewed(in: owner.schema)
+            coordinator.perform(rest, in: keyspace, owner: owner, restarts: restarts + 1, completion: completion)
+        }
     }
 
     private var moment: PaxosMoment {
@@ -121,7 +110,7 @@ final class PaxosDriver: @unchecked Sendable {  // Owner: the shard's executor.
 
     /// Sees to it that the proposer is woken when it wants to be: also when an answer has made that earlier.
     private func schedule() {
-        guard !isOver, let wake = proposer.wakeTime, wake < wakeAt else { return }
+        guard !isOver, let wake = proposer.wakeTime, wake < min(wakeAt, slowAt) else { return }
         wakeAt = wake
         let delay = max(wake - moment.now, 1000)
         owner.executor.schedule(after: UInt64(delay) * 1000) { [self] in
@@ -137,7 +126,10 @@ final class PaxosDriver: @unchecked Sendable {  // Owner: the shard's executor.
 
     private func hear(_ event: RequestEvent) {
         switch event {
-        case .slow: askSpares()
+        case .slow:
+            slowAt = .max
+            askSpares()
+            schedule()
         case .timeout: hintUnconfirmed()
         case .unreachable(let id):
             guard !isOver else { return }
@@ -172,18 +164,14 @@ final class PaxosDriver: @unchecked Sendable {  // Owner: the shard's executor.
     private func follow(to epoch: UInt64, after refusal: ReplicaFailure) {
         // Several replicas refuse the same round.
         guard !isOver, view.epoch < epoch else { return }
-        let latest = coordinator.view
+        let latest = coordinator.routes(owner).view
         guard latest.epoch > view.epoch else { return perform(proposer.failed(refusal, at: moment)) }
         // A lone node writes without Paxos, and would not see this write.
         let ownerCount = latest.nodes.count { $0.state.ownsTokens || $0.state.isUnderWay }
-        guard ownerCount > 1, let placement = latest.placement(of: keyspace) else { return perform(proposer.giveUp()) }
-        let replicas = coordinator.replicas(of: operation.partition.withView { Key.token(of: $0) }, placement, in: latest)
-        let distance = latest.epoch - view.epoch
-        view = latest
-        participants = PaxosDriver.participants(among: replicas, operation, latest)
-        dead = replicas.filter { !$0.isAlive }.map(\.id)
-        let clock = coordinator.node.environment.clock
-        let request = PaxosDriver.request(for: operation, replicas, placement.factors, latest, deadline: deadline, clock)
+        guard ownerCount > 1, let next = operation.route(in: keyspace, coordinator, owner) else { return perform(proposer.giveUp()) }
+        let distance = next.view.epoch - view.epoch
+        (route, dead) = (next, next.dead)
+        let request = PaxosDriver.request(for: operation, over: next, deadline: deadline, coordinator.node.environment.clock)
         perform(proposer.reconfigure(request, distance: distance, at: moment))
     }
 
@@ -199,7 +187,13 @@ final class PaxosDriver: @unchecked Sendable {  // Owner: the shard's executor.
     }
 
     private func hear(_ answer: PaxosAnswer, from id: NodeID) {
+        var answer: PaxosAnswer = answer
         switch answer {
+        case .promised(let ballot, let promise):
+            if promise.read.isEmpty, let ownPromise { answer = .promised(ballot, promise.completed(from: ownPromise)) }
+        case .accepted(let ballot):
+            guard !isOver, let (request, partner) = rounds.conclusion(afterAcceptanceOf: ballot, by: id) else { break }
+            send(request, to: [partner], concludes: true)
         case .committed(let ballot): settle(ballot, at: id)
         case .rejected, .declined: askSpares()
         default: break
@@ -237,6 +231,7 @@ final class PaxosDriver: @unchecked Sendable {  // Owner: the shard's executor.
     }
 
     private func perform(_ actions: [PaxosAction]) {
+        let wasPerforming: Bool = exchange(&isPerforming, with: true)
         for action in actions where !isOver {
             switch action {
             case .send(let request, let all):
@@ -248,10 +243,50 @@ final class PaxosDriver: @unchecked Sendable {  // Owner: the shard's executor.
             case .finish(let outcome): finish(outcome)
             }
         }
+        isPerforming = wasPerforming
+        guard !wasPerforming else { return }
         schedule()
+        if let answer = ownAnswer.take() { hear(answer, from: view.local) }
     }
 
-    private func send(_ request: PaxosRequest, to ids: [NodeID]) {
+    /// Runs `body` once the own replica's promise is durable. If the sync fails or hangs, the attempt times out.
+    private func afterPromiseIsDurable(_ body: @escaping @Sendable () -> Void) {
+        guard rounds.hasVolatilePromise else { return body() }
+        owner.store.whenDurable { [self, ballot = proposer.currentBallot] error in
+            guard error == nil, !isOver, ballot == proposer.currentBallot else { return }
+            rounds.hasVolatilePromise = false
+            body()
+        }
+    }
+
+    private func send(_ request: PaxosRequest, to ids: [NodeID], concludes: Bool = false) {
+        if rounds.hasVolatilePromise, case .propose = request, ids.contains(where: { $0 != view.local }) {
+            return afterPromiseIsDurable { [self] in send(request, to: ids) }
+        }
+        var message: PaxosMessage = message(request)
+        message.concludes = concludes
+        // The own replica is first, so that the others can leave out of their promises what it has too.
+        if ids.contains(view.local) { sendHere(message) }
+        if case .prepare(let ballot, _) = request, view.featureLevel >= ClusterFeature.chainedRounds.level {
+            if ownPromise == nil, case .promised(ballot, let promise) = ownAnswer, !promise.read.isEmpty { ownPromise = promise }
+            message.knownDigest = ownPromise?.digest
+        }
+        var writer: ByteWriter = ByteWriter(capacity: 0)
+        for id in ids where id != view.local {
+            guard let address = view.address(of: id) else { continue }
+            let isUnawaited: Bool = rounds.unawaited.contains(id)
+            if writer.count == 0 || isUnawaited != message.isUnawaited {
+                message.isUnawaited = isUnawaited
+                writer.removeAll()
+                writer.reserve(1024)
+                InternodeMessage.Header(.paxos, request: number, epoch: view.epoch).append(to: &writer)
+                message.append(to: &writer)
+            }
+            coordinator.network.send(writer.view, to: address)
+        }
+    }
+
+    private func message(_ request: PaxosRequest) -> PaxosMessage {
         var reads: [ReadRequest] = []
         var timeout = UInt64(max(deadline - moment.now, 1))
         switch request {
@@ -280,33 +315,26 @@ final class PaxosDriver: @unchecked Sendable {  // Owner: the shard's executor.
         if operation.fencesIndexes, case .propose(let vote) = request, vote.value.origin == vote.ballot, !vote.value.isEmpty {
             message.indexFence = operation.table.nextIndexID
         }
-        // The others get the same bytes.
-        var bytes: [UInt8] = []
-        for id in ids {
-            guard id != view.local else {
-                sendHere(message)
-                continue
-            }
-            guard let address = view.address(of: id) else { continue }
-            if bytes.isEmpty {
-                bytes = InternodeMessage(.paxos, request: number, epoch: view.epoch, body: message.bytes).bytes
-            }
-            coordinator.network.send(bytes, to: address)
-        }
+        return message
     }
 
     private func sendHere(_ message: PaxosMessage) {
-        let (id, epoch) = (view.local, view.epoch)
-        coordinator.replica.paxos(message, RequestTerms(epoch: epoch)) { [self] result in
+        let isVolatile: Bool = if case .prepare = message.request { rounds.hasVolatilePromise } else { false }
+        let committed: Ballot? = if case .commit(let vote) = message.request { vote.ballot } else { nil }
+        let epoch: UInt64 = view.epoch
+        coordinator.replica.paxos(message, RequestTerms(epoch: epoch), isVolatile: isVolatile) { [self] result in
+            if owner.executor.isCurrent, isPerforming, ownAnswer == nil, case .success(let answer) = result { return ownAnswer = answer }
             owner.executor.execute { [self] in
+                let id: NodeID = view.local
                 switch result {
                 case .success(let answer): hear(answer, from: id)
                 case .failure(let failure):
+                    if isVolatile { rounds.hasVolatilePromise = false }
                     askSpares()
                     if let restart = takeRestart(after: failure) { return restart() }
                     if failure.reason == .staleEpoch { return follow(to: epoch + 1, after: ReplicaFailure(id, failure)) }
                     // A hint for this node itself would take what room is left on its disk.
-                    if failure.reason == .diskFull, case .commit(let vote) = message.request { settle(vote.ballot, at: id) }
+                    if failure.reason == .diskFull, let committed { settle(committed, at: id) }
                     perform(proposer.failed(ReplicaFailure(id, failure), at: moment))
                 }
             }
@@ -354,7 +382,8 @@ final class PaxosDriver: @unchecked Sendable {  // Owner: the shard's executor.
         if case .propose(let mutation) = decision, let refusal = refusal(ofSize: mutation.count) {
             return giveUp(.finished(refusal, []))
         }
-        perform(proposer.decide(decision, at: moment))
+        guard case .keep = decision else { return perform(proposer.decide(decision, at: moment)) }
+        afterPromiseIsDurable { [self] in perform(proposer.decide(.keep, at: moment)) }
     }
 
     /// Ends without a proposal, and tells that nothing was written. What an earlier attempt has proposed might still be finished
@@ -380,6 +409,10 @@ final class PaxosDriver: @unchecked Sendable {  // Owner: the shard's executor.
 
     /// Merges what the replicas have read; false when that can't be.
     private func merge(_ reads: [PaxosRead]) -> Bool {
+        if let equal = try? merged(ifEqual: reads) {
+            merged = equal
+            return true
+        }
         var answers: [[(id: NodeID, data: ReadAnswer.Data)]] = operation.reads.map { _ in [] }
         var usages: [[ReplicaUsage]] = operation.reads.map { _ in [] }
         var current = view.local
@@ -415,6 +448,20 @@ final class PaxosDriver: @unchecked Sendable {  // Owner: the shard's executor.
             completion(.refused(.malformed(current, error)))
             return false
         }
+    }
+
+    /// The same where the own replica's answer stands for all, as it mostly does; otherwise nil.
+    private func merged(ifEqual reads: [PaxosRead]) throws(MalformedBytes) -> [MergedAnswers]? {
+        guard operation.decide != nil, let own = reads.first, own.replica == view.local, reads.allSatisfy({ $0.bytes == own.bytes })
+        else { return nil }
+        var merged: [MergedAnswers] = []
+        merged.reserveCapacity(operation.reads.count)
+        for (read, answer) in zip(operation.reads, try own.answers()) {
+            guard answer.usage == nil, var data = answer.data else { return nil }
+            if operation.onPromises != nil, let lock = try lastLock(in: read, [(own.replica, data)]) { data = lock }
+            merged.append(MergedAnswers(entries: .answer(data.mutation), horizon: data.horizon))
+        }
+        return merged
     }
 
     /// The lock that the last decision has written, if a read is of that.
@@ -517,9 +564,9 @@ final class PaxosDriver: @unchecked Sendable {  // Owner: the shard's executor.
         restart: (@Sendable () -> Void)?,
         done: @escaping @Sendable (ReadRefusal?) -> Void
     ) {
-        let readers = participants.filter { replica in answers.contains { $0.id == replica.id } }
+        let readers = route.participants.filter { replica in answers.contains { $0.id == replica.id } }
         // They stand in for those that can't write.
-        let others = participants.filter { replica in !answers.contains { $0.id == replica.id } }
+        let others = route.participants.filter { replica in !answers.contains { $0.id == replica.id } }
         let rule = ConsistencyRule(.all, ReplicationFactors(total: readers.count), localDataCenter: view.localDataCenter)
         var request = run
         request.timeout = UInt64(max(deadline - moment.now, 1))
@@ -545,7 +592,7 @@ final class PaxosDriver: @unchecked Sendable {  // Owner: the shard's executor.
 
     private func end() {
         isOver = true
-        if operation.followUp == nil { rounds.end(at: moment.now, &owner.paxosStatistics) }
+        if operation.followUp == nil { owner.paxosStatistics.note(duration: moment.now - begun) }
         unconfirmed.isEmpty ? requests.remove(number) : requests.linger(number)
     }
 }

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import Bytes
 package import Cluster
 package import Model
 
@@ -58,6 +59,12 @@ package struct PaxosOperation: Sendable {
     }
 
     func table(of read: ReadRequest) -> TableSchema { otherTables.first { $0.storageID == read.storageID } ?? table }
+
+    var token: Token { partition.withView { Key.token(of: $0) } }
+
+    func route(in keyspace: String, _ coordinator: Coordinator, _ owner: Shard) -> PaxosRoute? {
+        coordinator.paxosRoute(to: token, in: keyspace, serial: serial, level: decide == nil ? nil : level, owner: owner)
+    }
 
     /// The same when some nanoseconds of its time are over.
     func after(_ nanoseconds: UInt64) -> PaxosOperation {

@@ -80,7 +80,7 @@ package enum PaxosStore {
         return (recordSizeMax - partition.count - stateOverhead) / 2
     }
 
-    private static func key(_ partition: [UInt8], _ table: UUID) -> [UInt8] {
+    static func key(_ partition: [UInt8], _ table: UUID) -> [UInt8] {
         var key = ByteWriter(capacity: partition.count + 24)
         key.append(partition)
         key.append(Key.clustered)
@@ -91,19 +91,13 @@ package enum PaxosStore {
         return key.array
     }
 
-    /// Reads the state of a partition of the table whose data is `data`. On its shard.
-    static func read(
-        _ partition: [UInt8],
-        _ data: UUID,
-        on shard: Shard,
-        now: Int64
-    ) throws(StorageError) -> PaxosState {
+    /// Reads the state at a `key`. On its shard.
+    static func read(_ key: [UInt8], partitionLength: Int, on shard: Shard, now: Int64) throws(StorageError) -> PaxosState {
         guard let store = shard.store.table(storageID: table.storageID) else { return PaxosState() }
-        let key = key(partition, data)
         return try key.withView { (view) throws(StorageError) in
             // All that is newer than a file spares reading it: most states are written anew soon.
             let wanted = WantedColumns(Column.all, now: now)
-            guard let fragment = try store.get(view, partitionLength: partition.count, wanted: wanted) else {
+            guard let fragment = try store.get(view, partitionLength: partitionLength, wanted: wanted) else {
                 return PaxosState()
             }
             do throws(MalformedBytes) {
@@ -167,28 +161,54 @@ package enum PaxosStore {
         now: Int64,
         with mutation: [UInt8]
     ) -> [UInt8] {
-        let ttl = lifetime(of: schema)
-        var row = ByteWriter(capacity: 256)
-        RowEncoder.begin(liveness: nil, to: &row)
-        let append = { (column: UInt32, ballot: Ballot, value: ByteView, row: inout ByteWriter) in
-            let cell = Cell(
-                column: column,
-                flags: .expiring,
-                timestamp: timestamp(ballot),
-                ttl: UInt32(clamping: ttl),
-                localTime: now + ttl,
-                value: value
-            )
+        self.mutation(state, after: old, at: key(partition, schema.storageID), lifetime: lifetime(of: schema), now: now, with: mutation)
+    }
+
+    static func mutation(
+        _ state: PaxosState,
+        after old: PaxosState,
+        at key: [UInt8],
+        lifetime: Int64,
+        now: Int64,
+        with mutation: [UInt8]
+    ) -> [UInt8] {
+        var row = ByteWriter(capacity: 1024)
+        append(state, after: old, lifetime: lifetime, now: now, to: &row)
+        var head = MutationWriter(capacity: key.count + 32)
+        head.begin(table: table.storageID)
+        key.withView { head.add(key: $0, value: .empty, missing: row.count) }
+        var bytes: [UInt8] = []
+        bytes.reserveCapacity(head.bytes.count + row.count + mutation.count)
+        bytes.append(contentsOf: head.bytes.view.buffer)
+        bytes.append(contentsOf: row.view.buffer)
+        bytes.append(contentsOf: mutation)
+        extendLifetime(head)
+        extendLifetime(row)
+        return bytes
+    }
+
+    /// Appends the fragment that brings a stored state from `old` to `state`.
+    static func append(_ state: PaxosState, after old: PaxosState, lifetime: Int64, now: Int64, to row: inout ByteWriter) {
+        // The value follows in place, since a vote can have many megabytes.
+        func begin(_ column: UInt32, _ ballot: Ballot, size: Int) {
+            let ttl: UInt32 = UInt32(clamping: lifetime)
+            let cell = Cell(column: column, flags: .expiring, timestamp: timestamp(ballot), ttl: ttl, localTime: now + lifetime, value: .empty)
             RowEncoder.append(cell, base: 0, to: &row)
+            row.truncate(to: row.count - 1)
+            row.appendVarint(size)
         }
+        RowEncoder.begin(liveness: nil, to: &row)
         if let ballot = state.promised, ballot != old.promised {
-            ballot.uuid.bytes.withView { append(Column.promised, ballot, $0, &row) }
+            begin(Column.promised, ballot, size: 16)
+            row.appendUUID(ballot.uuid)
         }
         if let ballot = state.promisedWrite, ballot != old.promisedWrite {
-            ballot.uuid.bytes.withView { append(Column.promisedWrite, ballot, $0, &row) }
+            begin(Column.promisedWrite, ballot, size: 16)
+            row.appendUUID(ballot.uuid)
         }
         if let vote = state.accepted, vote != old.accepted {
-            vote.bytes.withView { append(Column.proposal, vote.ballot, $0, &row) }
+            begin(Column.proposal, vote.ballot, size: vote.byteCount)
+            vote.encode(to: &row)
         }
         if state.accepted == nil, let vote = old.accepted {
             // The commit supersedes it, and has its bytes. A deletion wins against a cell with the same timestamp.
@@ -196,13 +216,9 @@ package enum PaxosStore {
             RowEncoder.append(cell, base: 0, to: &row)
         }
         if let vote = state.committed, vote != old.committed {
-            vote.bytes.withView { append(Column.commit, vote.ballot, $0, &row) }
+            begin(Column.commit, vote.ballot, size: vote.byteCount)
+            vote.encode(to: &row)
         }
-        var writer = MutationWriter(capacity: row.count + 96)
-        writer.begin(table: table.storageID)
-        let key = key(partition, schema.storageID)
-        key.withView { writer.add(key: $0, value: row.view) }
-        return mutation.isEmpty ? writer.bytes.array : writer.bytes.array + mutation
     }
 
     /// Of a mutation of `system.paxos` what concerns some tables, and beside each state the write that it says was decided:

@@ -59,7 +59,7 @@ final class ReplicaService: Sendable {
     }
 
     /// Whether nobody waits for a request any more, which is counted then.
-    private func isExpired(_ terms: RequestTerms) -> Bool {
+    func isExpired(_ terms: RequestTerms) -> Bool {
         guard terms.deadline < .max, node.environment.clock.monotonicNanoseconds() >= terms.deadline else { return false }
         expired.withLock { $0[terms.kind, default: 0] += 1 }
         return true
@@ -312,6 +312,9 @@ final class ReplicaService: Sendable {
             if let failure = staleness(of: terms) { return done(.failure(failure)) }
             switch result {
             case .success(nil): break
+            case .success(let answer?) where request.storageID == PaxosStore.table.storageID:
+                // A new owner must not get a proposal whose promise this node could still lose (`ThriftyRounds`).
+                shard.store.whenDurable { done($0.map { .failure(RequestFailure($0)) } ?? .success(answer)) }
             case .success(let answer?): done(.success(answer))
             case .failure(let failure): done(.failure(failure))
             }

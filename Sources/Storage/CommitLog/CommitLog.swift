@@ -43,6 +43,7 @@ package final class CommitLog: @unchecked Sendable {  // Owner: the shard's exec
     /// Whether the filling batch is to be written: records that nobody waits for don't ask for that.
     private var isWanted = false
     private var isLaterTimed = false
+    private var isUnhurriedTimed: Bool = false
     private var failure: CommitLogError?
     /// The payloads of records that found no room. Those who wrote them were told, or had been told before
     /// that they are kept; memtables have them in any case. So the log gets them before anything else, lest
@@ -90,6 +91,7 @@ package final class CommitLog: @unchecked Sendable {  // Owner: the shard's exec
     /// How long, in nanoseconds, and up to how many bytes records that nobody waits for wait for others.
     private static let laterDelay: UInt64 = 500_000_000
     private static let laterBytesMax = 64 << 10
+    private static let unhurriedDelay: UInt64 = 10_000_000
 
     /// A log that appends to new segments in `directory`, which is made if need be. Segments that are
     /// there already stay; see `replay` and `remove`.
@@ -202,6 +204,22 @@ package final class CommitLog: @unchecked Sendable {  // Owner: the shard's exec
     /// Has `watcher` told, on the executor, what becomes of the record that was appended last. Others wait for that; the log goes by
     /// their number.
     package func watch(_ watcher: @escaping @Sendable (CommitLogError?) -> Void) { waiting.append(watcher: .other(watcher)) }
+
+    /// Group mode: calls back when the record that was appended last, without a waiter, is durable.
+    ///
+    /// - Parameter isHurried: if false, the record may wait for `unhurriedDelay` to share the sync of another.
+    func awaitLast(isHurried: Bool = true, _ completion: @escaping @Sendable (WriteError?) -> Void) {
+        if isHurried {
+            waiting.append(.write(completion))
+            return wake()
+        }
+        waiting.append(watcher: .write(completion))
+        guard !exchange(&isUnhurriedTimed, with: true) else { return }
+        executor.schedule(after: CommitLog.unhurriedDelay) { [self] in
+            isUnhurriedTimed = false
+            if !filling.isEmpty { wake() }
+        }
+    }
 
     /// Calls `completion` on the executor, maybe within this call, when all that was appended before is
     /// durable, in periodic mode too, or with the reason why that isn't known.

@@ -124,8 +124,9 @@ package final class Memtable: @unchecked Sendable {  // Owner: the shard; read-o
 
     /// Takes note that what the record at `position` of the commit log says is in it.
     func note(_ position: CommitLogPosition) {
-        if firstPosition == nil { firstPosition = position }
-        lastPosition = position
+        // A write that was hidden until its sync comes after later ones.
+        firstPosition = min(firstPosition ?? position, position)
+        lastPosition = max(lastPosition ?? position, position)
     }
 
     /// Has the processor fetch where a key belongs that will be written in a moment.

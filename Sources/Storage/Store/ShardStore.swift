@@ -236,12 +236,14 @@ package final class ShardStore: @unchecked Sendable {  // Owner: the shard's exe
     ///   - usesReserve: whether it is accepted below the disk's reserve whatever it holds. Only with `atOnce`.
     ///   - changes: what it changes in views, if that was worked out in the same turn.
     ///   - home: a shard that waits for the write. If all goes well, `completion` may be called there.
+    ///   - timing: only with `atOnce`, and without `home`.
     package func write(
         _ mutation: ByteView,
         atOnce: Bool = false,
         usesReserve: Bool = false,
         _ changes: ViewChanges? = nil,
         for home: Int? = nil,
+        timing: WriteTiming = .prompt,
         completion: @escaping @Sendable (WriteError?) -> Void
     ) {
         if mutation.count > options.mutationSizeMax {
@@ -256,7 +258,7 @@ package final class ShardStore: @unchecked Sendable {  // Owner: the shard's exe
             }
         }
         if !atOnce, holdUp(mutation, completion) { return }
-        admit(mutation, changes, usesReserve: usesReserve, for: home, completion: completion)
+        admit(mutation, changes, usesReserve: usesReserve, for: home, timing: timing, completion: completion)
     }
 
     /// Tells the commit log that the next write has read first, so that its client takes longer to send another.
@@ -276,6 +278,7 @@ package final class ShardStore: @unchecked Sendable {  // Owner: the shard's exe
         withViews: Bool = false,
         usesReserve: Bool = false,
         for home: Int? = nil,
+        timing: WriteTiming = .prompt,
         completion: @escaping @Sendable (WriteError?) -> Void
     ) {
         guard !refusesWrites, let log else { return completion(refusalWithoutLog) }
@@ -302,12 +305,12 @@ package final class ShardStore: @unchecked Sendable {  // Owner: the shard's exe
         }
         // What comes back if it is lost is done twice, which changes nothing: that isn't worth a sync.
         let isOfBatch = BatchTable.isMeant(by: only?.storageID)
-        let isUnawaited = isOfBatch && ShardStore.isDeletion(mutation)
+        let isUnawaited: Bool = if case .unsynced = timing { true } else { isOfBatch && ShardStore.isDeletion(mutation) }
         let measured = isUnawaited ? nil : beginWrite(to: tables.last)
         // What is to be done here afterwards can't be done there.
         let home = isOfBatch || log.options.sync != .group ? nil : home
         let ended = measuring(home == nil ? measured : nil, isOfBatch ? whenKept(completion) : completion)
-        var waiter: CommitLogWaiter? = isUnawaited ? nil : .write(ended)
+        var waiter: CommitLogWaiter? = if case .prompt = timing, !isUnawaited { .write(ended) } else { nil }
         let position: CommitLogPosition
         do throws(CommitLogError) {
             let isOversize = mutation.count > log.payloadMax && isOfDocuments(mutation)
@@ -317,14 +320,22 @@ package final class ShardStore: @unchecked Sendable {  // Owner: the shard's exe
         }
         if home != nil, let measured { watch(measured, in: log) }
         loggedBytes &+= mutation.count
-        apply(mutation, only, of: table, at: position)
+        if case .unhurried = timing { log.awaitLast(isHurried: false, completion) }
+        if case .hiddenUntilDurable(let interim) = timing {
+            applyWhenDurable(mutation.array, at: position, ended)
+            interim.withView { apply($0, nil, of: nil, at: position) }
+        } else {
+            apply(mutation, only, of: table, at: position)
+        }
         if isUnawaited { completion(nil) }
-        // One write may fill several. Without more room no other would come and have what is left flushed.
-        while activeBytes > options.memtableSpace, flushLargest() {}
+        flushExcess()
         if position.segment != lastLogSegment { flushOldest(at: position, of: log) }
         if unflushedBytes > options.memtableSpace { measureMemory() }
         noteWritten(mutation.count)
     }
+
+    /// One write may fill several memtables. Without more room no other would come and have what is left flushed.
+    func flushExcess() { while activeBytes > options.memtableSpace, flushLargest() {} }
 
     private var refusalWithoutLog: WriteError {
         isClosed ? .closed : pendingReplay == nil || refusesWrites ? .drained : .readOnly(path: files.root)
@@ -361,7 +372,7 @@ package final class ShardStore: @unchecked Sendable {  // Owner: the shard's exe
     ///
     /// - Parameters:
     ///   - only: its entry if it has no other, and `table` that entry's table.
-    private func apply(
+    func apply(
         _ mutation: ByteView,
         _ only: MutationReader.OnlyEntry?,
         of table: TableStore?,

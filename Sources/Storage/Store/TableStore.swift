@@ -233,11 +233,11 @@ package final class TableStore: @unchecked Sendable {  // Owner: the shard's exe
         (active?.byteCount ?? 0) + flushing.reduce(0) { $0 + $1.byteCount }
     }
 
-    /// The first commit-log segment that memtables still need: that of the oldest which has any. With each flush all tables are
-    /// asked.
+    /// The first commit-log segment that memtables still need. With each flush all tables are asked.
     var firstNeededSegment: UInt64? {
-        for memtable in flushing { if let first = memtable.firstPosition { return first.segment } }
-        return active?.firstPosition?.segment
+        var first: UInt64? = active?.firstPosition?.segment
+        for memtable in flushing { if let own = memtable.firstPosition?.segment { first = min(first ?? own, own) } }
+        return first
     }
 
     /// The smallest write timestamps that memtables have, or get when the commit log is replayed, whose

@@ -43,6 +43,8 @@ final class PeerConnection: @unchecked Sendable {  // Owner: the loop.
     private var queue = ByteWriter(capacity: 4096)
     /// What was sent last. Mostly the channel is done with it when there is more to send, which then has the same memory.
     private var outgoing = ByteBuffer()
+    /// Nil under TLS.
+    private var socket: SocketWriter?
     private var flushIsScheduled = false
     /// How long nothing is tried after the next failure, in nanoseconds.
     private var delay: UInt64
@@ -93,8 +95,11 @@ final class PeerConnection: @unchecked Sendable {  // Owner: the loop.
 
     private func flush() {
         guard case .open(let channel) = state, queue.count > 0, channel.isWritable else { return }
-        outgoing.clear(minimumCapacity: queue.count)
-        outgoing.writeBytes(queue.view.buffer)
+        let all: ByteView = queue.view
+        let rest: ByteView = socket?.send(all) ?? all
+        guard !rest.isEmpty else { return queue.removeAll(keepingAtMost: Self.keptCapacity) }
+        outgoing.clear(minimumCapacity: rest.count)
+        outgoing.writeBytes(rest.buffer)
         queue.removeAll(keepingAtMost: Self.keptCapacity)
         let buffer = outgoing
         if buffer.storageCapacity > Self.sentCapacityMax { outgoing = ByteBuffer() }
@@ -135,6 +140,7 @@ final class PeerConnection: @unchecked Sendable {  // Owner: the loop.
         guard case .connecting = state else { return channel.close(promise: nil) }
         payloadMax = min(welcome.payloadMax, InternodeFrame.payloadMax)
         state = .open(channel)
+        socket = network.tls == nil ? SocketWriter(channel) : nil
         delay = network.settings.reconnectDelays.lowerBound
         lastRefusal = ""
         flush()
@@ -147,7 +153,7 @@ final class PeerConnection: @unchecked Sendable {  // Owner: the loop.
         switch state {
         case .closed, .waiting, .idle: return
         case .open:
-            state = .idle
+            (state, socket) = (.idle, nil)
             queue.removeAll(keepingAtMost: Self.keptCapacity)
             // Only another attempt tells a lost connection from a lost node, for which requests must not wait.
             if network.isWatched { connect() }
@@ -173,7 +179,7 @@ final class PeerConnection: @unchecked Sendable {  // Owner: the loop.
 
     func close() {
         if case .open(let channel) = state { channel.close(promise: nil) }
-        state = .closed
+        (state, socket) = (.closed, nil)
         queue.removeAll(keepingAtMost: Self.keptCapacity)
     }
 }

@@ -1,0 +1,127 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import Model
+
+/// Chooses who gets the rounds of a first attempt, and when. To Paxos that is a slow network.
+///
+/// The prepare and the proposal go only to a majority. The *spares* get them after a delay or a refusal. If that majority is the
+/// coordinator's own replica and one *partner*, the two form a *chain*, in which each syncs twice instead of three times:
+///
+///     own replica               partner                     spare
+///     promise ----------------> promise, sync
+///     accept, sync <------------'
+///        '--------------------> accept and commit, sync
+///     commit, sync <------------'
+///        '------------------------------------------------> commit, sync within 10 ms
+///
+/// Two rules make a chain safe. While `hasVolatilePromise`, no proposal and no result may leave the node. And the partner shows
+/// the commit only after its sync, since the value is not decided before.
+package struct ThriftyRounds: Hashable, Sendable {
+    /// What a shard has seen of earlier attempts.
+    package struct Statistics: Sendable {
+        /// When each node was last among the first to answer a request that all replicas got. A slow node never is.
+        fileprivate var lastWins: [NodeID: Int64] = [:]
+        /// A moving average of the microseconds that an operation takes.
+        private var duration: Int64 = 0
+        /// How many operations may begin before the replicas race again.
+        fileprivate var countToRace: Int = 0
+
+        package init() {}
+
+        /// After so many microseconds the spares are asked.
+        package var patience: Int64 { min(2 * duration + 1000, 100_000) }
+
+        package mutating func note(duration latest: Int64) { duration += (min(latest, 100_000) - duration) / 16 }
+    }
+
+    /// This node needs no messages, so it is passed over only if it has not won for so many microseconds.
+    private static let localBonus: Int64 = 200_000
+    /// One operation in so many commits at all replicas alike, which shows the fastest.
+    private static let raceInterval: Int = 32
+
+    private var spares: [NodeID]
+    /// Those that may put off the sync of a commit, since nobody waits for them.
+    package private(set) var unawaited: [NodeID]
+    /// Whether the own replica answers the current prepare before its sync. Whoever waits for that sync resets it.
+    package var hasVolatilePromise: Bool = false
+    private let local: NodeID
+    /// Set until the partner has the proposal, or the chain is given up.
+    private var partner: NodeID?
+    /// The current round's request, which the spares lack.
+    private var withheld: PaxosRequest?
+    /// How many more answers make a majority in a round that all replicas have got.
+    private var winnersLeft: Int = 0
+
+    /// - Parameter partner: it and `local` must be a majority.
+    package init(local: NodeID, partner: NodeID? = nil, spares: [NodeID] = []) {
+        (self.local, self.partner, self.spares, unawaited) = (local, partner, spares, [])
+    }
+
+    /// Passes over the slowest replicas, unless none has won yet.
+    ///
+    /// - Parameter savesSyncs: whether there may be a chain and `unawaited` replicas.
+    package init(local: NodeID, alive: [NodeID], majority: Int, silent: [NodeID], savesSyncs: Bool, _ statistics: inout Statistics) {
+        self.init(local: local)
+        winnersLeft = majority
+        guard !statistics.lastWins.isEmpty else { return }
+        while alive.count - spares.count > majority {
+            var last: (rank: Int64, id: NodeID) = (.max, local)
+            for id in alive where !spares.contains(id) {
+                let rank: Int64 = silent.contains(id) ? -1 : (statistics.lastWins[id] ?? 0) + (id == local ? Self.localBonus : 0)
+                if rank < last.rank { last = (rank, id) }
+            }
+            spares.append(last.id)
+        }
+        guard savesSyncs, !spares.isEmpty else { return }
+        statistics.countToRace = (statistics.countToRace + Self.raceInterval - 1) % Self.raceInterval
+        guard statistics.countToRace > 0 else { return }
+        unawaited = spares
+        guard majority == 2, alive.contains(local), !spares.contains(local) else { return }
+        partner = alive.first { [spares] in $0 != local && !spares.contains($0) }
+    }
+
+    /// Those of `ids` that get a request now.
+    ///
+    /// - Parameter isLock: whether a value is a group's lock. Spares get only the write that ends it.
+    package mutating func recipients(of request: PaxosRequest, among ids: [NodeID], isLock: (PaxosValue) -> Bool) -> [NodeID] {
+        var (isWithheld, isChained): (Bool, Bool) = (false, false)
+        switch (request, withheld) {
+        case (.prepare, nil): (isWithheld, isChained) = (true, true)
+        // An empty value is never committed, and the next proposer must prepare twice if a replica lacks it.
+        case (.propose(let vote), _) where !vote.value.isEmpty: (isWithheld, isChained) = (true, vote.value.origin == vote.ballot)
+        case (.commit(let vote), .propose(let own)): isWithheld = own.ballot == vote.ballot && isLock(vote.value)
+        // A follow-up is the first request. Anything else shows a conflict, in which every replica may be needed.
+        case (.commit, nil) where !spares.isEmpty: break
+        default: unawaited = []
+        }
+        if !isChained { partner = nil }
+        if case .prepare = request { hasVolatilePromise = partner != nil }
+        guard isWithheld, !spares.isEmpty else {
+            (spares, withheld) = ([], nil)
+            return ids
+        }
+        withheld = request
+        if partner != nil, case .propose = request { return [local] }
+        return ids.filter { !spares.contains($0) }
+    }
+
+    /// Takes a replica's acceptance, and returns the proposal that the partner may now accept and commit in one step, if any.
+    package mutating func conclusion(afterAcceptanceOf ballot: Ballot, by id: NodeID) -> (request: PaxosRequest, partner: NodeID)? {
+        guard id == local, case .propose(let vote) = withheld, vote.ballot == ballot, let partner = partner.take() else { return nil }
+        hasVolatilePromise = false
+        return (.propose(vote), partner)
+    }
+
+    /// Ends the thrift, and returns what the others must be sent.
+    package mutating func widen() -> (request: PaxosRequest, ids: [NodeID])? {
+        defer { (spares, unawaited, partner, withheld) = ([], [], nil, nil) }
+        if let partner, case .propose = withheld { spares.append(partner) }
+        return withheld.map { ($0, spares) }
+    }
+
+    package mutating func noteAnswer(from id: NodeID, at now: Int64, in statistics: inout Statistics) {
+        guard spares.isEmpty, unawaited.isEmpty, winnersLeft > 0 else { return }
+        winnersLeft -= 1
+        statistics.lastWins[id] = now
+    }
+}

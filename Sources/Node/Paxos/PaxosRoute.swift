@@ -1,0 +1,74 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Cluster
+internal import Model
+internal import Storage
+
+/// Who takes part in Paxos for a run of tokens, as of one state of the cluster.
+final class PaxosRoute: Sendable {
+    /// All that a route depends on, besides the state of the cluster.
+    struct Key: Hashable {
+        let map: ObjectIdentifier
+        let index: Int
+        let serial: Consistency
+        /// Nil for a read.
+        let level: Consistency?
+
+        func hash(into hasher: inout Hasher) { hasher.combine(index) }
+    }
+
+    let view: ClusterView
+    /// Those that decide.
+    let participants: [Replica]
+    let dead: [NodeID]
+    /// Without the times.
+    let request: PaxosProposer.Request
+    /// Whether a majority may be asked first: not while ranges move, or if other data centers take part.
+    private let isThrifty: Bool
+
+    init(_ key: Key, _ replicas: [Replica], _ factors: ReplicationFactors, in view: ClusterView) {
+        let participants: [Replica] = key.serial == .localSerial ? replicas.filter { $0.dataCenter == view.localDataCenter } : replicas
+        let pendingCount: Int = factors.joint == nil ? participants.count(where: \.isPending) : 0
+        var request: PaxosProposer.Request = PaxosProposer.Request(
+            participants: participants.map(\.id),
+            majority: participants.count { !$0.isPending } / 2 + 1 + pendingCount,
+            pending: participants.filter(\.isPending).map(\.id),
+            alive: participants.filter(\.isAlive).map(\.id),
+            commitTargets: replicas.filter(\.isAlive).map(\.id),
+            commitNeeds: key.level.map { ConsistencyRule($0, factors, localDataCenter: view.localDataCenter).quorums(of: replicas) } ?? [],
+            isRead: key.level == nil,
+            deadline: 0
+        )
+        if factors.joint != nil { request.jointMajorities = Quorum.jointMajorities(of: participants) }
+        (self.view, self.participants, self.request) = (view, participants, request)
+        dead = replicas.filter { !$0.isAlive }.map(\.id)
+        isThrifty = participants.allSatisfy { !$0.isPending && !$0.isJoint && $0.dataCenter == view.localDataCenter }
+    }
+
+    /// Whether writes may use a chain. Tables of CQL may not, since their views must be updated in the turn of a commit.
+    func savesSyncs(of table: TableSchema, at level: Consistency, on shard: Shard) -> Bool {
+        table.collection != nil && level == .quorum && shard.store.syncsInGroups && view.featureLevel >= ClusterFeature.chainedRounds.level
+    }
+
+    func rounds(silent: [NodeID], savesSyncs: Bool, on shard: Shard) -> ThriftyRounds {
+        guard isThrifty else { return ThriftyRounds(local: view.local) }
+        let majority: Int = participants.count / 2 + 1
+        return ThriftyRounds(local: view.local, alive: request.alive, majority: majority, silent: silent, savesSyncs: savesSyncs, &shard.paxosStatistics)
+    }
+}
+
+extension Coordinator {
+    /// Nil if the keyspace is gone. Call it on the executor of `owner`.
+    ///
+    /// - Parameter level: that of the commit; nil for a read.
+    func paxosRoute(to token: Token, in keyspace: String, serial: Consistency, level: Consistency?, owner: Shard) -> PaxosRoute? {
+        let routes: Routes = routes(owner)
+        guard let placement = routes.placement(of: keyspace) else { return nil }
+        let key = PaxosRoute.Key(map: ObjectIdentifier(placement.map), index: placement.map.index(of: token), serial: serial, level: level)
+        if let route = routes.paxos[key] { return route }
+        let route: PaxosRoute = PaxosRoute(key, replicas(of: token, placement, in: routes.view), placement.factors, in: routes.view)
+        if routes.paxos.count >= Routes.paxosMax { routes.paxos.removeAll() }
+        routes.paxos[key] = route
+        return route
+    }
+}

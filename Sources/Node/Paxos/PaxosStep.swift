@@ -1,0 +1,226 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Bytes
+internal import Cluster
+internal import Environment
+internal import Model
+internal import Storage
+
+extension ReplicaService {
+    /// Throws if what another node wants read can't be.
+    static func check(_ message: PaxosMessage) throws(MalformedBytes) {
+        guard message.reads.allSatisfy(\.hasStart) else {
+            throw MalformedBytes(offset: 0, expected: "runs of keys that begin with a token")
+        }
+    }
+
+    /// Takes a step of Paxos and answers when what follows from it is durable. On any thread.
+    ///
+    /// - Parameter isVolatile: answers a prepare before that (`ThriftyRounds.hasVolatilePromise`).
+    func paxos(_ message: consuming PaxosMessage, _ terms: RequestTerms, isVolatile: Bool = false, done: @escaping PaxosStep.Completion) {
+        PaxosStep(message, terms, isVolatile: isVolatile, self, done).start()
+    }
+}
+
+/// A replica's work for one message of Paxos: reads the state, writes the next in the same turn, and answers.
+final class PaxosStep: @unchecked Sendable {  // Owner: the shard's executor.
+    typealias Completion = @Sendable (Result<PaxosAnswer, RequestFailure>) -> Void
+
+    private let message: PaxosMessage
+    private let terms: RequestTerms
+    private let service: ReplicaService
+    private let shard: Shard
+    private let done: Completion
+    private var timing: WriteTiming
+    private var answer: PaxosAnswer?
+    /// The new state and what was decided; empty if nothing changes.
+    private var mutation: [UInt8] = []
+    private var viewChanges: ViewChanges?
+    /// In a tracked keyspace: the write that a promise opens, and the time that the clock must durably reach; or 0.
+    private var opened: (write: OpenWrites.Write, keyspace: String)?
+    private var time: Int64 = 0
+
+    init(_ message: consuming PaxosMessage, _ terms: RequestTerms, isVolatile: Bool, _ service: ReplicaService, _ done: @escaping Completion) {
+        shard = service.node.shard(of: message.partition.withView { Key.token(of: $0) })
+        timing = isVolatile ? .unsynced : .prompt
+        (self.terms, self.service, self.done) = (terms, service, done)
+        self.message = message
+    }
+
+    private var node: Node { service.node }
+
+    func start() {
+        shard.run { [self] _ in
+            if let failure = service.staleness(of: terms) { return done(.failure(failure)) }
+            guard !service.isExpired(terms) else { return }
+            shard.store.read { [self] () throws(RequestFailure) in
+                try plan()
+            } done: { [self] result in
+                if let failure = service.staleness(of: terms) { return done(.failure(failure)) }
+                if case .failure(let failure) = result { done(.failure(failure)) } else { write() }
+            }
+        }
+    }
+
+    private func write() {
+        if let (write, keyspace) = opened {
+            shard.openWrites.open(write, in: TablePartition(message.storageID, message.partition), of: keyspace, shard, node)
+        }
+        if time != 0 {
+            node.clock.raise(to: time)
+            _ = node.clock.covers(time)
+        }
+        // What the answer follows from may still be on its way to the disk.
+        guard !mutation.isEmpty else { return shard.store.whenDurable { [self] in finish($0) } }
+        exchange(&mutation, with: []).withView { view in
+            let timing: WriteTiming = exchange(&timing, with: .prompt)
+            shard.store.write(view, atOnce: true, usesReserve: message.usesReserve, viewChanges, timing: timing) { [self] error in
+                if let error { return done(.failure(RequestFailure(error))) }
+                if case .propose(let vote) = message.request, case .committed = answer { shard.recentProposals.note(vote) }
+                // The commit has become visible only now, so a new owner may have copied the rows without it.
+                if message.concludes, let failure = service.staleness(of: terms) { return done(.failure(failure)) }
+                shard.store.beforeTelling { [self] in finish($0) }
+            }
+        }
+    }
+
+    private func finish(_ error: StorageError?) {
+        if let error { return done(.failure(RequestFailure(error))) }
+        guard let answer else { invariantFailure("a step of Paxos ended without an answer") }
+        guard time != 0 else { return done(.success(answer)) }
+        node.clock.raise(to: time) { [done] in
+            done($0.map { .failure(RequestFailure(.unknown, ProxyError.clock($0).description)) } ?? .success(answer))
+        }
+    }
+
+    /// Works out the answer and the mutation. It runs again if it has to wait for the disk.
+    private func plan() throws(RequestFailure) {
+        let table: TableSchema = try shard.paxosTable(message.storageID, fence: message.indexFence)
+        let isTracked: Bool = shard.tracking(of: table) != nil
+        switch message.request {
+        case .prepare(_, isRead: false) where isTracked && message.coordinator == nil: throw .untracked
+        case .prepare, .inquire: break
+        case .propose(let vote), .commit(let vote):
+            if let failure = ReplicaService.refusal(of: vote.value.bytes, on: shard) { throw failure }
+            if isTracked { time = TrackedKeyspace.latestTimestamp(in: vote.value.bytes, of: table) }
+        }
+        // A write may depend on rows of other tables that have the same partition key.
+        let tables: [TableStore] = try message.reads.map { (read) throws(RequestFailure) in
+            guard let table = shard.store.table(storageID: read.storageID) else { throw .unknownTable(read.storageID) }
+            return table
+        }
+        do throws(StorageError) {
+            try plan(in: table, isTracked: isTracked, reading: tables)
+        } catch {
+            throw RequestFailure(error)
+        }
+    }
+
+    private func plan(in table: TableSchema, isTracked: Bool, reading tables: [TableStore]) throws(StorageError) {
+        let (now, lifetime): (Int64, Int64) = (node.environment.clock.secondsSinceEpoch(), PaxosStore.lifetime(of: table))
+        let key: [UInt8] = PaxosStore.key(message.partition, message.storageID)
+        var stored: PaxosState = try PaxosStore.read(key, partitionLength: message.partition.count, on: shard, now: now)
+        if node.environment.planted.contains(.forgetPromise) { stored.promised = nil }
+        let floor: UInt64 = PaxosStore.floor(of: table, now: now)
+        var transition: PaxosTransition = shard.recentProposals.answer(message.request, state: stored, floor: floor)
+        if table.collection != nil, shard.store.syncsInGroups {
+            if message.isUnawaited { timing = .unhurried }
+            if message.concludes, case .propose(let vote) = message.request, let accepted = transition.state {
+                timing = .hiddenUntilDurable(interim: PaxosStore.mutation(accepted, after: stored, at: key, lifetime: lifetime, now: now, with: []))
+                stored.accepted = vote
+                transition = PaxosAcceptor.commit(vote, state: accepted)
+            }
+        }
+        answer = transition.answer
+        mutation = transition.mutation ?? []
+        viewChanges = try shard.store.viewChanges(of: mutation)
+        if case .promised(let ballot, var promise) = transition.answer {
+            promise.put(try answers(of: tables))
+            if let known = message.knownDigest, promise.digest == known { promise = promise.abridged }
+            if isTracked, let coordinator = message.coordinator {
+                let (clock, since): (Int64, UInt64) = (node.clock.now(), node.environment.clock.monotonicNanoseconds())
+                // A repeated prepare must not give an earlier clock than the first.
+                node.clock.raise(to: clock)
+                promise.clock = clock
+                if transition.state != nil {
+                    let write: OpenWrites.Write = OpenWrites.Write(ballot: ballot, clock: clock, coordinator: coordinator, since: since)
+                    opened = (write, table.keyspace)
+                    mutation = OpenWriteStore.opening(write, in: TablePartition(message.storageID, message.partition))
+                }
+            }
+            answer = .promised(ballot, promise)
+        }
+        guard let state = transition.state else { return }
+        mutation = PaxosStore.mutation(state, after: stored, at: key, lifetime: lifetime, now: now, with: mutation)
+    }
+
+    /// So many bytes of a serial read's runs are enough for one promise.
+    private static let serialBytesMax: Int = 4 << 20
+
+    /// What is read with a promise. A conditional write is decided by all runs of keys; a serial read asks again for the last ones,
+    /// if those before have many bytes: hundreds of large rows may be named.
+    private func answers(of tables: [TableStore]) throws(StorageError) -> [ReadAnswer] {
+        // The runs of a write are single rows. They don't share a turn's work, since it needs each of them whole.
+        var (bytesMax, sharers) = (Int.max, 1)
+        if case .prepare(_, isRead: true) = message.request { (bytesMax, sharers) = (Self.serialBytesMax, message.reads.count) }
+        var answers: [ReadAnswer] = []
+        answers.reserveCapacity(tables.count)
+        var byteCount = 0
+        for (read, table) in zip(message.reads, tables) where byteCount < bytesMax {
+            if let answer = Self.row(read, of: table) {
+                byteCount += answer.data?.mutation.count ?? 0
+                answers.append(answer)
+                continue
+            }
+            let run = ReplicaRead.Run(read).forOneTurn(of: sharers)
+            let result = try ReplicaRead.read(run, of: table)
+            byteCount += result.mutation.count
+            var answer: ReadAnswer = ReadAnswer(result)
+            if read.wantsUsage { answer.usage = result.usage }
+            answers.append(answer)
+        }
+        return answers
+    }
+
+    /// The answer to a read of one row, if it needs no cursor.
+    private static func row(_ read: ReadRequest, of table: TableStore) -> ReadAnswer? {
+        read.bounds.lower.withView { key in
+            guard let length = read.bounds.upper.withView({ RowRequest(read, key, $0)?.partitionLength }),
+                let row = table.replicaRow(key, partitionLength: length, now: read.now, bytesMax: read.bytesMax, wantsDigest: false)
+            else { return nil }
+            let horizon: [UInt8]? = row.isLive ? read.bounds.lower : nil
+            let data: ReadAnswer.Data = ReadAnswer.Data(horizon: horizon, rowCount: row.isLive ? 1 : 0, mutation: row.mutation.array)
+            return ReadAnswer(digest: ReadAnswer.Digest(row.digest, horizon), data: data)
+        }
+    }
+}
+
+extension Shard {
+    /// The table of a step of Paxos, unless the step must be refused.
+    func paxosTable(_ storageID: UUID, fence: UInt32?) throws(RequestFailure) -> TableSchema {
+        guard let table = store.table(storageID: storageID)?.schema else { throw .unknownTable(storageID) }
+        guard store.hasRoom else { throw RequestFailure(.overloaded, "the memtables are full and being flushed; try again") }
+        if let fence, table.nextIndexID > fence {
+            throw RequestFailure(.staleSchema, "the table has an index that the write was planned without")
+        }
+        return table
+    }
+}
+
+extension RequestFailure {
+    static let untracked: RequestFailure = RequestFailure(
+        .staleSchema,
+        "the database has begun to keep a history, which the write was planned without"
+    )
+}
+
+extension ReadAnswer {
+    /// - Parameter border: where the run was cut, if it was: no key is there, so all before it are in the answer.
+    init(_ result: ReplicaRead.Result, border: [UInt8]? = nil, wantsDigest: Bool = false) {
+        let horizon = result.horizon ?? border
+        self.init(
+            digest: Digest(result.digest, horizon),
+            data: wantsDigest ? nil : Data(horizon: horizon, rowCount: result.rowCount, mutation: result.mutation)
+        )
+    }
+}
