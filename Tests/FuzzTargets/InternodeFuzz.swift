@@ -46,6 +46,7 @@ enum InternodeFuzz {
         case .clockAnswer: read(body, as: ClockAnswer.self)
         case .failure: read(body, as: RequestFailure.self)
         case .paxos: read(body, as: PaxosMessage.self)
+        case .paxosBatch: read(body, as: PaxosBatch.self)
         case .paxosAnswer: read(body, as: PaxosAnswer.self)
         case .counter: read(body, as: IncrementRequest.self)
         case .counterAnswer: read(body, as: ReplicaOutcome.self)

@@ -6,7 +6,8 @@ package import Model
 /// A step of Paxos for one partition, on its way to a replica. The answer is a `PaxosAnswer`.
 ///
 ///     body = timeout (varint, microseconds) storage-id (16) partition (length-prefixed)
-///            count (varint) read* request [index-fence (varint)] [flags (1) [digest (16)] [coordinator (16) [index-fence of a prepare]]]
+///            count (varint) read* request [index-fence (varint)]
+///            [flags (1) [digest (16)] [coordinator (16) [index-fence of a prepare]]]
 ///     read = `ReadRequest`, length-prefixed
 ///     flags = 01 uses the reserve, 02 has a coordinator, 04 concludes, 08 is unawaited, 10 has a digest
 package struct PaxosMessage: MessageBody {

@@ -39,7 +39,7 @@ package struct ThriftyRounds: Hashable, Sendable {
     /// One operation in so many commits at all replicas alike, which shows the fastest.
     private static let raceInterval: Int = 32
 
-    private var spares: [NodeID]
+    package private(set) var spares: [NodeID]
     /// Those that may put off the sync of a commit, since nobody waits for them.
     package private(set) var unawaited: [NodeID]
     /// Whether the own replica answers the current prepare before its sync. Whoever waits for that sync resets it.
@@ -60,7 +60,8 @@ package struct ThriftyRounds: Hashable, Sendable {
     /// Passes over the slowest replicas, unless none has won yet.
     ///
     /// - Parameter savesSyncs: whether there may be a chain and `unawaited` replicas.
-    package init(local: NodeID, alive: [NodeID], majority: Int, silent: [NodeID], savesSyncs: Bool, _ statistics: inout Statistics) {
+    package init(local: NodeID, alive: [NodeID], majority: Int, silent: [NodeID], savesSyncs: Bool, _ statistics: inout Statistics)
+    {
         self.init(local: local)
         winnersLeft = majority
         guard !statistics.lastWins.isEmpty else { return }
@@ -107,7 +108,9 @@ package struct ThriftyRounds: Hashable, Sendable {
 
     /// Takes a replica's acceptance, and returns the proposal that the partner may now accept and commit in one step, if any.
     package mutating func conclusion(afterAcceptanceOf ballot: Ballot, by id: NodeID) -> (request: PaxosRequest, partner: NodeID)? {
-        guard id == local, case .propose(let vote) = withheld, vote.ballot == ballot, let partner = partner.take() else { return nil }
+        guard id == local, case .propose(let vote) = withheld, vote.ballot == ballot, let partner = partner.take() else {
+            return nil
+        }
         hasVolatilePromise = false
         return (.propose(vote), partner)
     }

@@ -12,7 +12,9 @@ package struct TablePartition: Hashable, Comparable, Sendable {
     package init(_ storageID: UUID, _ key: [UInt8]) { (self.storageID, self.key) = (storageID, key) }
 
     /// An array would feed the hasher byte by byte.
-    package func hash(into hasher: inout Hasher) { hasher.combine(key.withView { Checksum.xxh3($0, seed: storageID.low ^ storageID.high) }) }
+    package func hash(into hasher: inout Hasher) {
+        hasher.combine(key.withView { Checksum.xxh3($0, seed: storageID.low ^ storageID.high) })
+    }
 
     package static func < (a: TablePartition, b: TablePartition) -> Bool {
         a.storageID == b.storageID ? a.key.lexicographicallyPrecedes(b.key) : a.storageID < b.storageID

@@ -410,7 +410,7 @@ package final class Coordinator: Sendable {
             // What comes on the shard's own loop is a turn of its own.
             if executor.isCurrent { return requests.answer(message, from: address) }
             executor.execute { requests.answer(message, from: address) }
-        case .write, .read, .paxos, .counter, .repair, .stream, .orderedRead, .nearest, .clock:
+        case .write, .read, .paxos, .paxosBatch, .counter, .repair, .stream, .orderedRead, .nearest, .clock:
             // The sender may know tables and nodes that this one has yet to hear of.
             if serves(message.epoch) { return serve(message, from: address) }
             catchUp(message.epoch, address) { [self] isAtEpoch in
@@ -422,8 +422,8 @@ package final class Coordinator: Sendable {
         }
     }
 
-    /// Does a write or a step of Paxos, or answers a read of one row, in the turn in which it comes, if that is the turn of the shard that has it:
-    /// no message is made of the bytes then.
+    /// Does a write or a step of Paxos, or answers a read of one row, in the turn in which it comes, if that is the turn of
+    /// the shard that has it: no message is made of the bytes then.
     ///
     /// - Returns: false for any other message, and where it takes more.
     private func answersAtOnce(_ header: InternodeMessage.Header, _ body: ByteView, from address: NodeAddress) -> Bool {

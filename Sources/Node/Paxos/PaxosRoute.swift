@@ -27,7 +27,8 @@ final class PaxosRoute: Sendable {
     private let isThrifty: Bool
 
     init(_ key: Key, _ replicas: [Replica], _ factors: ReplicationFactors, in view: ClusterView) {
-        let participants: [Replica] = key.serial == .localSerial ? replicas.filter { $0.dataCenter == view.localDataCenter } : replicas
+        let participants: [Replica] =
+            key.serial == .localSerial ? replicas.filter { $0.dataCenter == view.localDataCenter } : replicas
         let pendingCount: Int = factors.joint == nil ? participants.count(where: \.isPending) : 0
         var request: PaxosProposer.Request = PaxosProposer.Request(
             participants: participants.map(\.id),
@@ -35,7 +36,8 @@ final class PaxosRoute: Sendable {
             pending: participants.filter(\.isPending).map(\.id),
             alive: participants.filter(\.isAlive).map(\.id),
             commitTargets: replicas.filter(\.isAlive).map(\.id),
-            commitNeeds: key.level.map { ConsistencyRule($0, factors, localDataCenter: view.localDataCenter).quorums(of: replicas) } ?? [],
+            commitNeeds: key.level.map { ConsistencyRule($0, factors, localDataCenter: view.localDataCenter).quorums(of: replicas) }
+                ?? [],
             isRead: key.level == nil,
             deadline: 0
         )
@@ -47,13 +49,29 @@ final class PaxosRoute: Sendable {
 
     /// Whether writes may use a chain. Tables of CQL may not, since their views must be updated in the turn of a commit.
     func savesSyncs(of table: TableSchema, at level: Consistency, on shard: Shard) -> Bool {
-        table.collection != nil && level == .quorum && shard.store.syncsInGroups && view.featureLevel >= ClusterFeature.chainedRounds.level
+        table.collection != nil && level == .quorum && shard.store.syncsInGroups
+            && view.featureLevel >= ClusterFeature.chainedRounds.level
+    }
+
+    /// The partner and the spare, if there are three live replicas and this node is not the slowest of them.
+    func chain(silent: [NodeID], on shard: Shard) -> (NodeID, NodeID)? {
+        guard dead.isEmpty, request.commitTargets.count == 3, participants.count == 3, request.alive[0] == view.local,
+            let spare = rounds(silent: silent, savesSyncs: false, on: shard).spares.first, spare != view.local
+        else { return nil }
+        return (request.alive[request.alive[1] == spare ? 2 : 1], spare)
     }
 
     func rounds(silent: [NodeID], savesSyncs: Bool, on shard: Shard) -> ThriftyRounds {
         guard isThrifty else { return ThriftyRounds(local: view.local) }
         let majority: Int = participants.count / 2 + 1
-        return ThriftyRounds(local: view.local, alive: request.alive, majority: majority, silent: silent, savesSyncs: savesSyncs, &shard.paxosStatistics)
+        return ThriftyRounds(
+            local: view.local,
+            alive: request.alive,
+            majority: majority,
+            silent: silent,
+            savesSyncs: savesSyncs,
+            &shard.paxosStatistics
+        )
     }
 }
 
@@ -64,7 +82,12 @@ extension Coordinator {
     func paxosRoute(to token: Token, in keyspace: String, serial: Consistency, level: Consistency?, owner: Shard) -> PaxosRoute? {
         let routes: Routes = routes(owner)
         guard let placement = routes.placement(of: keyspace) else { return nil }
-        let key = PaxosRoute.Key(map: ObjectIdentifier(placement.map), index: placement.map.index(of: token), serial: serial, level: level)
+        let key = PaxosRoute.Key(
+            map: ObjectIdentifier(placement.map),
+            index: placement.map.index(of: token),
+            serial: serial,
+            level: level
+        )
         if let route = routes.paxos[key] { return route }
         let route: PaxosRoute = PaxosRoute(key, replicas(of: token, placement, in: routes.view), placement.factors, in: routes.view)
         if routes.paxos.count >= Routes.paxosMax { routes.paxos.removeAll() }

@@ -17,7 +17,12 @@ extension ReplicaService {
     /// Takes a step of Paxos and answers when what follows from it is durable. On any thread.
     ///
     /// - Parameter isVolatile: answers a prepare before that (`ThriftyRounds.hasVolatilePromise`).
-    func paxos(_ message: consuming PaxosMessage, _ terms: RequestTerms, isVolatile: Bool = false, done: @escaping PaxosStep.Completion) {
+    func paxos(
+        _ message: consuming PaxosMessage,
+        _ terms: RequestTerms,
+        isVolatile: Bool = false,
+        done: @escaping PaxosStep.Completion
+    ) {
         PaxosStep(message, terms, isVolatile: isVolatile, self, done).start()
     }
 }
@@ -40,7 +45,13 @@ final class PaxosStep: @unchecked Sendable {  // Owner: the shard's executor.
     private var opened: (write: OpenWrites.Write, keyspace: String)?
     private var time: Int64 = 0
 
-    init(_ message: consuming PaxosMessage, _ terms: RequestTerms, isVolatile: Bool, _ service: ReplicaService, _ done: @escaping Completion) {
+    init(
+        _ message: consuming PaxosMessage,
+        _ terms: RequestTerms,
+        isVolatile: Bool,
+        _ service: ReplicaService,
+        _ done: @escaping Completion
+    ) {
         shard = service.node.shard(of: message.partition.withView { Key.token(of: $0) })
         timing = isVolatile ? .unsynced : .prompt
         (self.terms, self.service, self.done) = (terms, service, done)
@@ -126,7 +137,9 @@ final class PaxosStep: @unchecked Sendable {  // Owner: the shard's executor.
         if table.collection != nil, shard.store.syncsInGroups {
             if message.isUnawaited { timing = .unhurried }
             if message.concludes, case .propose(let vote) = message.request, let accepted = transition.state {
-                timing = .hiddenUntilDurable(interim: PaxosStore.mutation(accepted, after: stored, at: key, lifetime: lifetime, now: now, with: []))
+                timing = .hiddenUntilDurable(
+                    interim: PaxosStore.mutation(accepted, after: stored, at: key, lifetime: lifetime, now: now, with: [])
+                )
                 stored.accepted = vote
                 transition = PaxosAcceptor.commit(vote, state: accepted)
             }
@@ -143,7 +156,12 @@ final class PaxosStep: @unchecked Sendable {  // Owner: the shard's executor.
                 node.clock.raise(to: clock)
                 promise.clock = clock
                 if transition.state != nil {
-                    let write: OpenWrites.Write = OpenWrites.Write(ballot: ballot, clock: clock, coordinator: coordinator, since: since)
+                    let write: OpenWrites.Write = OpenWrites.Write(
+                        ballot: ballot,
+                        clock: clock,
+                        coordinator: coordinator,
+                        since: since
+                    )
                     opened = (write, table.keyspace)
                     mutation = OpenWriteStore.opening(write, in: TablePartition(message.storageID, message.partition))
                 }
@@ -189,7 +207,11 @@ final class PaxosStep: @unchecked Sendable {  // Owner: the shard's executor.
                 let row = table.replicaRow(key, partitionLength: length, now: read.now, bytesMax: read.bytesMax, wantsDigest: false)
             else { return nil }
             let horizon: [UInt8]? = row.isLive ? read.bounds.lower : nil
-            let data: ReadAnswer.Data = ReadAnswer.Data(horizon: horizon, rowCount: row.isLive ? 1 : 0, mutation: row.mutation.array)
+            let data: ReadAnswer.Data = ReadAnswer.Data(
+                horizon: horizon,
+                rowCount: row.isLive ? 1 : 0,
+                mutation: row.mutation.array
+            )
             return ReadAnswer(digest: ReadAnswer.Digest(row.digest, horizon), data: data)
         }
     }

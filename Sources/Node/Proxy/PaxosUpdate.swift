@@ -24,6 +24,8 @@ struct PaxosQueues {
         return true
     }
 
+    func isRunning(_ partition: Partition) -> Bool { waiting[partition] != nil }
+
     /// Ends the running update of a partition and returns the next, if any.
     mutating func leave(_ partition: Partition) -> (@Sendable () -> Void)? {
         if let next = waiting[partition]?.popFirst() { return next }

@@ -46,11 +46,11 @@ final class ShardUpdates<Update: PartitionUpdate>: Sendable {
         case noClock
     }
 
-    private let updates: [Update]
-    private let options: UpdateOptions
-    private let batch: ShardedBatch<Update.Outcome>
-    private let shard: Shard
-    private let proxy: StorageProxy
+    let updates: [Update]
+    let options: UpdateOptions
+    let batch: ShardedBatch<Update.Outcome>
+    let shard: Shard
+    let proxy: StorageProxy
 
     init(_ updates: [Update], options: UpdateOptions, batch: ShardedBatch<Update.Outcome>, shard: Shard, proxy: StorageProxy) {
         self.updates = updates
@@ -62,20 +62,23 @@ final class ShardUpdates<Update: PartitionUpdate>: Sendable {
 
     private var coordinator: Coordinator? { proxy.coordinator(of: updates[0].table.keyspace, on: shard) }
 
-    func start(_ indices: ArraySlice<Int>) {
-        if let coordinator {
-            let current: Collected<UpdateOptions> = Collected(options)
-            return batch.runConcurrently(indices, on: shard) { [self] index, done in
-                PaxosUpdate(updates[index], options: current.value, proxy: proxy, coordinator: coordinator, shard: shard) {
-                    outcome in
-                    // The batch has missed its level already, and must not wait for the same replica again and again.
-                    if case .success(let result) = outcome, result.unconfirmed != nil, self.options.commit == .all {
-                        current.change { $0.commit = .quorum }
-                    }
-                    done(outcome)
-                }.start()
-            }
+    /// Gives each update rounds of its own.
+    func runAlone(_ indices: ArraySlice<Int>, _ coordinator: Coordinator) {
+        let current: Collected<UpdateOptions> = Collected(options)
+        batch.runConcurrently(indices, on: shard) { [self] index, done in
+            PaxosUpdate(updates[index], options: current.value, proxy: proxy, coordinator: coordinator, shard: shard) {
+                outcome in
+                // The batch has missed its level already, and must not wait for the same replica again and again.
+                if case .success(let result) = outcome, result.unconfirmed != nil, self.options.commit == .all {
+                    current.change { $0.commit = .quorum }
+                }
+                done(outcome)
+            }.start()
         }
+    }
+
+    func start(_ indices: ArraySlice<Int>) {
+        if let coordinator { return runAlone(BatchDriver.start(indices, of: self, coordinator), coordinator) }
         // The store cannot delay a write that must follow its read, so backpressure is applied before the read.
         let delay = options.queues ? shard.store.writeDelay : 0
         guard delay > 0 else { return run(indices) }

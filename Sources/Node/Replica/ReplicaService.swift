@@ -119,6 +119,11 @@ final class ReplicaService: Sendable {
                 let step = try PaxosMessage(decoding: message.body)
                 try ReplicaService.check(step)
                 paxos(step, terms(step.timeout)) { $0.tell(as: .paxosAnswer, answer) }
+            case .paxosBatch:
+                let batch: PaxosBatch = try PaxosBatch(decoding: message.body)
+                var terms: RequestTerms = terms(batch.timeout)
+                terms.kind = .paxos
+                PaxosBatchStep(batch, terms, self).start { $0.tell(as: .paxosAnswer, answer) }
             case .clock: serve(try ClockMessage(decoding: message.body), epoch: message.epoch, answer: answer)
             case .repair:
                 let step = try RepairMessage(decoding: message.body)

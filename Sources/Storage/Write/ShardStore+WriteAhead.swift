@@ -21,7 +21,11 @@ extension ShardStore {
     /// Applies the mutation that was logged last, once it is durable.
     ///
     /// The memtable of the interim mutation keeps the record's segment until then, since its flush waits for the same sync.
-    func applyWhenDurable(_ mutation: [UInt8], at position: CommitLogPosition, _ completion: @escaping @Sendable (WriteError?) -> Void) {
+    func applyWhenDurable(
+        _ mutation: [UInt8],
+        at position: CommitLogPosition,
+        _ completion: @escaping @Sendable (WriteError?) -> Void
+    ) {
         log?.awaitLast { [self] error in
             if case .commitLog(.noRoom) = error { writeWhenLogged(mutation) }
             let failure: WriteError? = mutation.withView { view in

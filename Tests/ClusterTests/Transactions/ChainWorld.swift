@@ -1,0 +1,261 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import Cluster
+import Model
+
+/// A counter on three replicas. A chain from replica 0 to replica 1 increments it, and so does a rival with plain rounds.
+///
+/// A replica loses what it has not synced when it crashes, and the chain's coordinator crashes with replica 0. No two increments
+/// may ever be visible with the same count, and none that was visible may be lost.
+struct ChainWorld: ExplorableWorld {
+    enum Bug: CaseIterable {
+        /// A proposal leaves the node before the own promise is durable.
+        case proposeBeforePromiseSync
+        /// The partner concludes before the own acceptance is durable.
+        case concludeBeforeAcceptSync
+        /// The partner's commit is visible before its sync.
+        case showBeforeSync
+        /// A batch goes on although the two replicas have different rows.
+        case batchWithoutDigest
+    }
+
+    enum Step {
+        case deliver(Int)
+        case sync(Int)
+        case crash(Int)
+        case widen
+        /// The rival's round reaches some replicas, which sync and answer.
+        case rival([Int])
+    }
+
+    private struct Contents: Hashable {
+        var state = PaxosState()
+        /// The count, and who has written it.
+        var row: [UInt8] = [0, 0]
+    }
+
+    private struct Replica: Hashable {
+        var current = Contents()
+        var durable = Contents()
+        var hidden: PaxosVote?
+        /// For the chain's coordinator, after the next sync.
+        var answers: [PaxosAnswer] = []
+    }
+
+    private struct Flight: Hashable {
+        let request: PaxosRequest
+        let replica: Int
+        var concludes = false
+    }
+
+    private struct Proposer: Hashable {
+        var machine: PaxosProposer
+        let moment: PaxosMoment
+        /// They determine the machine's state.
+        var inputs: [AnyHashable] = []
+
+        init(wall: UInt64) {
+            let needs = [Quorum(replicas: nodes, count: 2)]
+            let request = PaxosProposer.Request(
+                participants: nodes,
+                alive: nodes,
+                commitTargets: nodes,
+                commitNeeds: needs,
+                isRead: false,
+                deadline: 1 << 40
+            )
+            (machine, moment) = (PaxosProposer(request, seed: wall), PaxosMoment(now: 0, wall: wall))
+        }
+
+        static func == (a: Proposer, b: Proposer) -> Bool { a.inputs == b.inputs }
+
+        func hash(into hasher: inout Hasher) { hasher.combine(inputs) }
+
+        mutating func receive(_ answer: PaxosAnswer, from replica: Int) -> [PaxosAction] {
+            inputs += [answer, replica]
+            let actions = machine.receive(answer, from: nodes[replica], at: moment)
+            guard case .decide(let reads) = actions.last else { return actions }
+            return machine.decide(.propose([reads.reduce(0) { max($0, $1.bytes[0]) } + 1, UInt8(moment.wall)]), at: moment)
+        }
+    }
+
+    private static let nodes = (0..<3).map { NodeID(UUID(high: 0, low: $0)) }
+    private static let batchBallot = Ballot(micros: 20, tag: 1)
+
+    private let bug: Bug?
+    private var replicas = Array(repeating: Replica(), count: 3)
+    private var flights: [Flight] = []
+    /// Proposals that wait for the sync of the own promise.
+    private var held: [Flight] = []
+    private var rounds = ThriftyRounds(local: nodes[0], partner: nodes[1], spares: [nodes[2]])
+    private var chain: Proposer?
+    private var batch: BatchProposer?
+    private var batchValue: [UInt8] = []
+    private var rival: Proposer
+    private var rivalRequest: PaxosRequest?
+    /// Who has written each count that was ever visible.
+    private var seen: [UInt8: UInt8] = [:]
+    private(set) var violation: String?
+
+    init(isBatch: Bool, isRivalLater: Bool, bug: Bug? = nil) {
+        (self.bug, rival) = (bug, Proposer(wall: isRivalLater ? 30 : 10))
+        startRival()
+        if isBatch {
+            batch = BatchProposer(count: 1)
+            sendBatch()
+        } else {
+            var proposer = Proposer(wall: 20)
+            let actions = proposer.machine.start(at: proposer.moment)
+            chain = proposer
+            perform(actions)
+        }
+    }
+
+    /// Any message may be lost, so recovery is tried from every state in which the rival has ended.
+    var isIdle: Bool { rivalRequest == nil }
+
+    var steps: [(step: Step, isFault: Bool)] {
+        var steps: [(step: Step, isFault: Bool)] = flights.indices.map { (.deliver($0), false) }
+        for (index, replica) in replicas.enumerated() where replica.current != replica.durable || !replica.answers.isEmpty {
+            steps += [(.sync(index), false), (.crash(index), true)]
+        }
+        if chain != nil, !rounds.spares.isEmpty { steps.append((.widen, true)) }
+        if rivalRequest != nil { steps += [(.rival([1, 2]), false), (.rival([0, 2]), false)] }
+        return steps
+    }
+
+    mutating func take(_ step: Step) {
+        switch step {
+        case .deliver(let index): deliver(flights.remove(at: index))
+        case .sync(let index): sync(index)
+        case .crash(let index):
+            replicas[index] = Replica(current: replicas[index].durable, durable: replicas[index].durable)
+            guard index == 0 else { return }
+            (chain, batch, held) = (nil, nil, [])
+            flights.removeAll { $0.replica == 0 }
+        case .widen: if let (request, ids) = rounds.widen() { send(request, to: ids) }
+        case .rival(let targets):
+            guard let request = rivalRequest.take() else { return }
+            for target in targets {
+                let answer = serve(request, at: target)
+                sync(target)
+                for case .send(let next, _) in rival.receive(answer, from: target) { rivalRequest = next }
+            }
+        }
+    }
+
+    /// One more increment must come after all that were visible.
+    mutating func recover() {
+        (chain, batch, rival) = (nil, nil, Proposer(wall: 99))
+        startRival()
+        while rivalRequest != nil { take(.rival([1, 2])) }
+        if seen.max(by: { $0.key < $1.key })?.value != 99 { violation = violation ?? "an increment is lost" }
+    }
+
+    private mutating func startRival() {
+        for case .send(let request, _) in rival.machine.start(at: rival.moment) { rivalRequest = request }
+    }
+
+    // MARK: Replicas
+
+    @discardableResult
+    private mutating func serve(_ request: PaxosRequest, at index: Int) -> PaxosAnswer {
+        let transition = PaxosAcceptor.answer(request, state: replicas[index].current.state)
+        if let state = transition.state { replicas[index].current.state = state }
+        if let row = transition.mutation {
+            if seen.updateValue(row[1], forKey: row[0]) ?? row[1] != row[1] {
+                violation = "two increments have the count \(row[0])"
+            }
+            if row[0] > replicas[index].current.row[0] { replicas[index].current.row = row }
+        }
+        guard case .promised(let ballot, var promise) = transition.answer else { return transition.answer }
+        promise.read = replicas[index].current.row
+        return .promised(ballot, promise)
+    }
+
+    private mutating func deliver(_ flight: Flight) {
+        var answer = serve(flight.request, at: flight.replica)
+        switch (flight.request, answer) {
+        case (.prepare, .promised) where flight.replica == 0 && (rounds.hasVolatilePromise || batch != nil),
+            (.propose, .accepted) where flight.replica == 0 && bug == .concludeBeforeAcceptSync:
+            return hear(answer, from: 0)
+        case (.propose(let vote), .accepted) where flight.concludes:
+            if bug == .showBeforeSync { serve(.commit(vote), at: flight.replica) }
+            (replicas[flight.replica].hidden, answer) = (vote, .committed(vote.ballot))
+        default: break
+        }
+        replicas[flight.replica].answers.append(answer)
+        // The spare does nothing that plain rounds do not.
+        if flight.replica == 2 { sync(2) }
+    }
+
+    private mutating func sync(_ index: Int) {
+        if let vote = replicas[index].hidden.take() { serve(.commit(vote), at: index) }
+        replicas[index].durable = replicas[index].current
+        if index == 0 { flights += exchange(&held, with: []) }
+        for answer in exchange(&replicas[index].answers, with: []) { hear(answer, from: index) }
+    }
+
+    // MARK: The chain's coordinator
+
+    private mutating func hear(_ answer: PaxosAnswer, from index: Int) {
+        if batch != nil { return vote(answer, from: index) }
+        guard let actions = chain?.receive(answer, from: index) else { return }
+        if case .accepted(let ballot) = answer, let next = rounds.conclusion(afterAcceptanceOf: ballot, by: Self.nodes[index]) {
+            flights.append(Flight(request: next.request, replica: Int(next.partner.uuid.low), concludes: true))
+        }
+        perform(actions)
+    }
+
+    private mutating func perform(_ actions: [PaxosAction]) {
+        for action in actions {
+            switch action {
+            // Later attempts are plain rounds.
+            case .send(.prepare(let ballot, _), _) where ballot.micros != 20: chain = nil
+            case .send(let request, let all): send(request, to: rounds.recipients(of: request, among: all) { _ in false })
+            case .finish(.applied): acknowledge()
+            default: break
+            }
+        }
+    }
+
+    private mutating func send(_ request: PaxosRequest, to ids: [NodeID]) {
+        let new = ids.map { Flight(request: request, replica: Int($0.uuid.low)) }
+        if case .propose = request, rounds.hasVolatilePromise, ids != [Self.nodes[0]], bug != .proposeBeforePromiseSync,
+            replicas[0].current != replicas[0].durable
+        {
+            held += new
+        } else {
+            flights += new
+        }
+    }
+
+    private mutating func vote(_ answer: PaxosAnswer, from index: Int) {
+        var vote: UInt64 = 0
+        switch answer {
+        case .promised(_, let promise) where promise.accepted == nil:
+            vote = bug == .batchWithoutDigest ? 1 : promise.digest.high
+            if index == 0 { batchValue = [promise.read[0] + 1, 20] }
+        case .accepted, .committed: vote = 1
+        default: break
+        }
+        if batch?.take([vote]).outcome == .applied { acknowledge() }
+        sendBatch()
+    }
+
+    private mutating func sendBatch() {
+        guard let (round, isOwn) = batch?.next else { return }
+        let vote = PaxosVote(ballot: Self.batchBallot, value: PaxosValue(origin: Self.batchBallot, bytes: batchValue))
+        let request: PaxosRequest =
+            round == .prepare ? .prepare(vote.ballot, isRead: false) : round == .commit ? .commit(vote) : .propose(vote)
+        flights.append(Flight(request: request, replica: isOwn ? 0 : 1, concludes: round == .conclude))
+    }
+
+    private mutating func acknowledge() {
+        chain = nil
+        let count = seen.first { $0.value == 20 }?.key ?? .max
+        if replicas.count(where: { $0.durable.row[0] >= count }) < 2 {
+            violation = "a write is acknowledged before a majority has it"
+        }
+    }
+}
