@@ -119,7 +119,12 @@ extension PaxosPromise {
 
     /// The promise with the large parts of another.
     package func completed(from other: PaxosPromise) -> PaxosPromise {
-        var promise: PaxosPromise = PaxosPromise(accepted: accepted, committed: other.committed, promisedWrite: promisedWrite, read: other.read)
+        var promise: PaxosPromise = PaxosPromise(
+            accepted: accepted,
+            committed: other.committed,
+            promisedWrite: promisedWrite,
+            read: other.read
+        )
         promise.clock = clock
         return promise
     }

@@ -208,7 +208,9 @@ extension PaxosProposer {
         if settings.expectsLargeValues { roundDeadline += Int64(vote.value.bytes.count / 4) }
         if let timeout = request.commitTimeout { request.deadline = min(request.deadline, moment.now + timeout) }
         if let replica { yes.insert(replica) }
-        actions.append(.send(.commit(vote), to: replica == nil ? request.commitTargets : request.commitTargets.filter { $0 != replica }))
+        actions.append(
+            .send(.commit(vote), to: replica == nil ? request.commitTargets : request.commitTargets.filter { $0 != replica })
+        )
         checkCommit(.own, moment)
     }
 

@@ -427,7 +427,8 @@ package final class Coordinator: Sendable {
     ///
     /// - Returns: false for any other message, and where it takes more.
     private func answersAtOnce(_ header: InternodeMessage.Header, _ body: ByteView, from address: NodeAddress) -> Bool {
-        guard header.kind == .read || header.kind == .write || header.kind == .paxos, serves(header.epoch), !isMistaken(by: address) else {
+        guard header.kind == .read || header.kind == .write || header.kind == .paxos, serves(header.epoch), !isMistaken(by: address)
+        else {
             return false
         }
         if header.kind == .paxos {

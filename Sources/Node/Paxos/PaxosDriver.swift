@@ -77,7 +77,12 @@ final class PaxosDriver: @unchecked Sendable {  // Owner: the shard's executor.
         if let ballot = operation.knownBallot { proposer.outbid(ballot) }
     }
 
-    private static func request(for operation: PaxosOperation, over route: PaxosRoute, deadline: Int64, _ clock: any Clock) -> PaxosProposer.Request {
+    private static func request(
+        for operation: PaxosOperation,
+        over route: PaxosRoute,
+        deadline: Int64,
+        _ clock: any Clock
+    ) -> PaxosProposer.Request {
         var request: PaxosProposer.Request = route.request
         (request.deadline, request.floor) = (deadline, PaxosStore.floor(of: operation.table, now: clock.secondsSinceEpoch()))
         request.commitTimeout = operation.commitTimeout.map { Int64($0 / 1000) }
@@ -85,7 +90,8 @@ final class PaxosDriver: @unchecked Sendable {  // Owner: the shard's executor.
     }
 
     func start() {
-        number = requests.add(timeout: operation.timeout + 1_000_000_000, slow: UInt64(slowAt - begun) * 1000) { [self] in hear($0) }
+        number = requests.add(timeout: operation.timeout + 1_000_000_000, slow: UInt64(slowAt - begun) * 1000) { [self] in hear($0)
+        }
         perform(operation.followUp.map { proposer.start(with: $0, at: moment) } ?? proposer.start(at: moment))
     }
 
@@ -168,7 +174,9 @@ final class PaxosDriver: @unchecked Sendable {  // Owner: the shard's executor.
         guard latest.epoch > view.epoch else { return perform(proposer.failed(refusal, at: moment)) }
         // A lone node writes without Paxos, and would not see this write.
         let ownerCount = latest.nodes.count { $0.state.ownsTokens || $0.state.isUnderWay }
-        guard ownerCount > 1, let next = operation.route(in: keyspace, coordinator, owner) else { return perform(proposer.giveUp()) }
+        guard ownerCount > 1, let next = operation.route(in: keyspace, coordinator, owner) else {
+            return perform(proposer.giveUp())
+        }
         let distance = next.view.epoch - view.epoch
         (route, dead) = (next, next.dead)
         let request = PaxosDriver.request(for: operation, over: next, deadline: deadline, coordinator.node.environment.clock)
@@ -323,7 +331,9 @@ final class PaxosDriver: @unchecked Sendable {  // Owner: the shard's executor.
         let committed: Ballot? = if case .commit(let vote) = message.request { vote.ballot } else { nil }
         let epoch: UInt64 = view.epoch
         coordinator.replica.paxos(message, RequestTerms(epoch: epoch), isVolatile: isVolatile) { [self] result in
-            if owner.executor.isCurrent, isPerforming, ownAnswer == nil, case .success(let answer) = result { return ownAnswer = answer }
+            if owner.executor.isCurrent, isPerforming, ownAnswer == nil, case .success(let answer) = result {
+                return ownAnswer = answer
+            }
             owner.executor.execute { [self] in
                 let id: NodeID = view.local
                 switch result {

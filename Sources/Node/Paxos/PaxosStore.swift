@@ -161,7 +161,14 @@ package enum PaxosStore {
         now: Int64,
         with mutation: [UInt8]
     ) -> [UInt8] {
-        self.mutation(state, after: old, at: key(partition, schema.storageID), lifetime: lifetime(of: schema), now: now, with: mutation)
+        self.mutation(
+            state,
+            after: old,
+            at: key(partition, schema.storageID),
+            lifetime: lifetime(of: schema),
+            now: now,
+            with: mutation
+        )
     }
 
     static func mutation(
@@ -192,7 +199,14 @@ package enum PaxosStore {
         // The value follows in place, since a vote can have many megabytes.
         func begin(_ column: UInt32, _ ballot: Ballot, size: Int) {
             let ttl: UInt32 = UInt32(clamping: lifetime)
-            let cell = Cell(column: column, flags: .expiring, timestamp: timestamp(ballot), ttl: ttl, localTime: now + lifetime, value: .empty)
+            let cell = Cell(
+                column: column,
+                flags: .expiring,
+                timestamp: timestamp(ballot),
+                ttl: ttl,
+                localTime: now + lifetime,
+                value: .empty
+            )
             RowEncoder.append(cell, base: 0, to: &row)
             row.truncate(to: row.count - 1)
             row.appendVarint(size)
