@@ -59,6 +59,8 @@ package final class DocumentService: Sendable {
     let temporaries: TemporaryCollections
     let reservations: Reservations = Reservations()
     package let indexMaintenance = IndexMaintenance()
+    /// Differs after each start.
+    let processID: ObjectID
     private let nextID: Atomic<UInt64>
     private let replicaSetStatus: Mutex<ReplicaSetStatus?>
 
@@ -81,7 +83,8 @@ package final class DocumentService: Sendable {
         let firstID: UInt64 = node.environment.random.next() >> 1
         nextID = Atomic(firstID)
         let seconds: UInt32 = UInt32(truncatingIfNeeded: node.environment.clock.secondsSinceEpoch())
-        quiesce = Quiesce(processID: node.options.isOnItsOwn ? nil : ObjectID(seconds: seconds, rest: firstID))
+        processID = ObjectID(seconds: seconds, rest: firstID)
+        quiesce = Quiesce(processID: node.options.isOnItsOwn ? nil : processID)
         node.changeRecorder = TableChanges(changeFeeds)
         // A weak reference makes each strong one dearer, so a lone node does without.
         guard !node.options.isOnItsOwn else { return }
@@ -131,6 +134,13 @@ package final class DocumentService: Sendable {
             }
             return error.reply(isRetryableWrite: invocation?.operation.retry != nil, isRead: isRepeatable)
         }
+    }
+
+    /// Ends the cursors and transactions of a closed connection, if its driver is behind a load balancer and cannot return to them.
+    package func releasePinned(to connection: ConnectionState) {
+        guard connection.isLoadBalanced.load(ordering: .relaxed) else { return }
+        cursors.close { $0.connectionID == connection.id }
+        transactions.abortAll(ofConnection: connection.id)
     }
 
     /// Change streams and tailable cursors do not count, since they never end.

@@ -18,6 +18,7 @@ final class Cursor: @unchecked Sendable {  // Owner: the task that took it from 
     /// As replies show it.
     let namespace: String
     let session: UUID?
+    let connectionID: Int
     let operation: Operation
     /// The read whose permissions each `getMore` checks again; nil if there is nothing to check.
     let opener: Invocation?
@@ -44,6 +45,7 @@ final class Cursor: @unchecked Sendable {  // Owner: the task that took it from 
         self.namespace = namespace
         remaining = limit
         session = invocation.session
+        connectionID = invocation.connection.id
         operation = invocation.operation
         opener = invocation.connection.requiresLogin && !invocation.command.isWrite ? invocation : nil
         commandSize = invocation.arguments.body.size

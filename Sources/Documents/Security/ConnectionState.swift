@@ -23,6 +23,8 @@ package final class ConnectionState: Sendable {
     let hasOnlyGreeted: Atomic<Bool> = Atomic(true)
     /// For `Quiesce`.
     let hasWorked: Atomic<Bool> = Atomic(false)
+    /// Whether the driver pins its cursors and transactions to this connection.
+    let isLoadBalanced: Atomic<Bool> = Atomic(false)
     /// For `FailPoints`.
     let application: Mutex<String?> = Mutex(nil)
     /// The cluster time of the reply that is due, in microseconds; 0 for none.

@@ -59,6 +59,7 @@ final class OpenTransactions: Sendable {
     private struct Entry {
         let transaction: Transaction
         let ticket: RunningRequests.Ticket
+        let connectionID: Int
         /// The command that has the turn.
         var holder: Invocation?
         /// Why it is aborted as soon as that command ends.
@@ -134,7 +135,12 @@ final class OpenTransactions: Sendable {
         let transaction: Transaction = Transaction(id, startedBy: invocation, in: self)
         let now: UInt64 = invocation.service.clock.monotonicNanoseconds()
         let ticket = running.add(transaction, shard: invocation.connection.id, now: now, timeLimit: Transaction.lifetime)
-        state.open[session] = Entry(transaction: transaction, ticket: ticket, holder: invocation)
+        state.open[session] = Entry(
+            transaction: transaction,
+            ticket: ticket,
+            connectionID: invocation.connection.id,
+            holder: invocation
+        )
         state.counts.started += 1
         openCount.add(1, ordering: .relaxed)
         return .open(transaction)
@@ -199,6 +205,12 @@ final class OpenTransactions: Sendable {
     func abort(because reason: String, where isChosen: (_ session: UUID, _ user: UUID?) -> Bool) {
         for transaction in state.withLock({ $0.open.values.map(\.transaction) })
         where isChosen(transaction.id.session, transaction.user) { abort(transaction.id, because: reason) }
+    }
+
+    func abortAll(ofConnection id: Int) {
+        for entry in state.withLock({ $0.open.values.filter { $0.connectionID == id } }) {
+            abort(entry.transaction.id, because: "its connection was closed")
+        }
     }
 
     /// Notes that a transaction writes a row; false if another open one on this node has.

@@ -135,6 +135,7 @@ private final class DocumentConnection: DocumentRequestHandler {
     func close() {
         service.activity.monitors.remove(state)
         service.quiesce.remove(state)
+        service.releasePinned(to: state)
         service.activity.connectionClosed()
     }
 }

@@ -44,11 +44,17 @@ enum ServerCommands {
             throw DocumentError(31368, "maxAwaitTimeMS and topologyVersion must be sent together")
         }
         let quiesce: Quiesce = invocation.service.quiesce
-        guard quiesce.phase != .refusingHello else {
+        let isLoadBalanced: Bool = try arguments.flag("loadBalanced") == true
+        // Behind a load balancer a driver cannot choose another node.
+        guard quiesce.phase != .refusingHello || isLoadBalanced else {
             throw DocumentError(.shutdownInProgress, "this node is shutting down or leaving its cluster; use another node")
         }
         var reply = DocumentBuilder(capacity: 384)
         if try arguments.flag("helloOk") == true { reply.append("helloOk", true) }
+        if isLoadBalanced {
+            invocation.connection.isLoadBalanced.store(true, ordering: .relaxed)
+            reply.append("serviceId", .objectID(invocation.service.processID))
+        }
         // The version is read first, so that a driver never waits with a new version and an old state.
         if let version = quiesce.topologyVersion { reply.append("topologyVersion", .document(version)) }
         if let set = invocation.service.replicaSet {
