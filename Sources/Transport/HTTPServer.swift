@@ -64,6 +64,8 @@ package struct HTTPServerSettings: Sendable {
     package var idleSeconds: Int64 = 60
     /// Nil for plain connections only.
     package var tls: ServerTLS?
+    /// The paths that are served without TLS even if it is required.
+    package var plainPaths: Set<String> = []
     /// Writes a line to the log.
     package var notice: @Sendable (String) -> Void = { _ in }
 
@@ -274,9 +276,15 @@ private final class HTTPConnectionHandler: ChannelDuplexHandler {
         request.isFromTool = head.headers.contains(name: "sec-tholos-client")
         request.authorization = head.headers.first(name: "authorization")
         if let address = context.remoteAddress { request.client = "\(address.ipAddress ?? "?"):\(address.port ?? 0)" }
-        (self.request, phase, isWhole, staysOpen) = (request, .gated, false, head.isKeepAlive)
+        let lacksTLS: Bool = core.settings.tls?.settings.isRequired == true && context.tlsVersion == nil
+        let isRefused: Bool = lacksTLS && !core.settings.plainPaths.contains(request.path)
+        if isRefused { core.settings.tls?.logPlainClient(context, speaking: .http) }
+        (self.request, phase, isWhole, staysOpen) = (request, .gated, false, head.isKeepAlive && !isRefused)
+        let decide: @Sendable () async -> HTTPServer.Verdict = { [core, request] in
+            isRefused ? .refuse(ClientProtocol.httpRefusal) : await core.gate(request)
+        }
         // The connection still counts as idle: those who wait for a slowed login cannot fill the port.
-        run(context, { [core, request] in await core.gate(request) }) { handler, verdict, context in
+        run(context, decide) { handler, verdict, context in
             guard case .gated = handler.phase else { return }
             switch verdict {
             case .accept(let answer):

@@ -261,6 +261,8 @@ package final class NodeServer: Sendable {
         settings.port = port
         settings.connectionLimit = connectionLimit
         settings.tls = context.tls
+        // A kubelet or a load balancer has no client certificate.
+        settings.plainPaths = MonitoringRoutes.probePaths
         // A block of a restore may hold the largest write, in base64 beside its schema.
         settings.bodyLimit = context.node.options.writeSizeMax / 3 * 4 + (16 << 20)
         settings.notice = notice

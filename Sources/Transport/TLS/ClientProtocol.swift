@@ -14,6 +14,10 @@ enum ClientProtocol: String {
 
     /// The drivers of `Client` recognize it by the words "requires TLS".
     private static let reason: String = "this port requires TLS (client_encryption: required); connect with TLS"
+    static let httpRefusal: HTTPResponse = HTTPResponse(
+        status: 400,
+        body: Array(#"{"error":"\#(reason)","kind":"bad_request"}"#.utf8)
+    )
 
     /// The error that answers a request beginning with `start`; nil if too little of it has arrived.
     func plainRefusal(to start: ByteBuffer) -> ByteBuffer? {
@@ -34,10 +38,7 @@ enum ClientProtocol: String {
             ]
             Envelope(WireOperation(rawValue: operation) ?? .message, requestID: id).reply(id: 1)
                 .encode(CommandRequest(body: body)) { reply.writeBytes($0.buffer) }
-        case .http:
-            let body: String = #"{"error":"\#(Self.reason)","kind":"bad_request"}"#
-            reply.writeString("HTTP/1.1 400 Bad Request\r\ncontent-type: application/json\r\nconnection: close\r\n")
-            reply.writeString("content-length: \(body.utf8.count)\r\n\r\n\(body)")
+        case .http: return nil
         }
         return reply
     }

@@ -5,7 +5,7 @@ internal import NIOSSL
 
 /// The first handler of a connection to a port with TLS.
 ///
-/// By the first bytes it starts TLS, steps aside, or refuses the client.
+/// By the first bytes it starts TLS, steps aside, or refuses the client. The HTTP server refuses by itself, by path.
 final class TLSDetector: ChannelInboundHandler, RemovableChannelHandler {
     typealias InboundIn = ByteBuffer
 
@@ -55,7 +55,7 @@ final class TLSDetector: ChannelInboundHandler, RemovableChannelHandler {
             } catch {
                 return context.close(promise: nil)
             }
-        } else if tls.settings.isRequired {
+        } else if tls.settings.isRequired, wire != .http {
             return refuse(start, context)
         }
         context.fireChannelRead(NIOAny(start))
@@ -71,9 +71,7 @@ final class TLSDetector: ChannelInboundHandler, RemovableChannelHandler {
     private func refuse(_ request: ByteBuffer, _ context: ChannelHandlerContext) {
         guard let refusal = wire.plainRefusal(to: request) else { return }
         (isRefused, start) = (true, nil)
-        tls.notices.tell(
-            "Refused \(context.clientHost) on the \(wire.rawValue) port: it does not use TLS (client_encryption: required)"
-        )
+        tls.logPlainClient(context, speaking: wire)
         context.writeAndFlush(NIOAny(refusal)).assumeIsolated().whenComplete { _ in context.close(mode: .output, promise: nil) }
     }
 
@@ -83,6 +81,14 @@ final class TLSDetector: ChannelInboundHandler, RemovableChannelHandler {
         timer = context.eventLoop.scheduleTask(in: .nanoseconds(Int64(clamping: tls.settings.handshakeTimeout))) {
             channel.close(promise: nil)
         }
+    }
+}
+
+extension ServerTLS {
+    func logPlainClient(_ context: ChannelHandlerContext, speaking wire: ClientProtocol) {
+        notices.tell(
+            "Refused \(context.clientHost) on the \(wire.rawValue) port: it does not use TLS (client_encryption: required)"
+        )
     }
 }
 
