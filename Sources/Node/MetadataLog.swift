@@ -56,7 +56,8 @@ final class MetadataLog {
         folder: String,
         initial: Schema,
         rewriteSize: Int = 4 << 20,
-        isDiskFull: Bool = false
+        isDiskFull: Bool = false,
+        nodeName: String? = nil
     ) throws(StorageError) {
         self.environment = environment
         self.folder = folder
@@ -78,7 +79,7 @@ final class MetadataLog {
             try MetadataLog.read(files, folder, newest, into: &contents)
         }
         schema = contents.schema
-        hostID = contents.hostID ?? newHostID
+        hostID = contents.hostID ?? NodeID(name: nodeName, random: newHostID).uuid
         // Without a new file the last changes may not be durable, so they prove nothing.
         droppedTables = isDiskFull ? [] : contents.droppedTables
         if isDiskFull, contents.hostID != nil {

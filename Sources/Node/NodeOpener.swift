@@ -115,7 +115,8 @@ struct NodeOpener {
             environment: environment,
             folder: "\(root)/metadata",
             initial: systemSchema,
-            isDiskFull: diskFull != nil
+            isDiskFull: diskFull != nil,
+            nodeName: options.nodeName
         )
         let schema = metadata.schema
         let manifest = try Manifest(

@@ -7,6 +7,8 @@ package struct NodeOptions: Sendable {
     /// The node's data folder.
     package var dataDirectory: String
     package var shardCount: Int
+    /// Becomes a part of the host id of a new data folder.
+    package var nodeName: String?
     /// The high bits of a token that are ignored when its shard is looked up (`ShardMap`).
     package var ignoredTokenBits = 0
     /// What each shard's store gets.

@@ -151,18 +151,8 @@ extension ClusterMember {
     private func register() {
         // Nobody else is at this node's address by now.
         let former = group.metadata.nodes.first { $0.address == settings.address && $0.state != .left }
-        if let former {
-            // But it may be up elsewhere, which is heard soon.
-            guard gossip.hasSettled(self) else { return }
-            guard !coordinator.isAlive(former.id) else {
-                membership.formerDownSince = nil
-                return tell(ofWaiting: "node \(former.id), which was at \(settings.address), has not announced its new address yet")
-            }
-            let hasOwned = former.state != .registered && (former.state != .joining || former.isHandedOver)
-            if !hasOwned { return step(.remove(former.id)) }
-            // This node can't be known as long as that one is: the others take its ranges over first.
-            return takeOver(from: former)
-        }
+        if let former { return vacateAddress(of: former) }
+        if let namesake, !mayReplace(namesake) { return }
         step(
             .register(
                 NodeRecord(
@@ -184,6 +174,11 @@ extension ClusterMember {
     }
 
     private func startJoin() {
+        if let namesake {
+            guard mayReplace(namesake) else { return }
+            // Its tokens were chosen for its rack.
+            return namesake.location == settings.location ? startReplacing(namesake) : step(.giveUp(namesake.id))
+        }
         if let address = settings.replaces {
             let known = group.metadata.nodes.filter { $0.address == address }
             if let old = known.first(where: \.state.ownsTokens) { return startReplacing(old) }
@@ -340,6 +335,9 @@ extension ClusterMember {
 
     /// Rows lie by where nodes stand, so a node that is known stays there, whatever its configuration says since.
     func tellIfMisplaced() {
+        if let name = node.options.nodeName, NodeID(name: name, random: id.uuid) != id {
+            notice("node_name \(name) has no effect: the data folder was created with another name, or with none")
+        }
         guard let place = group.metadata.node(id)?.location, place != settings.location else { return }
         notice(
             "This node stays in data center \(place.dataCenter), rack \(place.rack), where it joined, not in"

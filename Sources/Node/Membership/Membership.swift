@@ -9,8 +9,9 @@ struct Membership {
     var isBusy = false
     var isReady = false
     var isTicking = false
-    /// Since when the member that was at this node's address has looked down, in `ClusterMember.now`.
+    /// Since when this node's former self has looked down, in `ClusterMember.now`.
     var formerDownSince: Int64?
+    var hasLoggedTakeover: Bool = false
     /// The heartbeats that gossip had collected some seconds after that; a later one is a sign of life.
     var knownHeartbeats: [NodeID: UInt64] = [:]
     /// When this node saw itself registered, in `ClusterMember.now`.

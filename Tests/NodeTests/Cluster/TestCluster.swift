@@ -93,6 +93,8 @@ final class TestCluster {
     private let options: (inout NodeOptions) -> Void
     /// Whether a node that starts has nothing to do before it leaves; else it waits until it is told what.
     var leavesAtOnce = true
+    /// The `node_name` of the nodes that start from now on.
+    var nodeName: String?
     /// By what a node comes to its disk.
     private let access: (MemoryFileSystem) -> any FileSystem
 
@@ -140,7 +142,10 @@ final class TestCluster {
     private func start(_ settings: ClusterSettings, on disk: MemoryFileSystem) throws -> Member {
         starts += 1
         let system = TestCoordinator.systemSchema
-        let node = try TestNode(access(disk), clock: clock, seed: starts, systemSchema: system, configure: options)
+        let node = try TestNode(access(disk), clock: clock, seed: starts, systemSchema: system) { [self] in
+            options(&$0)
+            $0.nodeName = nodeName
+        }
         let control = ManualExecutor(clock: clock)
         let notices = Box<[String]>([])
         let member = try ClusterMember.start(
