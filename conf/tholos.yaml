@@ -8,6 +8,11 @@
 # The cluster's name. Nodes with another name cannot join.
 # cluster_name: Tholos
 
+# A unique name that outlasts the node's address and disk, such as a pod's. A node that starts
+# empty replaces the member of its name. It is fixed when the data folder is created.
+# Values: a text, or none.
+# node_name: none
+
 # The node's data center, used for replica placement and by drivers for routing.
 # data_center: datacenter1
 
@@ -28,6 +33,11 @@
 # The address for connections from other nodes.
 # Values: a text, or rpc_address.
 # listen_address: rpc_address
+
+# The address, or address:port, at which other nodes reach this one behind NAT. With it,
+# listen_address may be 0.0.0.0.
+# Values: a text, or listen_address.
+# broadcast_address: listen_address
 
 # The port for connections from other nodes.
 # Values: a whole number from 1 to 65535.

@@ -17,7 +17,7 @@ package struct SecurityArguments: ParsableArguments {
 
     @Option(
         help: ArgumentHelp(
-            "A file whose first line is the password. (default: THOLOS_PASSWORD, or else a prompt)",
+            "A file whose first line is the password. (default: THOLOS_PASSWORD, THOLOS_PASSWORD_FILE, or else a prompt)",
             valueName: "file"
         ),
         transform: LocalPath.parse
@@ -81,8 +81,11 @@ package struct SecurityArguments: ParsableArguments {
     /// - Throws: if a file cannot be used, or the password is missing.
     package func load(password given: String? = nil, needsPassword: Bool = true) throws(ClientError) -> ConnectionSecurity {
         var security: ConnectionSecurity = ConnectionSecurity()
-        if usesTLS {
-            try security.useTLS(authority: tlsAuthority, certificate: tlsCertificate, key: tlsKey, serverName: tlsServerName)
+        let authority: String? = tlsAuthority ?? Self.variable("THOLOS_TLS_AUTHORITY")
+        let certificate: String? = tlsCertificate ?? Self.variable("THOLOS_TLS_CERTIFICATE")
+        let key: String? = tlsKey ?? (tlsCertificate == nil ? Self.variable("THOLOS_TLS_KEY") : nil)
+        if usesTLS || (authority ?? certificate ?? key) != nil {
+            try security.useTLS(authority: authority, certificate: certificate, key: key, serverName: tlsServerName)
         }
         guard let user = user ?? Self.variable("THOLOS_USER") else {
             guard passwordFile == nil || !needsPassword else { throw .security("--password-file needs --user") }
@@ -99,8 +102,10 @@ package struct SecurityArguments: ParsableArguments {
 
     /// Reads no further than the first line, since the file may be a pipe.
     private func filePassword() throws(ClientError) -> String? {
-        guard let path = passwordFile else { return nil }
-        func failure(_ reason: String) -> ClientError { .security("--password-file: \(path): \(reason)") }
+        let inherited: String? = Self.variable("THOLOS_PASSWORD") == nil ? Self.variable("THOLOS_PASSWORD_FILE") : nil
+        guard let path = passwordFile ?? inherited else { return nil }
+        let source: String = passwordFile == nil ? "THOLOS_PASSWORD_FILE" : "--password-file"
+        func failure(_ reason: String) -> ClientError { .security("\(source): \(path): \(reason)") }
         let file: Int32 = open(path, O_RDONLY | O_CLOEXEC)
         guard file >= 0 else { throw failure(String(cString: strerror(errno))) }
         defer { close(file) }

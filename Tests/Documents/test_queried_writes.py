@@ -13,7 +13,7 @@ from nodes import wait_for
 from pymongo import UpdateOne
 from test_late_attempts import Connection, Deployment, error_codes, update
 
-SEEDS = int(os.environ.get("THOLOS_SEEDS", "2"))
+SEEDS = int(os.environ.get("THOLOS_TEST_SEEDS", "2"))
 
 
 @pytest.fixture(params=["node", "cluster"])

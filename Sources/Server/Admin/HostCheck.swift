@@ -12,7 +12,7 @@ struct HostCheck: Sendable {
     init(_ configuration: Configuration) {
         let configured: [String?] = [
             "localhost", configuration.adminAddress, configuration.rpcAddress, configuration.broadcastRPCAddress,
-            configuration.listenAddress, configuration.documentAddress,
+            configuration.listenAddress, configuration.broadcastAddress, configuration.documentAddress,
         ]
         let listed: [String] = (configuration.adminHostNames ?? "").split { $0 == "," || $0 == " " }.map(String.init)
         names = Set((configured.compactMap { $0 } + listed).map { Self.normalized($0[...]) })

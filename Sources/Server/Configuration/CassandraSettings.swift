@@ -38,8 +38,8 @@ enum CassandraSettings {
         Rule("use seeds, such as seeds: [10.0.0.1, 10.0.0.2]", "seed_provider"),
         Rule("use data_center and rack, or rackdc_file", "endpoint_snitch initial_location_provider node_proximity"),
         Rule(
-            "use listen_address, which other nodes must be able to reach",
-            "broadcast_address listen_interface* listen_on_broadcast_address prefer_local_connections"
+            "use listen_address, and broadcast_address behind NAT",
+            "listen_interface* listen_on_broadcast_address prefer_local_connections"
         ),
         Rule("use rpc_address", "rpc_interface*"),
         Rule(

@@ -8,12 +8,14 @@ extension Configuration {
     /// - Parameters:
     ///   - yaml: What stands in the file.
     ///   - file: The file's name, for messages.
+    ///   - variables: They fill `${NAME}`, and override the file.
     ///   - options: As `apply` takes them. What they replace contradicts nothing any more.
     /// - Throws: `ConfigurationError` with all unknown names and bad values; or if the file isn't YAML, a name stands twice,
     ///   or two settings contradict.
     package init(
         yaml: String,
         file: String,
+        variables: SettingVariables = SettingVariables(),
         options: [(name: String, option: String, value: String?)] = []
     ) throws(ConfigurationError) {
         self.init()
@@ -26,7 +28,9 @@ extension Configuration {
                     throw ConfigurationError(origin: origin, problem: "expected the name of a setting")
                 }
                 guard let setting = Setting.named(name) else { throw ConfigurationError(origin: origin, problem: Self.unknown(name)) }
-                if let text = try setting.text(of: value, at: origin) { try set(name, to: text, origin: origin) }
+                if let text = try setting.text(of: value, at: origin) {
+                    try set(name, to: try variables.expand(text, at: origin), origin: origin)
+                }
                 lines[name] = origin.lineNumber
             } catch {
                 errors.append(error)
@@ -36,7 +40,8 @@ extension Configuration {
             first.others = Array(errors.dropFirst())
             throw first
         }
-        let origins = try replace(options)
+        let overrides = variables.options.filter { $0.option != SettingVariables.documentPort || lines[$0.name] == nil }
+        let origins = try replace(overrides + options)
         try checkRelations { first, second in
             origins[first] ?? origins[second] ?? .line(file: file, line: lines[first] ?? lines[second] ?? 1)
         }
@@ -218,6 +223,7 @@ extension ConfigurationError {
             (line, problem) = (mark.line, "invalid YAML: \(text)")
             let lines = yaml.split(omittingEmptySubsequences: false) { $0.isNewline }
             if lines.dropFirst(max(0, line - 1)).first?.first == "\t" { problem += "; indent with spaces, not tabs" }
+            if lines.dropFirst(max(0, line - 1)).first?.contains("${") == true { problem += "; put ${NAME} in quotes" }
         case .reader(let text, let offset, _, _):
             let before = offset.map { yaml.prefix($0) } ?? ""
             (line, problem) = (before.count { $0.isNewline } + 1, "invalid YAML: \(text)")

@@ -12,6 +12,7 @@ extension NodeOptions {
     init(_ configuration: Configuration, shardCount: Int, compactors: Int) {
         self.init(dataDirectory: configuration.dataDirectory, shardCount: shardCount)
         isOnItsOwn = configuration.seeds == nil
+        nodeName = configuration.nodeName
         if let space = configuration.answerSpace { answerSpaceMax = space }
         memory = configuration.memory
         if let memory {

@@ -37,6 +37,10 @@ extension Configuration {
             seeds: [10.0.0.1, 10.0.0.2]
             ```
 
+            - Each setting has a variable, such as `THOLOS_CLUSTER_NAME`, with commas in lists. It overrides the file, and options
+              override it. Only `THOLOS_DOCUMENT_PORT`, which the shell reads too, yields to the file.
+            - In the file's values, `${NAME}` and `${NAME:-default}` are replaced from the environment. An unset or empty variable
+              without a default stops the start. Quote them inside `[…]`, and write `$${` for a literal `${`.
             - Sizes take B, KiB, MiB, GiB or TiB, and durations ms, s, m, h or d. `null` selects `auto`, `none` or the default.
             - Unknown names and invalid values stop the start, and are all reported with their lines.
             - Names are Cassandra's where the meaning is the same. For its other names, the error says what to use instead.

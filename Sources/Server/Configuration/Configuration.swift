@@ -10,6 +10,7 @@ package struct Configuration: Sendable, Equatable {
     package var clusterName = "Tholos"
     package var dataCenter = "datacenter1"
     package var rack = "rack1"
+    package var nodeName: String?
 
     /// A file as GossipingPropertyFileSnitch reads it, which names data center and rack; nil for none.
     package var rackDCFile: String?
@@ -17,6 +18,8 @@ package struct Configuration: Sendable, Equatable {
     package var seeds: String?
     /// Where other nodes reach this one; nil for `rpcAddress`.
     package var listenAddress: String?
+    /// What other nodes are told instead of `listenAddress`.
+    package var broadcastAddress: String?
     package var storagePort = 7000
     package var internodeEncryption = InternodeEncryption.none
     /// Files in PEM, of which all are needed when connections between nodes are encrypted.
@@ -173,6 +176,9 @@ extension Configuration {
         guard told == "0.0.0.0" || told == "::" else { return nil }
         return "Drivers are told to connect to 127.0.0.1, which works only on this machine: set broadcast_rpc_address"
     }
+
+    /// Where other nodes reach this one.
+    var internodeHost: String { broadcastAddress ?? listenAddress ?? rpcAddress }
 
     /// Where `tholos admin` is answered.
     package var adminHost: String { adminAddress ?? loopbackHost }

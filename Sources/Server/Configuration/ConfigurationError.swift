@@ -6,7 +6,7 @@ package struct ConfigurationError: Error, Equatable, CustomStringConvertible, Se
     package enum Origin: Equatable, Sendable, CustomStringConvertible {
         /// On a line of a file, counted from 1.
         case line(file: String, line: Int)
-        /// With an option of the command line, such as `--cql-port`.
+        /// With an option of the command line, such as `--cql-port`, or a variable, such as `THOLOS_SEEDS`.
         case option(String)
 
         package var description: String {

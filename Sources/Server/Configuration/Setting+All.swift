@@ -23,6 +23,13 @@ extension Setting {
                     "The cluster's name. Nodes with another name cannot join."
                 ),
                 .text(
+                    "node_name",
+                    \.nodeName,
+                    absent: "none",
+                    "A unique name that outlasts the node's address and disk, such as a pod's. A node that starts empty replaces"
+                        + " the member of its name. It is fixed when the data folder is created."
+                ),
+                .text(
                     "data_center",
                     \.dataCenter,
                     "The node's data center, used for replica placement and by drivers for routing."
@@ -53,6 +60,13 @@ extension Setting {
                     \.listenAddress,
                     absent: "rpc_address",
                     "The address for connections from other nodes."
+                ),
+                .text(
+                    "broadcast_address",
+                    \.broadcastAddress,
+                    absent: "listen_address",
+                    "The address, or address:port, at which other nodes reach this one behind NAT. With it, listen_address may"
+                        + " be 0.0.0.0."
                 ),
                 .number(
                     "storage_port",

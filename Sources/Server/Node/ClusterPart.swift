@@ -41,6 +41,7 @@ final class ClusterPart: Sendable {
         }
         var internode = InternodeSettings(address: settings.address, cluster: settings.clusterName)
         internode.handshakeLimit = handshakeLimit
+        internode.listenAddress = try ClusterSettings.listenAddress(configuration)
         // A seed that restarts empty must hear from the members before it founds a cluster.
         internode.reconnectDelays = internode.reconnectDelays.lowerBound...400_000_000
         internode.certificates = try InternodeCertificates(configuration)
@@ -218,11 +219,14 @@ extension ClusterSettings {
     init?(_ configuration: Configuration, notice: (String) -> Void) throws {
         guard let seeds = configuration.seeds else { return nil }
         let port = configuration.storagePort
-        let listen = configuration.listenAddress ?? configuration.rpcAddress
         let client = configuration.broadcastRPCAddress ?? configuration.rpcAddress
         self.init(
             clusterName: configuration.clusterName,
-            address: try Self.address(listen, port: port, "listen_address"),
+            address: try Self.address(
+                configuration.internodeHost,
+                port: port,
+                configuration.broadcastAddress == nil ? "listen_address" : "broadcast_address"
+            ),
             clientAddress: try Self.address(
                 client,
                 port: configuration.nativeTransportPort,
@@ -246,6 +250,13 @@ extension ClusterSettings {
         if let text = configuration.replaceAddress {
             replaces = try Self.address(text, port: port, "replace_address_first_boot")
         }
+    }
+
+    /// Where the node listens for other nodes; nil without `broadcast_address`.
+    fileprivate static func listenAddress(_ configuration: Configuration) throws -> NodeAddress? {
+        guard configuration.broadcastAddress != nil else { return nil }
+        let host: String = configuration.listenAddress ?? configuration.rpcAddress
+        return try address(host, port: configuration.storagePort, "listen_address", allowsWildcard: true)
     }
 
     private static func list(_ text: String) -> [String] {
@@ -288,14 +299,14 @@ extension ClusterSettings {
         return SeedList(known, unresolved: unknown)
     }
 
-    private static func address(_ text: String, port: Int, _ name: String) throws -> NodeAddress {
-        if let address = try find(text, port: port, name).first { return address }
+    private static func address(_ text: String, port: Int, _ name: String, allowsWildcard: Bool = false) throws -> NodeAddress {
+        if let address = try find(text, port: port, name, allowsWildcard: allowsWildcard).first { return address }
         throw ConfigurationProblem("\(name): cannot resolve \(text); expected a host name or an IP address")
     }
 
     /// `10.0.0.1`, `10.0.0.1:7000`, `::1` or `[::1]:7000`, or a name in their place, which may stand for several nodes; nothing
     /// for one that nobody knows.
-    private static func find(_ text: String, port: Int, _ name: String) throws -> [NodeAddress] {
+    private static func find(_ text: String, port: Int, _ name: String, allowsWildcard: Bool = false) throws -> [NodeAddress] {
         var host = Substring(text)
         var port = port
         if text.hasPrefix("["), let end = text.firstIndex(of: "]") {
@@ -307,9 +318,10 @@ extension ClusterSettings {
             port = try Self.port(text[text.index(after: colon)...], text, name)
         }
         let found = HostName.addresses(of: String(host))
-        guard !found.contains(where: { $0.allSatisfy { $0 == 0 } }) else {
+        guard allowsWildcard || !found.contains(where: { $0.allSatisfy { $0 == 0 } }) else {
             let advice = name == "rpc_address"
-                ? "set broadcast_rpc_address" : "use an address that other nodes can reach"
+                ? "set broadcast_rpc_address"
+                : "use an address that other nodes can reach" + (name == "listen_address" ? ", or set broadcast_address" : "")
             throw ConfigurationProblem("\(name): \(text) is a wildcard address, which nobody can connect to; \(advice)")
         }
         return found.map { NodeAddress(ip: $0, port: UInt16(port)) }

@@ -13,7 +13,7 @@ extension ReplicaSetStatus {
         }
         // Nodes on different machines would all announce the same address.
         if configuration.seeds != nil, HostName.isLoopback(host),
-            !HostName.isLoopback(Self.withoutPort(configuration.listenAddress ?? configuration.rpcAddress))
+            !HostName.isLoopback(Self.withoutPort(configuration.internodeHost))
         {
             throw ConfigurationProblem(
                 "document_replica_set: drivers must reach every node, but this one serves documents on \(host); set document_address"

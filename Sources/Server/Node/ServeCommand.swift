@@ -13,7 +13,7 @@ package struct ServeCommand: AsyncParsableCommand {
         commandName: "serve",
         abstract: "Start a node.",
         discussion: """
-            Options override the configuration file, which overrides the defaults.
+            Options override variables such as THOLOS_CLUSTER_NAME, which override the configuration file.
 
             EXAMPLES
               tholos serve
@@ -68,7 +68,8 @@ package struct ServeCommand: AsyncParsableCommand {
 
     package func run() async throws {
         CrashReport.install()
-        var settings = try loadConfiguration()
+        let variables = SettingVariables(ProcessInfo.processInfo.environment)
+        var settings = try loadConfiguration(variables)
         settings.resetsSuperuser = resetSuperuser
         let log = NodeLog(level: settings.logLevel, format: settings.logFormat)
         let machine = MachineLimits()
@@ -76,7 +77,7 @@ package struct ServeCommand: AsyncParsableCommand {
         let memory = MemoryMonitor(limit: settings.memory ?? machine.memory, addressSpace: machine.addressSpace)
         defer { memory.stop() }
         if let warning = settings.memoryWarning(available: machine.memory) { log.warning(warning) }
-        for warning in settings.exposureWarnings { log.warning(warning) }
+        for warning in variables.warnings + settings.exposureWarnings { log.warning(warning) }
         // Before the start, which takes hours on a node that joins.
         let signals = StopSignals.take(notice: log.notice)
         let begin = DispatchTime.now()
@@ -95,7 +96,9 @@ package struct ServeCommand: AsyncParsableCommand {
         // Who has read that it is ready may stop it at once.
         signals.noteReady()
         report(server, settings, milliseconds, to: log)
+        ServiceManager.notify("READY=1", log)
         let signal = await signals.first()
+        ServiceManager.notify("STOPPING=1", log)
         log.info("Stopping (\(StopSignals.name(signal))): flushing memtables")
         do {
             try await server.stop()
@@ -105,10 +108,10 @@ package struct ServeCommand: AsyncParsableCommand {
         log.info("Stopped")
     }
 
-    private func loadConfiguration() throws -> Configuration {
+    private func loadConfiguration(_ variables: SettingVariables) throws -> Configuration {
         guard let config = config.map({ HomeFolder.expand($0) ?? $0 }) else {
             var settings = Configuration()
-            try settings.apply(options)
+            try settings.apply(variables.options + options)
             return settings
         }
         guard let bytes = FileManager.default.contents(atPath: config) else {
@@ -122,7 +125,7 @@ package struct ServeCommand: AsyncParsableCommand {
         // Windows tools write UTF-16 with a byte order mark.
         let isUTF16 = bytes.starts(with: [0xFF, 0xFE]) || bytes.starts(with: [0xFE, 0xFF])
         let yaml = (isUTF16 ? String(data: bytes, encoding: .utf16) : nil) ?? String(decoding: bytes, as: UTF8.self)
-        return try Configuration(yaml: yaml, file: config, options: options)
+        return try Configuration(yaml: yaml, file: config, variables: variables, options: options)
     }
 
     /// The options that are settings.

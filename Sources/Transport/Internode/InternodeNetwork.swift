@@ -11,8 +11,10 @@ internal import Synchronization
 
 /// What a node needs to reach the others.
 package struct InternodeSettings: Sendable {
-    /// Where this node listens and is reached.
+    /// Where this node is reached.
     package var address: NodeAddress
+    /// Where it listens, if that differs, as behind NAT.
+    package var listenAddress: NodeAddress?
     /// Nodes of other clusters are refused.
     package var cluster: String
     /// For connections under TLS; nil for open ones.
@@ -85,13 +87,14 @@ package final class InternodeNetwork: Network {
         notice: @escaping @Sendable (String) -> Void
     ) async throws -> InternodeNetwork {
         let network = try InternodeNetwork(settings, loops, fileSystem, notice: notice)
+        let local: NodeAddress = settings.listenAddress ?? settings.address
         do {
-            let listener = try PortListener(address: settings.address.socketAddress, name: "other nodes", notices: network.notices) {
+            let listener = try PortListener(address: local.socketAddress, name: "other nodes", notices: network.notices) {
                 network.accept($0, on: loops.group.next())
             }
             network.listener.withLock { $0 = listener }
         } catch {
-            throw TransportError.cannotListen(for: "other nodes", on: settings.address.description, error)
+            throw TransportError.cannotListen(for: "other nodes", on: local.description, error)
         }
         return network
     }

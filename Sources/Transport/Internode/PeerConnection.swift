@@ -109,6 +109,8 @@ final class PeerConnection: @unchecked Sendable {  // Owner: the loop.
     private func connect() {
         state = .connecting
         let hello = network.hello(from: loop)
+        // Many NATs do not route a node to its own outer address.
+        let target: NodeAddress = peer == network.address ? network.settings.listenAddress ?? peer : peer
         do {
             ClientBootstrap(group: loop)
                 .channelOption(.tcpOption(.tcp_nodelay), value: 1)
@@ -127,7 +129,7 @@ final class PeerConnection: @unchecked Sendable {  // Owner: the loop.
                         try pipeline.addHandler(PeerHandshake(owner: self, hello: hello, timeout: timeout))
                     }
                 }
-                .connect(to: try peer.socketAddress)
+                .connect(to: try target.socketAddress)
                 .whenFailure { [self] _ in failed(nil) }
         } catch {
             failed(nil)
