@@ -231,7 +231,7 @@ extension Coordinator {
         guard candidates.count >= route.rule.required else { return false }
         let statistics = statistics[owner.index]
         let now = statistics.now
-        statistics.order(&candidates, in: known.nearStart..<known.farStart, at: now)
+        statistics.orderInBursts(&candidates, in: known.nearStart..<known.farStart, at: now)
         statistics.order(&candidates, in: known.farStart..<candidates.count, at: now)
         PlainRead(
             request,

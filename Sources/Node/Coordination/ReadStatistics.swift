@@ -29,6 +29,8 @@ final class ReadStatistics: @unchecked Sendable {  // Owner: the shard's executo
     private static let tablesMax = 1000
     /// So many speculations may come at once after a calm time.
     private static let tokensMax = 20.0
+    /// A chosen replica gets at most so many further reads, within so many nanoseconds.
+    private static let burst: (count: Int, duration: UInt64) = (48, 4_000_000)
 
     private let clock: any Clock
     private let options: CoordinatorOptions
@@ -38,6 +40,7 @@ final class ReadStatistics: @unchecked Sendable {  // Owner: the shard's executo
     private var random: SplitMix64
     private var tokens = ReadStatistics.tokensMax
     private let speculations = Atomic<UInt64>(0)
+    private var burst: (id: NodeID, readsLeft: Int, end: UInt64)?
     var scores = ReplicaScores()
 
     init(clock: any Clock, options: CoordinatorOptions, seed: UInt64) {
@@ -95,6 +98,21 @@ final class ReadStatistics: @unchecked Sendable {  // Owner: the shard's executo
         }
         speculations.add(1, ordering: .relaxed)
         return true
+    }
+
+    /// Like `order`, but reads in quick succession ask the same replica first, so that they share packets and wake-ups.
+    func orderInBursts(_ replicas: inout [Replica], in range: Range<Int>, at now: UInt64) {
+        guard range.count > 1 else { return }
+        guard let (id, readsLeft, end) = burst, readsLeft > 0, now < end, !scores.isOpen(id, at: now),
+            let place = range.first(where: { replicas[$0].id == id })
+        else {
+            order(&replicas, in: range, at: now)
+            burst = (replicas[range.lowerBound].id, Self.burst.count, now + Self.burst.duration)
+            return
+        }
+        burst = (id, readsLeft - 1, end)
+        if place != range.lowerBound { replicas.swapAt(range.lowerBound, place) }
+        order(&replicas, in: range.dropFirst(), at: now)
     }
 
     /// - Parameter now: what the clock says, if the caller has asked it.
