@@ -128,6 +128,15 @@ package final class QueryPlan: @unchecked Sendable {  // Owner: its query; nothi
 
     package var indexScan: IndexScan? { if case .index(let scan) = access { scan } else { nil } }
 
+    /// The whole index key that every match has, whether or not fields hold arrays; nil if there is none.
+    package var onlyKey: [UInt8]? {
+        guard let scan = indexScan, let bounds = origin?.bounds, bounds.count == 1, scan.ranges.count == 1,
+            scan.singleValuedFields == 0, !scan.index.pattern.hasDerivedParts,
+            bounds[0].fields.count == scan.index.pattern.parts.count, bounds[0].fields.allSatisfy(\.isPoint)
+        else { return nil }
+        return scan.ranges[0].lower
+    }
+
     /// The scans of a union, by the first way of each branch; else the plan itself.
     package var scans: [QueryPlan] { if case .union(let branches) = access { branches.flatMap { $0[0].scans } } else { [self] } }
 

@@ -183,6 +183,12 @@ final class QueryStream: FoldableStream {
                 (self.plan, self.scan) = (plans[0], scan)
                 return try await scanInOrder(capped, scan, sort: plans[0].remainingSort, wanted: wanted)
             }
+            if let lookup = ClaimLookup(among: plans, of: query, in: collection, operation), case let scan = opener.newScan(),
+                let matches = try await lookup.matches(scan)
+            {
+                (self.plan, self.scan) = (lookup.plan, scan)
+                return use(ArrayStream(matches), of: lookup.plan, in: collection, scan)
+            }
             if let rival = opener.collectionScan(insteadOf: plans[0]) { plans.append(rival) }
             var (winner, refusal): (PlanTrial?, IndexRefusal?)
             if plans.count > 1 {

@@ -29,6 +29,11 @@ extension StorageProxy {
     /// How many replicas a keyspace has now; nil if the cluster does not replicate it.
     package func replicaCount(of keyspace: String) -> Int? { node.coordinator?.view.placement(of: keyspace)?.factors.total }
 
+    /// Whether some tokens of a keyspace have other replicas than the rest.
+    package func hasSeveralReplicaSets(in keyspace: String) -> Bool {
+        node.placement(of: keyspace)?.map.cut(KeyBounds(TokenRange.all), at: .min) != nil
+    }
+
     /// Tests whether this node is the first live replica of a token; nil if it is for all tokens of the keyspace.
     package func primaryTokens(of keyspace: String) -> (@Sendable (Token) -> Bool)? {
         guard let coordinator = node.coordinator, let map = coordinator.view.placement(of: keyspace)?.map else { return nil }
