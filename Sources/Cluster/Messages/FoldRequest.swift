@@ -8,7 +8,7 @@ package import Model
 /// It is sent as a `read` with a flag that `ReadRequest` does not know. So a node of an earlier version refuses it at once,
 /// where it would ignore a new kind of message.
 ///
-///     body = 32 (1) timeout (varint) now (zigzag varint) storage-id (16) lower upper program (length-prefixed)
+///     body = 32 (1) timeout (varint) now (zigzag varint) storage-id (16) lower upper program (length-prefixed) [ 1 (1) ]
 package struct FoldRequest: MessageBody {
     package static let flag: UInt8 = 32
 
@@ -22,6 +22,8 @@ package struct FoldRequest: MessageBody {
     ///
     /// If it is empty, the replica only computes the digest, of the whole range.
     package var program: [UInt8]
+    /// Whether the digest has only the tokens of keys, and the timestamps and sizes of values. It needs `ClusterFeature.readDigests`.
+    package var digestsVersions: Bool = false
 
     package init(timeout: UInt64, now: Int64, storageID: UUID, bounds: KeyBounds, program: [UInt8]) {
         self.timeout = timeout
@@ -38,6 +40,7 @@ package struct FoldRequest: MessageBody {
         writer.appendUUID(storageID)
         bounds.append(to: &writer)
         program.withView { writer.appendLengthPrefixed($0) }
+        if digestsVersions { writer.append(1) }
     }
 
     package init(from reader: inout ByteReader) throws(MalformedBytes) {
@@ -47,6 +50,7 @@ package struct FoldRequest: MessageBody {
         storageID = try reader.readUUID()
         bounds = try KeyBounds(from: &reader)
         program = try reader.readLengthPrefixed().array
+        if !reader.isAtEnd { digestsVersions = try reader.readByte() == 1 }
         guard bounds.lower.count >= 8, now.magnitude <= 1 << 60 else {
             throw MalformedBytes(offset: reader.offset, expected: "a time, and a range that starts with a token")
         }

@@ -8,7 +8,7 @@ package import Model
 /// The fields are those of `OrderedScan`.
 ///
 ///     body = timeout (varint) storage-id (16) index (4) reversed (1) single-key-fields (4) rows-max bytes-max (varints)
-///            now (signed varint) after (length-prefixed) ranges tokens
+///            now (signed varint) after (length-prefixed) ranges tokens [ digest-column (4) digest-tokens ]
 package struct OrderedReadRequest: MessageBody {
     /// In microseconds.
     package var timeout: UInt64 = 0
@@ -25,6 +25,11 @@ package struct OrderedReadRequest: MessageBody {
     package var ranges: [KeyBounds]
     /// The tokens for which this node is asked.
     package var tokens: [TokenRange]
+    /// Those of them whose rows another node sends, so that a digest of each row's `digestColumn` is enough.
+    ///
+    /// It must be empty below `ClusterFeature.readDigests`.
+    package var digestTokens: [TokenRange] = []
+    package var digestColumn: UInt32 = 0
 
     package init(storageID: UUID, index: UInt32, ranges: [KeyBounds], tokens: [TokenRange]) {
         self.storageID = storageID
@@ -45,6 +50,9 @@ package struct OrderedReadRequest: MessageBody {
         after.withView { writer.appendLengthPrefixed($0) }
         ranges.append(to: &writer)
         writer.append(ranges: tokens)
+        guard !digestTokens.isEmpty else { return }
+        writer.appendBigEndian(digestColumn)
+        writer.append(ranges: digestTokens)
     }
 
     package init(from reader: inout ByteReader) throws(MalformedBytes) {
@@ -59,6 +67,9 @@ package struct OrderedReadRequest: MessageBody {
         after = try reader.readLengthPrefixed().array
         ranges = try [KeyBounds](from: &reader)
         tokens = try reader.readRanges()
+        guard !reader.isAtEnd else { return }
+        digestColumn = try reader.readBigEndian()
+        digestTokens = try reader.readRanges()
     }
 }
 
@@ -66,6 +77,8 @@ package struct OrderedReadRequest: MessageBody {
 ///
 ///     body = status (1) multikey-fields (4) keys-examined rows-examined (varints) next (length-prefixed) row*
 ///     row  = position key fragment (each length-prefixed)
+///
+/// In `digestTokens`, the fragment is the byte 255 and a digest (8).
 package struct OrderedReadAnswer: MessageBody {
     package enum Status: UInt8, Sendable {
         case page = 0

@@ -34,13 +34,14 @@ package enum ClusterFeature: String, Sendable {
     case partitionRateLimits = "partition rate limits"
     case vectorIndexes = "vector indexes"
     case replicationChanges = "changing the replication of a keyspace"
+    case readDigests = "digests of index pages and of versions"
     case cappedCollections = "capped collections"
     case deletionsOnFullDisks = "conditional deletes on a full disk"
     case transactions = "transactions, snapshot reads and change streams"
 
     package var level: FeatureLevel {
         switch self {
-        case .chainedRounds: .replicationChanges
+        case .chainedRounds, .readDigests: .replicationChanges
         case .collections, .roles, .columnMasks, .readdedColumns, .partitionRateLimits, .vectorIndexes: .documents
         case .replicationChanges, .deletionsOnFullDisks, .transactions: .replicationChanges
         case .cappedCollections: .replicationChanges

@@ -26,6 +26,8 @@ final class ReadRoute: @unchecked Sendable {  // Owner: the shard's executor.
     let isPlain: Bool
     /// By the ranges of the placement's map; nil where nobody has asked yet.
     private var candidates: [Candidates?]
+    /// The last cover of the whole ring, and until when it is used, on the monotonic clock.
+    var cover: (nodes: ReplicaCover, expiry: UInt64)?
 
     init(_ keyspace: String, _ placement: ClusterView.Placement, _ level: Consistency, in view: ClusterView) {
         let rule = ConsistencyRule(level, placement.factors, localDataCenter: view.localDataCenter)

@@ -7,12 +7,14 @@ internal import Model
 struct ReplicaCover: Sendable {
     /// Each with its tokens in ascending order.
     private(set) var nodes: [(id: NodeID, tokens: [TokenRange])] = []
+    /// For each of `nodes`, those of its tokens for which another node is the first choice.
+    private(set) var secondaryTokens: [[TokenRange]] = []
     /// How many of them are asked for each token.
     let required: Int
 
     /// - Parameters:
     ///   - slow: nodes that are asked only if there is no other.
-    ///   - isWanted: whether a range of the ring is read at all.
+    ///   - isWanted: whether a range of the ring is read at all. If it is nil all are, and neighbors with the same replicas are joined.
     init(
         _ table: TableSchema,
         at level: Consistency,
@@ -21,14 +23,14 @@ struct ReplicaCover: Sendable {
         _ owner: Shard,
         excluded: [NodeID],
         slow: [NodeID],
-        isWanted: (TokenRange) -> Bool
+        isWanted: ((TokenRange) -> Bool)?
     ) throws(ProxyError) {
         guard let placement = view.placement(of: table.keyspace) else { throw .tableDropped }
         let rule: ConsistencyRule = ConsistencyRule(level, placement.factors, localDataCenter: view.localDataCenter)
         required = rule.required
         let slow: [NodeID] = slow + coordinator.silentNodes
-        for part in placement.map.ranges where isWanted(part.range) {
-            let replicas = coordinator.replicas(of: part.range.last, placement, in: view, coordinator.statistics[owner.index])
+        for range in isWanted.map({ placement.map.ranges.map(\.range).filter($0) }) ?? placement.map.readRanges(in: .all) {
+            let replicas = coordinator.replicas(of: range.last, placement, in: view, coordinator.statistics[owner.index])
             let usable = replicas.filter { $0.isAlive && !$0.isPending && rule.counts($0.dataCenter) && !excluded.contains($0.id) }
             func cost(_ replica: Replica) -> Int {
                 let isAsked: Bool = replica.id == view.local || nodes.contains { $0.id == replica.id }
@@ -44,11 +46,13 @@ struct ReplicaCover: Sendable {
                 throw .replicaRead(.outcome(.unavailable(required: rule.required, alive: chosen.count)))
             }
             for replica in chosen {
-                if let place = nodes.firstIndex(where: { $0.id == replica.id }) {
-                    nodes[place].tokens.append(part.range)
-                } else {
-                    nodes.append((replica.id, [part.range]))
+                let place: Int = nodes.firstIndex { $0.id == replica.id } ?? nodes.count
+                if place == nodes.count {
+                    nodes.append((replica.id, []))
+                    secondaryTokens.append([])
                 }
+                nodes[place].tokens.append(range)
+                if replica.id != chosen[0].id { secondaryTokens[place].append(range) }
             }
         }
     }

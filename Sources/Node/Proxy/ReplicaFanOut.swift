@@ -7,7 +7,7 @@ internal import Model
 
 /// A query that `ReplicaFanOut` sends to the replicas of all tokens. Its functions run on the owner's executor.
 protocol FanOutQuery: AnyObject, Sendable {
-    associatedtype Answer
+    associatedtype Answer: Sendable
 
     static var messages: (request: MessageKind, answer: MessageKind) { get }
     /// How long nodes are waited for that others could replace, in nanoseconds.
@@ -16,13 +16,17 @@ protocol FanOutQuery: AnyObject, Sendable {
     /// Why no further attempt is to be made.
     var interruption: ProxyError? { get }
 
-    func reads(_ tokens: TokenRange) -> Bool
+    /// Tests whether a range of the ring is read; nil if all are.
+    var tokenFilter: ((TokenRange) -> Bool)? { get }
 
     /// Answers the query when this node alone is asked, or calls `ReplicaFanOut.retry`.
     func readHere(_ view: ClusterView)
 
-    /// The request for each node of the cover.
-    func requests(for cover: ReplicaCover, timeout: UInt64) -> [[UInt8]]
+    /// The request for one node of the cover.
+    func request(for place: Int, of cover: ReplicaCover, timeout: UInt64) -> [UInt8]
+
+    /// Reads this node's part without messages. If `done` gets nil, on any thread, the node is asked like the others.
+    func readOwnPart(_ tokens: [TokenRange], _ terms: RequestTerms, done: @escaping @Sendable (Answer?) -> Void)
 
     func decode(_ body: [UInt8]) throws(MalformedBytes) -> ReplicaFanOut.Reply<Answer>
 
@@ -35,7 +39,9 @@ protocol FanOutQuery: AnyObject, Sendable {
 extension FanOutQuery {
     var interruption: ProxyError? { nil }
 
-    func reads(_ tokens: TokenRange) -> Bool { true }
+    var tokenFilter: ((TokenRange) -> Bool)? { nil }
+
+    func readOwnPart(_ tokens: [TokenRange], _ terms: RequestTerms, done: @escaping @Sendable (Answer?) -> Void) { done(nil) }
 }
 
 /// Covers the ring with replicas and sends one request to each. If a node fails or is slow, it starts over with other replicas.
@@ -47,6 +53,9 @@ final class ReplicaFanOut: @unchecked Sendable {  // Owner: the shard's executor
         /// The reply has ended the query.
         case final
     }
+
+    /// How long a cover is reused, in nanoseconds. The next one follows the replicas' scores again.
+    private static let coverLifetime: UInt64 = 100_000_000
 
     let coordinator: Coordinator
     let owner: Shard
@@ -75,19 +84,11 @@ final class ReplicaFanOut: @unchecked Sendable {  // Owner: the shard's executor
     func start<Query: FanOutQuery>(_ query: Query) {
         if let refusal = coordinator.refusal(owner) { return query.fail(.replicaRead(.outcome(refusal))) }
         if let failure = query.interruption { return query.fail(failure) }
-        let view: ClusterView = coordinator.view
+        let routes: Routes = coordinator.routes(owner)
+        let view: ClusterView = routes.view
         let cover: ReplicaCover
         do throws(ProxyError) {
-            cover = try ReplicaCover(
-                table,
-                at: level,
-                view,
-                coordinator,
-                owner,
-                excluded: excluded,
-                slow: slow,
-                isWanted: query.reads
-            )
+            cover = try self.cover(routes, isWanted: query.tokenFilter)
         } catch {
             return query.fail(lastFailure ?? error)
         }
@@ -95,15 +96,18 @@ final class ReplicaFanOut: @unchecked Sendable {  // Owner: the shard's executor
         if cover.nodes.count == 1, cover.nodes[0].id == view.local { return query.readHere(view) }
         // A node that was slow before is waited for to the end.
         let timeout: UInt64 = cover.nodes.contains { slow.contains($0.id) } ? timeLeft : min(timeLeft, Query.patience)
-        let replies: Collected<[NodeID: Round.Answer]> = Collected([:])
-        let gate: Countdown<Never> = Countdown(cover.nodes.count) { [self] _ in take(replies.value, cover, query) }
-        for ((id, _), request) in zip(cover.nodes, query.requests(for: cover, timeout: timeout)) {
-            let round: Round = Round(of: [id], view, coordinator, owner: owner) { reply in
-                replies.change { $0[id] = reply[id] }
-                gate.finish()
-            }
-            round.ask(Query.messages.request, request, timeout: timeout)
-        }
+        FanOutAttempt(query, cover, view, self).start(timeout: timeout)
+    }
+
+    private func cover(_ routes: Routes, isWanted: ((TokenRange) -> Bool)?) throws(ProxyError) -> ReplicaCover {
+        let isUsual: Bool = isWanted == nil && excluded.isEmpty && slow.isEmpty && coordinator.silentNodes.isEmpty
+        let route: ReadRoute? = isUsual ? routes.route(readingFrom: table.keyspace, level) : nil
+        let now: UInt64 = coordinator.node.environment.clock.monotonicNanoseconds()
+        if let known = route?.cover, now < known.expiry { return known.nodes }
+        let cover: ReplicaCover =
+            try ReplicaCover(table, at: level, routes.view, coordinator, owner, excluded: excluded, slow: slow, isWanted: isWanted)
+        route?.cover = (cover, now + Self.coverLifetime)
+        return cover
     }
 
     /// Starts over after `readHere` has failed: without this node, unless it only had an old view of the cluster.
@@ -118,10 +122,16 @@ final class ReplicaFanOut: @unchecked Sendable {  // Owner: the shard's executor
         start(query)
     }
 
-    private func take<Query: FanOutQuery>(_ replies: [NodeID: Round.Answer], _ cover: ReplicaCover, _ query: Query) {
+    /// Ends an attempt.
+    func take<Query: FanOutQuery>(_ replies: [FanOutAttempt<Query>.Response], _ cover: ReplicaCover, _ query: Query) {
         var answers: [Query.Answer] = []
-        for (id, _) in cover.nodes {
-            guard let (message, address) = replies[id] else {
+        answers.reserveCapacity(replies.count)
+        for ((id, _), reply) in zip(cover.nodes, replies) {
+            if case .own(let answer) = reply {
+                answers.append(answer)
+                continue
+            }
+            guard case .message(let message, let address) = reply else {
                 slow.append(id)
                 continue
             }

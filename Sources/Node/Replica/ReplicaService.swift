@@ -110,7 +110,7 @@ final class ReplicaService: Sendable {
             case .orderedRead:
                 let request = try OrderedReadRequest(decoding: message.body)
                 read(request.localScan, terms(request.timeout)) {
-                    $0.map(OrderedReadAnswer.init).tell(as: .orderedReadAnswer, answer)
+                    $0.map { OrderedReadAnswer($0, to: request) }.tell(as: .orderedReadAnswer, answer)
                 }
             case .nearest:
                 let request = try NearestRequest(decoding: message.body)
@@ -338,7 +338,8 @@ final class ReplicaService: Sendable {
         let border = cut(&run, at: token, to: shard)
         let result: ReplicaRead.Result
         do throws(StorageError) {
-            result = try request.parts.isEmpty
+            result =
+                try request.parts.isEmpty
                 ? ReplicaRead.read(run, of: table) : ReplicaRead.read(request.parts, in: run, of: table)
         } catch {
             throw RequestFailure(error)
@@ -354,7 +355,8 @@ final class ReplicaService: Sendable {
             return nil
         }
         let end = KeyBounds(own).upper
-        let isBeyond = run.bounds.upper.isEmpty
+        let isBeyond =
+            run.bounds.upper.isEmpty
             || end.withView { end in run.bounds.upper.withView { end.compare($0) < 0 } }
         guard isBeyond else { return nil }
         run.bounds = KeyBounds(lower: run.bounds.lower, upper: end)

@@ -76,13 +76,14 @@ struct CoordinatedFold: Sendable {
         done: @escaping @Sendable ([FoldAnswer]?) -> Void
     ) {
         let timeout: UInt64 = proxy.limit(min(Self.patience, coordinator.options.rangeTimeout))
-        let request: FoldRequest = FoldRequest(
+        var request: FoldRequest = FoldRequest(
             timeout: timeout / 1000,
             now: now,
             storageID: scan.table.storageID,
             bounds: bounds,
             program: program
         )
+        request.digestsVersions = view.featureLevel >= ClusterFeature.readDigests.level
         let round: Round = Round(of: ids, view, coordinator, owner: owner) { replies in
             let answers: [FoldAnswer] = ids.compactMap { id in
                 replies[id].flatMap { $0.message.kind == .readAnswer ? try? FoldAnswer(decoding: $0.message.body) : nil }

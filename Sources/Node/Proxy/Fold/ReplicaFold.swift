@@ -32,11 +32,16 @@ final class ReplicaFold: RowSink, @unchecked Sendable {  // Owner: the shard tha
 
     /// Cells are hashed rather than the fragment, whose form depends on how the replica has merged it.
     func take(key: ByteView, fragment: ByteView) -> Bool {
-        var digest: UInt64 = Checksum.xxh3(key, seed: answer.digest)
+        var digest: UInt64 =
+            request.digestsVersions ? answer.digest ^ Key.token(of: key).biased : Checksum.xxh3(key, seed: answer.digest)
         if var row = try? RowFragment(fragment) {
             while let cell = try? row.nextCell() {
                 guard cell.isLive(at: request.now), row.deletion?.covers(cell.timestamp) != true else { continue }
-                digest = Checksum.xxh3(cell.value, seed: digest &+ UInt64(bitPattern: cell.timestamp) &+ UInt64(cell.column) << 56)
+                let seed: UInt64 = digest &+ UInt64(bitPattern: cell.timestamp) &+ UInt64(cell.column) << 56
+                // Each write of a document has a timestamp of its own, so its bytes need not be fetched from memory.
+                digest =
+                    request.digestsVersions
+                    ? seed &* 0x9E37_79B9_7F4A_7C15 &+ UInt64(cell.value.count) : Checksum.xxh3(cell.value, seed: seed)
             }
         }
         answer.digest = digest

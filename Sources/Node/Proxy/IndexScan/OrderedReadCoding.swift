@@ -16,6 +16,12 @@ extension OrderedReadRequest {
         after = scan.after ?? []
     }
 
+    fileprivate func wantsDigest(of key: ByteView) -> Bool {
+        let token: Token = Key.token(of: key)
+        let place: Int = digestTokens.prefixCount { $0.last < token }
+        return place < digestTokens.count && digestTokens[place].contains(token)
+    }
+
     var localScan: LocalIndexScan {
         var scan = OrderedScan(index: index, ranges: ranges, isReversed: isReversed)
         scan.singleKeyFields = singleKeyFields
@@ -31,7 +37,7 @@ extension OrderedScan {
 }
 
 extension OrderedReadAnswer {
-    init(_ result: OrderedScanResult) {
+    init(_ result: OrderedScanResult, to request: OrderedReadRequest) {
         switch result {
         case .notBuilt: self.init(Status.notBuilt)
         case .multikey(let fields):
@@ -43,11 +49,16 @@ extension OrderedReadAnswer {
             keysExamined = page.keysExamined
             rowsExamined = page.rowsExamined
             next = page.next ?? []
-            var writer = ByteWriter(capacity: page.rows.reduce(16) { $0 + $1.byteCount + 8 })
+            let isDigests: Bool = request.digestTokens.count == request.tokens.count
+            var writer = ByteWriter(capacity: isDigests ? 80 * page.rows.count : page.rows.reduce(16) { $0 + $1.byteCount + 8 })
             for row in page.rows {
                 writer.appendLengthPrefixed(row.position)
                 writer.appendLengthPrefixed(row.key)
-                writer.appendLengthPrefixed(row.fragment)
+                if request.wantsDigest(of: row.key), let digest = CellDigest.of(row.fragment, column: request.digestColumn) {
+                    CellDigest.appendLengthPrefixed(digest, to: &writer)
+                } else {
+                    writer.appendLengthPrefixed(row.fragment)
+                }
             }
             rows = writer.array
         }
@@ -62,6 +73,8 @@ extension OrderedReadAnswer {
         page.rowsExamined = rowsExamined
         page.next = next.isEmpty ? nil : next
         let buffer = IndexRowBuffer()
+        buffer.reserve(rows.count)
+        page.rows.reserveCapacity(min(rowsExamined, rows.count / 16))
         try rows.withView { (view) throws(MalformedBytes) in
             var reader = ByteReader(view)
             while !reader.isAtEnd {

@@ -46,16 +46,30 @@ final class ReplicaIndexScan: FanOutQuery {
     /// Call it on the owner's executor.
     func start() { fanOut.start(self) }
 
-    func requests(for cover: ReplicaCover, timeout: UInt64) -> [[UInt8]] {
+    func request(for place: Int, of cover: ReplicaCover, timeout: UInt64) -> [UInt8] {
         scan.seen?.rewind(to: scan, closes: true)
+        var request: OrderedReadRequest = request(for: cover.nodes[place].tokens)
+        request.timeout = timeout / 1000
+        if fanOut.coordinator.routes(fanOut.owner).view.featureLevel >= ClusterFeature.readDigests.level,
+            let index = table.indexes.firstIndex(where: { $0.id == scan.index })
+        {
+            (request.digestTokens, request.digestColumn) = (cover.secondaryTokens[place], table.indexes[index].column)
+        }
+        return request.bytes
+    }
+
+    private func request(for tokens: [TokenRange]) -> OrderedReadRequest {
         var whole = scan
         if scan.predicate != nil || scan.termTest != nil { whole.rowsMax = max(scan.rowsMax, Self.filteredRowsMin) }
-        return cover.nodes.map { _, tokens in
-            let fraction = tokens.reduce(0) { $0 + Double($1.last.biased - $1.first.biased) } / Double(UInt64.max)
-            var request = OrderedReadRequest(whole.share(fraction), of: table.storageID, tokens: tokens)
-            request.now = now
-            request.timeout = timeout / 1000
-            return request.bytes
+        let fraction = tokens.reduce(0) { $0 + Double($1.last.biased - $1.first.biased) } / Double(UInt64.max)
+        var request = OrderedReadRequest(whole.share(fraction), of: table.storageID, tokens: tokens)
+        request.now = now
+        return request
+    }
+
+    func readOwnPart(_ tokens: [TokenRange], _ terms: RequestTerms, done: @escaping @Sendable (IndexPage?) -> Void) {
+        fanOut.coordinator.replica.read(request(for: tokens).localScan, terms) { result in
+            if case .success(.page(let page)) = result { done(page) } else { done(nil) }
         }
     }
 

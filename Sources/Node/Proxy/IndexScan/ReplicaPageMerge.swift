@@ -22,6 +22,9 @@ struct ReplicaPageMerge: Sendable {
     /// Merges the pages; `replicaCount` nodes were asked for each token.
     func settle(_ pages: [IndexPage], replicaCount: Int, completion: @escaping ReplicaIndexScan.Completion) {
         guard let index = table.indexes.first(where: { $0.id == scan.index }) else { return completion(.success(.notBuilt)) }
+        if pages.count == replicaCount, scan.ranges.count <= OrderedScan.windowSize, let page = Self.common(pages, index.column) {
+            return completion(.success(finished(page)))
+        }
         var page = IndexPage(merging: pages, of: scan)
         if page.next == nil { page.next = scan.window.end }
         // Replicas know one window of the ranges, and a row may have a term in an earlier one.
@@ -36,7 +39,9 @@ struct ReplicaPageMerge: Sendable {
         while let row = rest.first {
             let copies = rest.prefix { $0.position.equals(row.position) }
             rest = rest.dropFirst(copies.count)
-            if copies.count == replicaCount, copies.dropFirst().allSatisfy({ Self.agree($0, row, in: index.column) }) {
+            if copies.count == replicaCount, copies.dropFirst().allSatisfy({ Self.agree($0, row, in: index.column) }),
+                let row = copies.first(where: { !CellDigest.replaces($0.fragment) })
+            {
                 if mayRepeat { unsettled.append((row.key.array, row.fragment.array)) } else { page.rows.append(row) }
             } else {
                 differing.insert(row.key.array)
@@ -52,15 +57,21 @@ struct ReplicaPageMerge: Sendable {
         }
     }
 
+    /// The first page if it has whole rows and all others agree with it, as is usual where each node has all tokens.
+    private static func common(_ pages: [IndexPage], _ column: UInt32) -> IndexPage? {
+        guard var page = pages.first, !page.rows.contains(where: { CellDigest.replaces($0.fragment) }) else { return nil }
+        for other in pages.dropFirst() {
+            guard other.next == page.next,
+                page.rows.elementsEqual(other.rows, by: { $0.position.equals($1.position) && agree($0, $1, in: column) })
+            else { return nil }
+            page.multikeyFields |= other.multikeyFields
+        }
+        return page
+    }
+
     /// Whether two copies of a row have the same version of the indexed cell.
     private static func agree(_ a: IndexRow, _ b: IndexRow, in column: UInt32) -> Bool {
-        func cell(_ fragment: ByteView) -> Cell? {
-            guard var row = try? RowFragment(fragment) else { return nil }
-            while let cell = try? row.nextCell() { if cell.column == column { return cell } }
-            return nil
-        }
-        guard let first = cell(a.fragment), let second = cell(b.fragment) else { return false }
-        return first.timestamp == second.timestamp && first.value.equals(second.value)
+        CellDigest.of(a.fragment, column: column).map { $0 == CellDigest.of(b.fragment, column: column) } ?? false
     }
 
     /// Adds the rows whose first terms belong to the page, off the shard if extracting those takes long.

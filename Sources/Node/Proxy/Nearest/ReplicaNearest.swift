@@ -58,22 +58,22 @@ final class ReplicaNearest: FanOutQuery, @unchecked Sendable {  // Owner: the sh
         return fanOut.timeLeft > 0 ? nil : .replicaRead(.outcome(.timeout(received: 0, required: 1, hasData: false)))
     }
 
-    func reads(_ tokens: TokenRange) -> Bool {
-        guard !query.bounds.isEmpty else { return true }
-        var part: VectorQuery = query
-        part.tokens = [tokens]
-        return !part.keyRanges.isEmpty
+    var tokenFilter: ((TokenRange) -> Bool)? {
+        guard !query.bounds.isEmpty else { return nil }
+        return { [query] tokens in
+            var part: VectorQuery = query
+            part.tokens = [tokens]
+            return !part.keyRanges.isEmpty
+        }
     }
 
-    func requests(for cover: ReplicaCover, timeout: UInt64) -> [[UInt8]] {
+    func request(for place: Int, of cover: ReplicaCover, timeout: UInt64) -> [UInt8] {
         var request: NearestRequest = search.request
         request.limit = wanted
         request.timeout = timeout / 1000
         if cover.required > 1 { request.conditions = request.conditions.judgedByEach(of: search.table) }
-        return cover.nodes.map { _, tokens in
-            request.tokens = tokens
-            return request.bytes
-        }
+        request.tokens = cover.nodes[place].tokens
+        return request.bytes
     }
 
     /// This node alone answers for all tokens, so its rows are the result.

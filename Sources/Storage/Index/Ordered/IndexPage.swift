@@ -31,7 +31,7 @@ package final class IndexRowBuffer: @unchecked Sendable {  // Owner: whoever fil
 
     package var byteCount: Int { bytes.count }
 
-    func reserve(_ count: Int) { bytes.reserve(count) }
+    package func reserve(_ count: Int) { bytes.reserve(count) }
 
     /// Copies a row in.
     ///

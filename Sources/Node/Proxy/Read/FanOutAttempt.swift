@@ -1,0 +1,86 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Cluster
+internal import Environment
+internal import Model
+
+/// Sends each node of a cover its request, and collects the responses for `ReplicaFanOut`.
+final class FanOutAttempt<Query: FanOutQuery>: @unchecked Sendable {  // Owner: the shard's executor.
+    enum Response: Sendable {
+        case awaited
+        case unreachable
+        case own(Query.Answer)
+        case message(InternodeMessage, NodeAddress)
+    }
+
+    private let query: Query
+    private let cover: ReplicaCover
+    private let view: ClusterView
+    private let fanOut: ReplicaFanOut
+    /// In the order of the cover's nodes.
+    private var responses: [Response]
+    private var awaitedCount: Int
+    private var number: UInt64 = 0
+
+    init(_ query: Query, _ cover: ReplicaCover, _ view: ClusterView, _ fanOut: ReplicaFanOut) {
+        (self.query, self.cover, self.view, self.fanOut) = (query, cover, view, fanOut)
+        responses = Array(repeating: .awaited, count: cover.nodes.count)
+        awaitedCount = cover.nodes.count
+    }
+
+    private var coordinator: Coordinator { fanOut.coordinator }
+
+    /// - Parameter timeout: in nanoseconds.
+    func start(timeout: UInt64) {
+        let now: UInt64 = coordinator.node.environment.clock.monotonicNanoseconds()
+        number = coordinator.pending[fanOut.owner.index].add(timeout: timeout, at: now) { [self] in handle($0) }
+        for (place, node) in cover.nodes.enumerated() where node.id != view.local {
+            coordinator.send(message(for: place, timeout: timeout), to: node.id, view)
+        }
+        guard let place = cover.nodes.firstIndex(where: { $0.id == view.local }) else { return }
+        query.readOwnPart(cover.nodes[place].tokens, RequestTerms(epoch: view.epoch, deadline: now + timeout)) { [self] answer in
+            fanOut.owner.run { [self] _ in
+                if let answer { return record(.own(answer), of: view.local) }
+                if awaitedCount > 0 { askHere(message(for: place, timeout: timeout)) }
+            }
+        }
+    }
+
+    private func message(for place: Int, timeout: UInt64) -> InternodeMessage {
+        let body: [UInt8] = query.request(for: place, of: cover, timeout: timeout)
+        return InternodeMessage(Query.messages.request, request: number, epoch: view.epoch, body: body)
+    }
+
+    private func askHere(_ request: InternodeMessage) {
+        coordinator.replica.handle(request) { [self] kind, body in
+            let answer: InternodeMessage = InternodeMessage(kind, epoch: view.epoch, body: body)
+            fanOut.owner.run { [self] _ in record(.message(answer, coordinator.network.address), of: view.local) }
+        }
+    }
+
+    private func handle(_ event: RequestEvent) {
+        switch event {
+        case .slow: break
+        case .unreachable(let id): record(.unreachable, of: id)
+        case .answer(let message, let address): if let id = view.node(at: address) { record(.message(message, address), of: id) }
+        case .timeout:
+            for case (let node, .awaited) in zip(cover.nodes, responses) { coordinator.noteSilent(node.id) }
+            end()
+        }
+    }
+
+    private func record(_ response: Response, of id: NodeID) {
+        guard awaitedCount > 0, let place = cover.nodes.firstIndex(where: { $0.id == id }), case .awaited = responses[place] else {
+            return
+        }
+        responses[place] = response
+        awaitedCount -= 1
+        if awaitedCount == 0 { end() }
+    }
+
+    private func end() {
+        awaitedCount = 0
+        coordinator.pending[fanOut.owner.index].remove(number)
+        fanOut.take(responses, cover, query)
+    }
+}
