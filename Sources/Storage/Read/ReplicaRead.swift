@@ -83,7 +83,7 @@ package struct ReplicaRead: ~Copyable {
         self.run = run
         self.horizon = horizon
         purge = RowPurge(graceHorizon: horizon.time(of: .min), table: table)
-        writer = MutationWriter(capacity: 512)
+        writer = MutationWriter(capacity: run.rowsMax > 4 ? 8 << 10 : 512)
         purge.now = run.now
         writer.begin(table: table.storageID)
     }
@@ -310,18 +310,18 @@ package struct ReplicaRead: ~Copyable {
 
     /// Adds what is left of a row; returns whether it is live.
     private mutating func add(row key: ByteView, _ value: ByteView) throws(MalformedBytes) -> Bool {
-        scratch.removeAll()
-        if purge.keepsAll(value) {
-            scratch.append(value)
-        } else {
+        var value: ByteView = value
+        if !purge.keepsAll(value) {
+            scratch.removeAll()
             setHorizon(at: key)
             try purge.purge(value, olderThan: .max, into: &scratch)
             if RowMerge.isEmpty(scratch.view) { return false }
+            value = scratch.view
         }
         canonical.removeAll()
-        let isLive = try ReplicaRead.appendCanonical(scratch.view, now: run.now, to: &canonical)
+        let isLive = try ReplicaRead.appendCanonical(value, now: run.now, to: &canonical)
         if isLive, run.omitsLive { return false }
-        add(key, scratch.view)
+        add(key, value)
         ReplicaRead.note(key, canonical.view, in: &digest)
         return isLive
     }

@@ -178,7 +178,7 @@ package final class ShardProcessor: @unchecked Sendable {  // Owner: the shard's
         return true
     }
 
-    /// Starts a read of a small slice that this node can answer alone; for any other request it does nothing and returns false.
+    /// Starts a read of a small slice; for any other request it does nothing and returns false.
     private func readSlice(
         _ plan: SelectPlan,
         _ statement: PreparedStatement,
@@ -202,12 +202,12 @@ package final class ShardProcessor: @unchecked Sendable {  // Owner: the shard's
             )
         else { return false }
         let read = slices.next()
-        guard slice.bind(bindings, parameters, into: &read.request),
-            ReplicaSource(of: plan.table.keyspace, at: parameters.consistency, node, on: home)?.isHere(read.request.token) != false
-        else {
+        guard slice.bind(bindings, parameters, into: &read.request) else {
             slices.keep(read)
             return false
         }
+        let replicas: ReplicaSource? = ReplicaSource(of: plan.table.keyspace, at: parameters.consistency, node, on: home)
+        if let replicas, !replicas.isHere(read.request.token) { read.replicas = replicas }
         return slices.start(read, of: slice, onShard: node.shardMap.shard(of: read.request.token), completion, fallback: fallback)
     }
 }

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import CQLProtocol
+internal import Cluster
 internal import Environment
 internal import Model
 internal import Node
@@ -11,9 +12,12 @@ internal import Storage
 /// As with `PointReadTrip`, only the connection's shard counts references to the statement, and it reuses the object.
 final class SliceRead: @unchecked Sendable {  // Owner: the shard that it is on.
     var request: SliceRequest = SliceRequest()
+    /// Nil if this node answers alone.
+    var replicas: ReplicaSource?
+    private var failure: CQLError?
     private var rows: RowsResult = .none
     private var cost: ReadCost = ReadCost()
-    private var figures: ReadFigures = ReadFigures()
+    private var figures: ReadFigures?
     private var hasSucceeded: Bool = false
     /// The bytes of a long page, which count as a response until it is back.
     private var countedBytes: Int = 0
@@ -61,11 +65,29 @@ final class SliceRead: @unchecked Sendable {  // Owner: the shard that it is on.
         self.completion = completion
         self.fallback = fallback
         store = shard.store
-        shard.executor.execute { self.readThere() }
+        if shard.executor.isCurrent { readThere() } else { shard.executor.execute { self.readThere() } }
     }
 
     private func readThere() {
-        if let reader, let store, read(with: reader, from: store), rows.byteCount >= StatementMemory.countedMin {
+        guard let reader, let store else { return }
+        guard let replicas = replicas.take() else {
+            _ = read(with: reader, from: store)
+            return goHome()
+        }
+        replicas.read(reader.replicaRequest(request, replicas), of: reader.table) { [self] result in
+            switch result {
+            case .failure(let error): (hasSucceeded, failure) = (false, CQLError(error, replicas.level, replicas.coordinator.proxy))
+            case .success(let answers):
+                hasSucceeded = reader.read(request, from: answers, into: &rows)
+                (cost, figures) = (reader.cost, reader.figures)
+            }
+            goHome()
+        }
+    }
+
+    private func goHome() {
+        guard !home.isCurrent else { return end() }
+        if hasSucceeded, rows.byteCount >= StatementMemory.countedMin {
             hasSucceeded = memory.hasRoom(forResult: rows.byteCount)
             if !hasSucceeded { rows = .none }
             countedBytes = rows.byteCount
@@ -78,7 +100,13 @@ final class SliceRead: @unchecked Sendable {  // Owner: the shard that it is on.
         guard let slice = slice.take(), let pool = pool.take(), let completion = completion.take(), let fallback = fallback.take()
         else { return }
         slice.noteAttempt(succeeded: hasSucceeded)
-        if hasSucceeded { completion(outcome) } else { fallback() }
+        if let failure = failure.take() {
+            completion(StatementOutcome(.failure(failure), kind: .read))
+        } else if hasSucceeded {
+            completion(outcome)
+        } else {
+            fallback()
+        }
         if countedBytes > 0 { memory.answerSpace.giveBack(countedBytes) }
         countedBytes = 0
         pool.keep(self)
@@ -124,7 +152,7 @@ final class SliceReadPool: @unchecked Sendable {  // Owner: the shard's executor
         fallback: () -> @Sendable () -> Void
     ) -> Bool {
         let reader: SliceReader = slice.reader(onShard: index, limits)
-        guard index == homeIndex else {
+        guard index == homeIndex, read.replicas == nil else {
             read.travel(slice, to: shards[index], reader, self, completion, fallback())
             return true
         }

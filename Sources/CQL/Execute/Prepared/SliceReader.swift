@@ -2,6 +2,7 @@
 
 internal import Bytes
 internal import CQLProtocol
+internal import Cluster
 internal import Environment
 internal import Model
 internal import Node
@@ -19,6 +20,7 @@ final class SliceReader: @unchecked Sendable {  // Owner: the shard's executor.
     private let projection: Projection
     private let decoder: RowDecoder
     private let storageID: UUID
+    let table: TableSchema
     private let seed: UInt64
     private let isReversed: Bool
     private let hasStatics: Bool
@@ -35,16 +37,18 @@ final class SliceReader: @unchecked Sendable {  // Owner: the shard's executor.
     private var upper: [UInt8] = []
     private var cells: ByteWriter = ByteWriter(capacity: 0)
     private var rowCount: Int = 0
+    private var lastKey: [UInt8] = []
     private var pagingState: [UInt8]?
     /// The cost of the last page.
     private(set) var cost: ReadCost = ReadCost()
-    private(set) var figures: ReadFigures = ReadFigures()
+    private(set) var figures: ReadFigures?
 
     init(_ plan: SelectPlan, _ limits: QueryLimits) {
         columns = plan.columns
         projection = Projection(plan.selectors)
         decoder = RowDecoder(table: plan.table, slots: plan.slots, keepsTimes: plan.needsTimes)
         storageID = plan.table.storageID
+        table = plan.table
         seed = plan.pagingSeed
         isReversed = plan.isReversed
         hasStatics = !plan.table.statics.isEmpty
@@ -57,7 +61,64 @@ final class SliceReader: @unchecked Sendable {  // Owner: the shard's executor.
 
     /// Puts a page into `rows`; false if it has to be left to `SelectExecution`.
     func read(_ request: borrowing SliceRequest, from store: ShardStore, into rows: inout RowsResult) -> Bool {
-        guard let table = store.table(storageID: storageID), let functions = request.functions else { return false }
+        guard let table = store.table(storageID: storageID) else { return false }
+        let measured: MeasuredRequest? = store.beginRead(of: table)
+        var usage: ReadUsage = ReadUsage()
+        store.blocks.beginCount()
+        let isRead: Bool = makePage(request, into: &rows) { try readRows(request, table, &$0) }
+        store.blocks.endCount(into: &usage)
+        guard isRead else {
+            store.repeatRead(of: table)
+            return false
+        }
+        store.endRead(measured)
+        (usage.rowsRead, usage.tombstones) = (rowCount, cost.tombstones)
+        figures = usage.figures
+        return true
+    }
+
+    /// What replicas are asked for: the page, and one row more to show that there is another.
+    func replicaRequest(_ request: borrowing SliceRequest, _ source: ReplicaSource) -> ReadRequest {
+        var read: ReadRequest = ReadRequest(
+            storageID: storageID,
+            bounds: KeyBounds(lower: request.lower.array, upper: request.upper.array),
+            isReversed: isReversed,
+            wantsStatic: hasStatics,
+            rowsMax: min(min(request.pageSize, workMax) + 1, request.remaining),
+            bytesMax: bytesMax,
+            workMax: workMax,
+            now: request.now,
+            timeout: source.options.readTimeout / 1000
+        )
+        read.wantsUsage = source.reportsUsage
+        return read
+    }
+
+    /// Makes the page from the answers to `replicaRequest`; false also if they differ, or have deletions of several rows.
+    func read(_ request: borrowing SliceRequest, from answers: MergedAnswers, into rows: inout RowsResult) -> Bool {
+        guard case .answer(let mutation) = answers.entries else { return false }
+        let isRead: Bool = makePage(request, into: &rows) { evaluator in
+            try mutation.withView { try readRows(request, answer: $0, &evaluator) }
+                && (answers.horizon == nil || pagingState != nil || rowCount == request.remaining)
+        }
+        figures = answers.usages.isEmpty ? nil : ReadFigures()
+        figures?.rowsRead = rowCount
+        figures?.tombstones = answers.usages.reduce(0) { max($0, $1.usage.tombstones) }
+        for replica in answers.usages {
+            let used: ReadFigures = replica.usage.figures
+            figures?.sstables += used.sstables
+            figures?.blocks += used.blocks
+        }
+        return isRead
+    }
+
+    @inline(__always)
+    private func makePage(
+        _ request: borrowing SliceRequest,
+        into rows: inout RowsResult,
+        readRows: (inout SelectorEvaluator) throws -> Bool
+    ) -> Bool {
+        guard let functions = request.functions else { return false }
         defer {
             cells.removeAll(keepingAtMost: Self.keptSizeMax)
             decoder.trim()
@@ -68,32 +129,28 @@ final class SliceReader: @unchecked Sendable {  // Owner: the shard's executor.
             now: request.now,
             answerMax: bytesMax
         )
-        let measured: MeasuredRequest? = store.beginRead(of: table)
-        var usage: ReadUsage = ReadUsage()
-        store.blocks.beginCount()
-        let isRead: Bool =
-            isMetered
-            ? (try? Work.limit(to: 100_000) { try readPage(request, table, &evaluator) }) == true
-            : (try? readPage(request, table, &evaluator)) == true
-        store.blocks.endCount(into: &usage)
-        guard isRead else {
-            store.repeatRead(of: table)
-            return false
+        (rowCount, cost, pagingState) = (0, ReadCost(), nil)
+        func fill() throws -> Bool {
+            try decoder.enterPartition(request.lower.view.prefix(request.partitionLength))
+            guard try readRows(&evaluator) else { return false }
+            if rowCount == 0, request.inPartition == 0, givesStaticRow, decoder.hasLiveStatic {
+                decoder.decodeStaticOnly()
+                try projection.append(&evaluator, to: &cells)
+                rowCount = 1
+            }
+            return cost.tombstones < tombstonesMax
         }
-        store.endRead(measured)
-        (usage.rowsRead, usage.tombstones) = (rowCount, cost.tombstones)
-        figures = usage.figures
+        guard isMetered ? (try? Work.limit(to: 100_000) { try fill() }) == true : (try? fill()) == true else { return false }
         rows.refill(cells.view, rowCount: rowCount, columns: columns, omitsColumns: request.skipMetadata)
         if let state = pagingState.take() { rows.metadata.pagingState = state }
         return true
     }
 
-    private func readPage(
+    private func readRows(
         _ request: borrowing SliceRequest,
         _ table: TableStore,
         _ evaluator: inout SelectorEvaluator
     ) throws -> Bool {
-        try decoder.enterPartition(request.lower.view.prefix(request.partitionLength))
         if hasStatics {
             // `cells` is free until the first row.
             cells.append(request.lower.view.prefix(request.partitionLength))
@@ -107,50 +164,62 @@ final class SliceReader: @unchecked Sendable {  // Owner: the shard's executor.
         upper.refill(request.upper.view)
         let cursor: MergeCursor = try table.cursor(lower: lower, upper: upper, isReversed: isReversed, now: request.now)
         cursor.workMax = workMax
-        guard try readRows(request, cursor, &evaluator), !cursor.isPaused else { return false }
-        cost.add(cursor.cost)
-        if rowCount == 0, request.inPartition == 0, givesStaticRow, decoder.hasLiveStatic {
-            decoder.decodeStaticOnly()
-            try projection.append(&evaluator, to: &cells)
-            rowCount = 1
-        }
-        return cost.tombstones < tombstonesMax
-    }
-
-    private func readRows(
-        _ request: borrowing SliceRequest,
-        _ cursor: MergeCursor,
-        _ evaluator: inout SelectorEvaluator
-    ) throws -> Bool {
         let (decoder, projection): (RowDecoder, Projection) = (decoder, projection)
-        var lastKey: [UInt8] = []
-        (rowCount, cost, pagingState) = (0, ReadCost(), nil)
         while rowCount < request.remaining, try cursor.next() {
             guard cursor.cost.fragments + cursor.cost.tombstones < workMax else { return false }
-            guard
-                try decoder.decode(
-                    key: cursor.key,
-                    partitionLength: request.partitionLength,
-                    fragment: cursor.value,
-                    now: request.now
-                )
-            else {
-                cost.tombstones += 1
-                continue
-            }
-            guard rowCount < request.pageSize else {
-                // A row beyond a full page only shows that there is another page.
-                pagingState = PagingState(
-                    lastKey: lastKey,
-                    remaining: request.remaining - rowCount,
-                    inPartition: request.inPartition + rowCount
-                ).encode(seed: seed)
-                break
-            }
-            try projection.append(&evaluator, to: &cells)
-            rowCount += 1
-            if rowCount == request.pageSize { lastKey = cursor.key.array }
+            guard try take(cursor.key, cursor.value, request, decoder, projection, &evaluator) else { break }
         }
+        cost.add(cursor.cost)
+        return !cursor.isPaused
+    }
+
+    private func readRows(_ request: borrowing SliceRequest, answer: ByteView, _ evaluator: inout SelectorEvaluator) throws -> Bool
+    {
+        let (decoder, projection): (RowDecoder, Projection) = (decoder, projection)
+        var entries: MutationReader = MutationReader(answer)
+        var isFull: Bool = false
+        // A range deletion comes behind the rows in its range, so a full page does not end the loop.
+        for _ in 0..<(try entries.nextGroup()?.count ?? 0) {
+            let (key, value): (ByteView, ByteView) = try entries.nextEntry()
+            guard key.count > request.partitionLength, !value.isEmpty,
+                value[0] & (EntryHeader.marker | EntryHeader.partitionDeletion) == 0
+            else { return false }
+            cost.fragments += 1
+            if key[request.partitionLength] == Key.staticRow {
+                try decoder.enterStatic(value, now: request.now)
+            } else if !isFull, rowCount < request.remaining {
+                isFull = try !take(key, value, request, decoder, projection, &evaluator)
+            }
+        }
+        return true
+    }
+
+    /// Adds a row if it is live; false if the page was full.
+    @inline(__always)
+    private func take(
+        _ key: ByteView,
+        _ fragment: ByteView,
+        _ request: borrowing SliceRequest,
+        _ decoder: RowDecoder,
+        _ projection: Projection,
+        _ evaluator: inout SelectorEvaluator
+    ) throws -> Bool {
+        guard try decoder.decode(key: key, partitionLength: request.partitionLength, fragment: fragment, now: request.now) else {
+            cost.tombstones += 1
+            return true
+        }
+        guard rowCount < request.pageSize else {
+            // A row beyond a full page only shows that there is another page.
+            pagingState = PagingState(
+                lastKey: lastKey,
+                remaining: request.remaining - rowCount,
+                inPartition: request.inPartition + rowCount
+            ).encode(seed: seed)
+            return false
+        }
+        try projection.append(&evaluator, to: &cells)
+        rowCount += 1
+        if rowCount == request.pageSize { lastKey.refill(key) }
         return true
     }
 }
