@@ -21,7 +21,7 @@ package struct SimulateCommand: ParsableCommand {
             Each seed draws which workloads and which kinds of faults its run has, few or all of them \
             (swarm testing), and whether there are two data centers. What is named with --workload, \
             --faults or --data-centers is taken as it is; "all" is everything at once. The workloads \
-            from bank on are never drawn; "transactions" names them all.
+            from query on are never drawn; "transactions" names those from bank on.
 
             WORKLOADS
             \(SimulateCommand.folded(WorkloadKind.allCases.map(\.rawValue).joined(separator: ", "), behind: "  "))
@@ -123,6 +123,9 @@ package struct SimulateCommand: ParsableCommand {
     @Option(help: ArgumentHelp("Write the running seed to this file.", valueName: "file"))
     var status: String?
 
+    @Flag(help: "Instead, count the messages of each kind of request and of an idle node. Takes only --nodes and --seed.")
+    var traffic: Bool = false
+
     package init() {}
 
     package func validate() throws {
@@ -137,10 +140,19 @@ package struct SimulateCommand: ParsableCommand {
             throw ValidationError("--minutes must be above 0 and at most 100000")
         }
         _ = try options(seed: seed)
+        guard traffic else { return }
+        let others: KeyValuePairs<String, Bool> = [
+            "seeds": seeds != 1, "step": step != 1, "data-centers": dataCenters != nil, "minutes": minutes != 1,
+            "faults": faults != "swarm", "workload": workload != "swarm", "schedule": schedule != nil, "only": only != nil,
+            "planted": planted != nil, "trace": trace, "print-schedule": printSchedule, "check-determinism": checkDeterminism,
+            "no-shrink": !shrink, "failures": failures != 10, "seconds": seconds != nil, "status": status != nil,
+        ]
+        if let other = others.first(where: { $0.value }) { throw ValidationError("--traffic cannot be used with --\(other.key)") }
     }
 
     package mutating func run() throws {
         SimulateCommand.startWithSettings()
+        if traffic { return SimulateOutput.line(try TrafficReport(nodeCount: nodes, seed: seed).description) }
         var runner = SimulationRunner(self)
         guard try runner.run() else { throw ExitCode(1) }
     }

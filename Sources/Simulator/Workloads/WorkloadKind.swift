@@ -17,6 +17,7 @@ package enum WorkloadKind: String, Sendable, CaseIterable {
     case retry
     case indexBuild = "index-build"
     case lateAttempt = "late-attempt"
+    case query
     case bank
     case append
     case stream
@@ -28,7 +29,7 @@ package enum WorkloadKind: String, Sendable, CaseIterable {
     /// The workloads that turn on the history of the keyspace, which changes how every document in it is written.
     package static let transactional: [WorkloadKind] = [.bank, .append, .stream, .commitRetry, .rename, .capped, .cqlAppend]
     /// The workloads that run unless others are named.
-    package static let standard: [WorkloadKind] = allCases.filter { !transactional.contains($0) }
+    package static let standard: [WorkloadKind] = allCases.filter { !transactional.contains($0) && $0 != .query }
 
     func make(_ context: WorkloadContext) -> any Workload {
         switch self {
@@ -47,6 +48,7 @@ package enum WorkloadKind: String, Sendable, CaseIterable {
         case .retry: RetryWorkload(context)
         case .indexBuild: IndexBuildWorkload(context)
         case .lateAttempt: LateAttemptWorkload(context)
+        case .query: QueryWorkload(context)
         case .bank: BankWorkload(context)
         case .append: AppendWorkload(context)
         case .stream: StreamWorkload(context)

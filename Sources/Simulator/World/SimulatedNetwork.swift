@@ -32,6 +32,8 @@ package final class SimulatedNetwork {
     package private(set) var lostCount = 0
     /// The bytes of all messages that were sent.
     package private(set) var sentBytes = 0
+    /// Gets each message that is sent.
+    var observer: (([UInt8]) -> Void)?
     private unowned let world: World
     private var random: SplitMix64
     /// By their index.
@@ -81,6 +83,7 @@ package final class SimulatedNetwork {
 
     func send(_ message: [UInt8], from sender: Machine, to peer: NodeAddress) {
         sentCount += 1
+        observer?(message)
         sentBytes += message.count
         guard let receiver = machine(at: peer) else { return lose(message, sender) }
         let isLost = random.chance(weather.loss)
