@@ -94,6 +94,10 @@ final class ExportSource {
         guard command.documentPort != nil || !hasCQLPort else {
             throw .usage("a collection is read through --document-port; pass it")
         }
+        // Release 0.1.0 accepts it, so it cannot be refused.
+        if connection == nil, let unused = command.port {
+            ExportRun.say("Warning: --port \(unused) is not used: --documents reads through --document-port only.")
+        }
         let port = command.documentPort.map(Int.init) ?? (connection == nil ? address.port : DocumentClient.defaultPort)
         let client = DocumentClient(host: address.host, port: port, timeoutSeconds: 120, security: try security())
         documentClient = client
@@ -102,6 +106,7 @@ final class ExportSource {
 
     /// A client for each node of `--host`, which the caller must close.
     func documentNodes() throws(ExportError) -> [DocumentClient] {
+        guard command.port == nil else { throw .usage("--follow reads through --document-port, not --port; omit --port") }
         let hosts = (command.host ?? "127.0.0.1").split(separator: ",", omittingEmptySubsequences: false)
         let addresses = try hosts.map { text throws(ExportError) -> (host: String, port: Int) in
             guard let address = HostAddress(String(text.drop(while: \.isWhitespace))) else {
@@ -109,9 +114,6 @@ final class ExportSource {
             }
             // Beside --document-port, the port of a single host is its CQL port, as in any export.
             let port = hosts.count == 1 ? command.documentPort ?? address.port : address.port ?? command.documentPort
-            guard port != nil || command.port ?? 9042 == 9042 else {
-                throw .usage("--follow reads through --document-port, not --port; pass it")
-            }
             return (address.host, port.map(Int.init) ?? DocumentClient.defaultPort)
         }
         let security = try security()
