@@ -116,6 +116,17 @@ def test_refusals(client, db):
         session.abort_transaction()
 
 
+def test_explain_obeys_tailable(db):
+    insert(capped(db), 2, 1)
+    db.plain.insert_one({})
+    find = {"find": "c", "filter": {"_id": 1}, "tailable": True}
+    answer = db.command("explain", find)
+    assert answer["queryPlanner"]["winningPlan"]["stage"] == "COLLSCAN"
+    assert answer["executionStats"]["nReturned"] == 1
+    for wrong in {"find": "plain"}, {"sort": {"_id": 1}}, {"singleBatch": True}:
+        assert code_of(db.command, "explain", find | wrong) == code_of(db.command, find | wrong)
+
+
 def test_a_tailable_cursor_follows_until_its_position_is_lost(db):
     c = capped(db, max=3)
     assert Tail(db).id == 0

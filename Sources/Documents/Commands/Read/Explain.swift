@@ -160,7 +160,7 @@ enum Explain {
     }
 
     private static func stream(of invocation: Invocation, statement: WriteStatement?) throws(DocumentError) -> QueryStream {
-        let query: Query
+        var query: Query
         switch invocation.arguments.owner {
         case "find": query = try ReadCommands.findQuery(invocation)
         case "count": query = try ReadCommands.countQuery(invocation)
@@ -169,6 +169,14 @@ enum Explain {
             guard let statement else { throw DocumentError(.illegalOperation, "\(name) cannot be explained") }
             query = statement.selection
         }
-        return QueryStream(query, on: try invocation.service.catalog.source(try invocation.namespace()), invocation.operation)
+        let source: Catalog.Source? = try invocation.service.catalog.source(try invocation.namespace())
+        if invocation.arguments.owner == "find" {
+            if case .view(let view) = source { try view.check(find: invocation.arguments, context: query.context) }
+            // A tailable cursor uses no index.
+            if invocation.arguments.value("tailable") == true, try TailScan(query, on: source, invocation) != nil {
+                query.hint = ["$natural": 1]
+            }
+        }
+        return QueryStream(query, on: source, invocation.operation)
     }
 }
