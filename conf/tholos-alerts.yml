@@ -86,3 +86,21 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has another schema version than {{ $value }} of its peers."
           description: "'tholos admin describecluster' shows the versions. Read the log of the node that differs, and restart it."
+
+      # Only the node that served a backup knows of it, and may be down by now. 26 hours suit a daily backup.
+      - alert: TholosBackupOld
+        expr: time() - (max by (job) (max_over_time(tholos_last_backup_timestamp_seconds[26h])) > 0) > 26 * 3600
+        labels:
+          severity: warning
+        annotations:
+          summary: "The last complete backup began {{ $value | humanizeDuration }} ago."
+          description: "Read the output of the job that runs 'tholos admin backup', and run it again."
+
+      - alert: TholosBackupMissing
+        expr: max by (job) (tholos_last_backup_timestamp_seconds) == 0
+        for: 26h
+        labels:
+          severity: warning
+        annotations:
+          summary: "No node knows of a backup of all keyspaces."
+          description: "Schedule 'tholos admin backup'. If you back up in another way, remove this rule."

@@ -2,6 +2,7 @@
 # For `promtool test rules`: the node "bad" has every problem, and "good" has none.
 rule_files:
   - ../../conf/tholos-alerts.yml
+evaluation_interval: 5m
 tests:
   - interval: 1m
     input_series:
@@ -40,3 +41,15 @@ tests:
           - {labels: '{alertname="TholosDamageFound", instance="bad"}', value: 1}
           - {labels: '{alertname="TholosStorageFailing", instance="bad"}', value: 1}
           - {labels: '{alertname="TholosSchemaDisagreement", instance="bad"}', value: 1}
+  - interval: 5m
+    input_series:
+      - {series: 'tholos_last_backup_timestamp_seconds{job="old"}', values: 60x330}
+      - {series: 'tholos_last_backup_timestamp_seconds{job="never"}', values: 0x330}
+      - {series: 'tholos_last_backup_timestamp_seconds{job="good", instance="other"}', values: 60x330}
+      - {series: 'tholos_last_backup_timestamp_seconds{job="good", instance="gone"}', values: 0x290 86400x10}
+    promql_expr_test:
+      - expr: count by (alertname, job) (ALERTS{alertstate="firing"})
+        eval_time: 27h
+        exp_samples:
+          - {labels: '{alertname="TholosBackupOld", job="old"}', value: 1}
+          - {labels: '{alertname="TholosBackupMissing", job="never"}', value: 1}

@@ -24,7 +24,7 @@ ROOT = ("cassandra", PASSWORD)
 AUTHENTICATE, QUERY, AUTH_RESPONSE, AUTH_SUCCESS, RESULT = 0x03, 0x07, 0x0F, 0x10, 0x08
 KEYSPACE = "CREATE KEYSPACE {} WITH replication = {{'class': 'SimpleStrategy', 'replication_factor': 1}}"
 LOOKING = [
-    "backuprows", "backupschema", "clientstats", "compactionhistory", "compactionstats", "describecluster",
+    "backupdone", "backuprows", "backupschema", "clientstats", "compactionhistory", "compactionstats", "describecluster",
     "getcompactionthroughput", "getendpoints", "getsstables", "gossipinfo", "info", "listpendinghints", "listsnapshots",
     "netstats", "proxyhistograms", "repair_admin", "ring", "status", "statusautocompaction", "statusbinary", "statushandoff",
     "tablehistograms", "tablestats", "tpstats", "version", "viewbuildstatus",
@@ -204,6 +204,7 @@ def test_admin_routes_that_show_or_write_rows_need_permissions_on_them(guarded):
         "backuprows",
         "backuptime",
         "backupchanges",
+        "backupdone",
         "getsstables",
         "scrub",
         "restoreschema",

@@ -192,7 +192,7 @@ package struct SchemaPlanner {
         )
     }
 
-    static func isValid(name: String) -> Bool {
+    package static func isValid(name: String) -> Bool {
         let bytes = name.utf8
         return !bytes.isEmpty && bytes.count <= nameSizeMax
             && bytes.allSatisfy {

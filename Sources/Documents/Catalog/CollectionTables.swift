@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import BSON
+package import BSON
 internal import Bytes
 internal import DocumentQuery
 internal import Environment
@@ -86,6 +86,11 @@ package enum CollectionTables {
     }
 
     package static func isHidden(_ table: TableSchema) -> Bool { table.name.utf8.first == UInt8(ascii: "$") }
+
+    /// Refuses a name that `create` would refuse.
+    package static func checkName(of table: TableSchema) throws(DocumentError) {
+        try Namespace(database: table.keyspace, collection: table.name).checkCreatable()
+    }
 
     /// The claims of a collection's unique indexes, and the head of a capped one; none for any other table.
     package static func claims(of table: TableSchema, in schema: Schema) -> [TableSchema] {

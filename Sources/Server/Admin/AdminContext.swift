@@ -31,6 +31,7 @@ final class AdminContext: Sendable {
     /// Nil if clients connect without TLS.
     let tls: ServerTLS?
     let pools: [NamedPool]
+    let lastBackup: LastBackup
     let latencies: RequestLatencies
     let monitoring: MonitoringState
     private let drained = Mutex(false)
@@ -54,6 +55,7 @@ final class AdminContext: Sendable {
         self.tls = tls
         self.pools = pools
         self.monitoring = monitoring
+        lastBackup = LastBackup(node)
         latencies = RequestLatencies(node)
         startedAt = node.environment.clock.monotonicNanoseconds()
     }

@@ -201,6 +201,11 @@ struct NodeMetrics {
         )
         text.gauge("tholos_sstable_bytes", state.tables.sum(\.metrics.data.size), "Size of all live SSTables.")
         text.gauge("tholos_sstables_damaged", state.damagedTables.sum(\.files), "SSTables in which damage was found.")
+        text.gauge(
+            "tholos_last_backup_timestamp_seconds",
+            context.lastBackup.time,
+            "When the last complete backup through this node began, in Unix time; 0 if there was none."
+        )
     }
 
     private mutating func addPeers() {

@@ -57,14 +57,27 @@ enum BackupCommands {
             ],
             needs: NodeCommand.onKeyspaces(.select)
         ) { (arguments, context) throws(AdminFailure) in try await changes(arguments, context) },
+        // Whoever may take a backup may report it.
+        NodeCommand(
+            "backupdone",
+            .look,
+            "Record a completed backup for the metrics, if it covers all keyspaces.",
+            [Argument("keyspaces", .texts, "The keyspaces. Default: all."), Argument("age", .text, "The seconds since it began.")],
+            needs: NodeCommand.onKeyspaces(.select)
+        ) { (arguments, context) throws(AdminFailure) in ["recorded": try record(arguments, context)] },
         NodeCommand(
             "restoreschema",
             .change,
             "Check a backup's schema for conflicts, and create what is missing.",
-            [schema, id, Argument("merge", .flag, "Accept tables that contain data."), Argument("dry_run", .flag, "Only check.")],
+            [
+                schema, id, Argument("merge", .flag, "Accept tables that contain data."), Argument("dry_run", .flag, "Only check."),
+                Argument("renamed", .flag, "The names are new, so check them too."),
+            ],
             needs: NodeCommand.restoring
         ) { (arguments, context) throws(AdminFailure) in
-            try await BackupRestore(arguments, context).begin(
+            let restore: BackupRestore = try BackupRestore(arguments, context)
+            if arguments.flag("renamed", default: false) { try restore.checkNames() }
+            return try await restore.begin(
                 merges: arguments.flag("merge", default: false),
                 isDryRun: arguments.flag("dry_run", default: false)
             )
@@ -224,6 +237,18 @@ enum BackupCommands {
             answer.tables.append(BackupChanges.Table(id: id.description, blocks: try blocks(of: mutation, database)))
         }
         return answer
+    }
+
+    private static func record(_ arguments: AdminArguments, _ context: AdminContext) throws(AdminFailure) -> Bool {
+        guard let age = arguments.text("age").flatMap({ UInt32($0) }) else {
+            throw AdminFailure(.badRequest, "age: expected a number of seconds")
+        }
+        let names: [String] = arguments.texts("keyspaces")
+        guard names.isEmpty || SchemaText.systemKeyspaces.union(names).isSuperset(of: context.node.schema.keyspaceNames) else {
+            return false
+        }
+        try context.lastBackup.record(age: Int64(age))
+        return true
     }
 
     /// Repeats a read after timeouts and overloads, which must not end a backup of hours.

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import AdminProtocol
+internal import BSON
 import Bytes
 import CQL
 internal import Documents
@@ -37,6 +38,26 @@ struct BackupRestore: Sendable {
     private static func mark(_ arguments: AdminArguments) throws(AdminFailure) -> String {
         guard let id = arguments.text("id").flatMap({ UUID($0) }) else { throw AdminFailure(.badRequest, "id: expected a UUID") }
         return id.digits
+    }
+
+    /// Refuses names that no client could create.
+    func checkNames() throws(AdminFailure) {
+        for keyspace in saved.keyspaces.values {
+            let collections: [TableSchema] = keyspace.tables.values.filter { $0.collection != nil }
+            do throws(DocumentError) {
+                for table in collections { try CollectionTables.checkName(of: table) }
+            } catch {
+                throw AdminFailure(.badRequest, error.message)
+            }
+            var names: [String] = keyspace.tables.values.filter { $0.collection == nil }.map(\.name)
+            if collections.isEmpty || !names.isEmpty { names.append(keyspace.name) }
+            if let name = names.first(where: { !SchemaPlanner.isValid(name: $0) }) {
+                throw AdminFailure(
+                    .badRequest,
+                    "invalid name \(AdminService.quoted(name)): CQL takes 1 to 48 letters, digits and '_'"
+                )
+            }
+        }
     }
 
     /// Checks for conflicts.

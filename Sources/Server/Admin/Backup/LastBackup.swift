@@ -1,0 +1,40 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import AdminProtocol
+internal import Environment
+internal import Node
+import Synchronization
+
+/// When the last complete backup through this node began.
+///
+/// A file in the data folder keeps it across restarts.
+final class LastBackup: Sendable {
+    private let node: Node
+    private let seconds: Mutex<Int64> = Mutex(0)
+
+    private var file: SmallFile {
+        SmallFile(path: "\(node.options.dataDirectory)/last-backup", fileSystem: node.environment.fileSystem)
+    }
+
+    /// In seconds since 1970; 0 if there was none, or the file is unreadable.
+    var time: Int64 { seconds.withLock { $0 } }
+
+    init(_ node: Node) {
+        self.node = node
+        let text: String = String(decoding: (try? file.read(limit: 32)) ?? [], as: UTF8.self)
+        seconds.withLock { $0 = Int64(text.dropLast()) ?? 0 }
+    }
+
+    func record(age: Int64) throws(AdminFailure) {
+        let now: Int64 = node.environment.clock.secondsSinceEpoch()
+        do {
+            try seconds.withLock { seconds in
+                // A time in the future comes from a clock that was wrong.
+                seconds = max(seconds <= now ? seconds : 0, now - age)
+                try file.write(Array("\(seconds)\n".utf8))
+            }
+        } catch {
+            throw AdminFailure(.failed, "\(error)")
+        }
+    }
+}
