@@ -303,10 +303,12 @@ let package = Package(
         ),
 
         // Admin: `tholos admin`, a running node looked at and looked after.
+        .target(name: "CCurl"),
+        system("CExpat", "libexpat1-dev"),
         .target(
             name: "Admin",
             dependencies: [
-                "AdminProtocol", "Bytes", "Client", "ClientOptions", "Environment", "Model", "TextFormat",
+                "AdminProtocol", "Bytes", "CCrypto", "CCurl", "CExpat", "Client", "ClientOptions", "Environment", "Model", "TextFormat",
                 .product(name: "ArgumentParser", package: "swift-argument-parser"),
                 .product(name: "NIOCore", package: "swift-nio"),
                 .product(name: "NIOHTTP1", package: "swift-nio"),
@@ -316,7 +318,7 @@ let package = Package(
         ),
         .testTarget(
             name: "AdminTests",
-            dependencies: ["Admin", "AdminProtocol"],
+            dependencies: ["Admin", "AdminProtocol", "Environment"],
             resources: [.copy("Golden")],
             swiftSettings: settings
         ),

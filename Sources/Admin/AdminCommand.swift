@@ -65,7 +65,10 @@ package struct AdminCommand: AsyncParsableCommand {
             ),
             CommandGroup(
                 name: "Backups and snapshots",
-                subcommands: [BackupCommand.self, RestoreCommand.self, Snapshot.self, ListSnapshots.self, RestoreSnapshot.self, ClearSnapshot.self]
+                subcommands: [
+                    BackupCommand.self, RestoreCommand.self, ListBackupsCommand.self, VerifyBackupCommand.self, Snapshot.self,
+                    ListSnapshots.self, RestoreSnapshot.self, ClearSnapshot.self,
+                ]
             ),
             CommandGroup(
                 name: "Hints",

@@ -8,7 +8,9 @@ import shutil
 import socket
 import subprocess
 import threading
+import time
 import types
+import urllib.request
 
 import pytest
 from nodes import BINARY, Node, wait_for
@@ -63,6 +65,12 @@ def refusal(node, *arguments, code=1):
     )
     assert done.returncode == code, done.stdout + done.stderr
     return done.stderr
+
+
+def inspect(*arguments, code=0):
+    done = subprocess.run([BINARY, "admin", *arguments], capture_output=True, text=True, check=False)
+    assert done.returncode == code, done.stdout + done.stderr
+    return done
 
 
 @contextlib.contextmanager
@@ -184,6 +192,7 @@ def test_a_damaged_backup_restores_nothing(source, target, tmp_path):
         else:
             file.unlink()
         assert "is damaged" in refusal(target, "restore", copy), file.name
+        assert "is damaged" in inspect("verifybackup", copy, code=1).stderr, file.name
         file.write_bytes(good)
     assert "holds no backup" in refusal(target, "restore", tmp_path, code=2)
     assert "it has: crm-€, shop" in refusal(target, "restore", copy, "shops", code=2)
@@ -199,6 +208,79 @@ def test_an_interrupted_backup_is_refused_and_can_be_repeated(source, target, tm
     assert "is incomplete" in refusal(target, "restore", copy)
     source.admin("backup", copy, "shop")
     assert json.loads(target.admin("restore", "--json", "--dry-run", copy))["keyspaces"] == ["shop"]
+
+
+def test_backups_are_listed_and_verified_without_a_node(source, tmp_path):
+    for name in "good", "cut", "bad":
+        shutil.copytree(source.backup, tmp_path / name)
+    (tmp_path / "other").mkdir()
+    (tmp_path / "cut/INCOMPLETE").touch()
+    (tmp_path / "bad/schema.bin").unlink()
+    listed = json.loads(inspect("listbackups", "--json", tmp_path).stdout)["backups"]
+    assert [(each["state"], each.get("rows")) for each in listed] == [("unreadable", None), ("incomplete", None), ("complete", 81)]
+    assert "schema.bin is damaged" in inspect("listbackups", tmp_path).stdout
+    assert "81 rows" in inspect("verifybackup", listed[2]["folder"]).stdout
+    assert "is incomplete" in inspect("verifybackup", tmp_path / "cut", code=1).stderr
+
+
+def test_the_metric_has_the_last_whole_backup_also_after_a_kill(new_node, tmp_path):
+    def metric():
+        with urllib.request.urlopen(f"http://127.0.0.1:{node.admin_port}/metrics") as response:
+            return int(response.read().split(b"\ntholos_last_backup_timestamp_seconds ")[1].split()[0])
+
+    node = new_node().start()
+    with node.connect() as client:
+        client.a.c.insert_one({})
+        client.b.c.insert_one({})
+    node.admin("backup", tmp_path / "part", "a")
+    assert metric() == 0
+    before = int(time.time())
+    node.admin("backup", tmp_path / "whole", "a", "b")
+    recorded = metric()
+    assert before <= recorded <= time.time()
+    node.kill()
+    node.start()
+    assert metric() == recorded
+
+
+def test_single_tables_are_restored_and_copied_beside_their_originals(source, target):
+    report = json.loads(target.admin("restore", "--json", source.backup, "shop.orders", "crm-€.a/b"))
+    assert (report["tables"], report["views"]) == (["crm-€.a/b", "shop.orders"], ["shop.by_zone"])
+    assert "visits" not in describe(target)
+    assert "shop.by_zone is not restored" in target.admin("restore", source.backup, "shop.orders", "--as", "shop.old")
+    query = "SELECT * FROM shop.%s WHERE total = 12"
+    wait_for(lambda: cql(target, query % "old") == cql(source, query % "orders"), "the index")
+    assert "already contains data" in refusal(target, "restore", source.backup, "shop.orders", "--as", "shop.old")
+    target.admin("restore", source.backup, "crm-€.a/b", "--as", "crm-€.a.copy")
+    with target.connect() as client:
+        client["crm-€"]["a.copy"].rename("a/b", dropTarget=True)
+    check_documents(target)
+
+
+def test_a_keyspace_is_restored_under_another_name_and_back(source, target, tmp_path):
+    target.admin("restore", source.backup, "shop", "--as", "other")
+    assert "shop" not in keyspaces(target)
+    target.admin("backup", tmp_path / "other", "other")
+    cql(
+        target,
+        "USE other; ALTER TYPE point ADD z int; UPDATE orders SET home.at = {z: 1} WHERE p = 0 AND c = 0; DROP KEYSPACE other",
+    )
+    target.admin("restore", tmp_path / "other", "other", "--as", "shop")
+    check_shop(target, source.expected)
+
+
+def test_wrong_names_are_refused(source, target):
+    for names, message in {
+        "shop.order": "it has: by_zone, empty, orders, visits",
+        "shop.by_zone": "name shop.orders",
+        "--as x": "exactly one",
+        "shop.orders --as x": "expected KEYSPACE.TABLE",
+        "shop.orders --as shop.a-b": "invalid name",
+        "shop --as system_auth": "system keyspace",
+        "crm-€.a/b --as shop.$receipts": "cannot contain '$'",
+        "crm-€ --as a/b": "invalid database name",
+    }.items():
+        assert message in refusal(target, "restore", source.backup, *names.split(), code=2)
 
 
 def test_all_conflicts_are_listed_and_nothing_changes(source, target):

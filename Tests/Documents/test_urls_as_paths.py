@@ -6,8 +6,8 @@ import subprocess
 import pytest
 from nodes import BINARY
 
-URL = "s3://bucket/x"
-REFUSAL = "s3:// URLs are not supported"
+URL = "gs://bucket/x"
+REFUSAL = "gs:// URLs are not supported"
 
 
 @pytest.mark.parametrize(
@@ -44,10 +44,10 @@ def test_in_an_argument(node, tmp_path, line):
 def test_in_a_statement_of_the_shell(remote_tools, db, tmp_path, statement):
     db.create_collection("c")
     (tmp_path / "rows.csv").write_text("1\n")
-    (tmp_path / "s3:/bucket").mkdir(parents=True)
+    (tmp_path / "gs:/bucket").mkdir(parents=True)
     script = f"USE {db.name}; CREATE TABLE t (p int PRIMARY KEY); {statement % URL};"
     assert REFUSAL in remote_tools.shell("-e", script, code=1).stderr
-    assert list((tmp_path / "s3:/bucket").iterdir()) == []
+    assert list((tmp_path / "gs:/bucket").iterdir()) == []
     remote_tools.query("DROP TABLE t")
 
 

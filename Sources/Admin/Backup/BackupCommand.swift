@@ -1,9 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import AdminProtocol
 internal import ArgumentParser
-internal import ClientOptions
 import Environment
-import Foundation
 import Model
 
 /// `tholos admin backup`.
@@ -18,7 +17,7 @@ struct BackupCommand: ConnectedCommand {
 
     static let configuration: CommandConfiguration = CommandConfiguration(
         commandName: "backup",
-        abstract: "Back up the schema, data and roles of the whole cluster to a folder.",
+        abstract: "Back up the schema, data and roles of the whole cluster to a folder or to S3.",
         discussion: """
             Run it once, against any node. The folder is on the machine that runs this command, and holds one copy of each row and \
             document, with timestamps, TTLs and tombstones. The cluster stays online; writes made during the backup may be missing from it, \
@@ -26,13 +25,20 @@ struct BackupCommand: ConnectedCommand {
 
             Unless keyspaces are named, a superuser's backup also holds the users, roles, grants and password verifiers.
 
+            For s3://BUCKET/PREFIX, it reads AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY, AWS_REGION and AWS_ENDPOINT_URL, or the \
+            files in ~/.aws. Run the same command again to resume an interrupted upload.
+
             EXAMPLES
               tholos admin backup /backups/friday
-              tholos admin backup /backups/shop-friday shop
+              tholos admin backup s3://backups/shop-friday shop
             """
     )
 
-    @Argument(help: "A new or empty folder, or that of an interrupted backup.", completion: .directory, transform: LocalPath.parse)
+    @Argument(
+        help: "A new or empty folder or s3:// address, or that of an interrupted backup.",
+        completion: .directory,
+        transform: BackupLocation.parse
+    )
     var folder: String
 
     @Argument(help: ArgumentHelp("The keyspaces or databases. (default: all)", valueName: "keyspace"))
@@ -43,10 +49,6 @@ struct BackupCommand: ConnectedCommand {
 
     @OptionGroup var connection: AdminCommand.Connection
     @ParentCommand var parent: AdminCommand
-
-    func validate() throws {
-        if folder.isEmpty { throw ValidationError("the folder's name is empty") }
-    }
 
     func run() async throws {
         let (client, progress): (AdminClient, ProgressText) = (try connect(), ProgressText())
@@ -61,19 +63,35 @@ struct BackupCommand: ConnectedCommand {
     private func write(_ client: AdminClient, _ progress: ProgressText, state: inout String?) async throws -> BackupReport {
         let (clock, random): (SystemClock, SystemRandom) = (SystemClock(), SystemRandom())
         let start: UInt64 = clock.monotonicNanoseconds()
-        let created: String = Date(timeIntervalSince1970: Double(clock.secondsSinceEpoch())).formatted(.iso8601)
-        let output: BackupFolder = BackupFolder(path: folder, fileSystem: POSIXFileSystem())
+        let output: BackupFolder = BackupFolder(store: try BackupLocation.open(folder))
         var scan: BackupScan = try await BackupScan(keyspaces, at: consistency.rawValue, from: client, to: output)
-        let lock: any FileLock = try output.prepare()
-        defer { lock.close() }
+        let checkpoint: BackupCheckpoint? = try output.prepare()
         state = "The backup in \(folder) is incomplete. Run the command again."
+        try await scan.resume(from: checkpoint)
         try await scan.saveTables(progress)
-        let (manifest, schema): (BackupManifest, Schema) = try scan.commit(
-            id: Model.UUID(random: random.next(), random.next()),
-            created: created
-        )
+        let (manifest, schema): (BackupManifest, Schema) = try scan.commit(id: Model.UUID(random: random.next(), random.next()))
         var report: BackupReport = BackupReport(manifest, schema, folder: folder)
+        if scan.resumedBytes > 0 {
+            report.warnings.append(
+                "resumed after \(AnswerText.size(scan.resumedBytes)); writes since \(manifest.created) may be missing from the backup"
+            )
+        }
+        report.warnings += await recordCompletion(client, age: max(clock.secondsSinceEpoch() - scan.started, 0))
         report.milliseconds = Int((clock.monotonicNanoseconds() - start) / 1_000_000)
         return report
+    }
+
+    /// Tells the node for its metric, and returns a warning if that fails.
+    private func recordCompletion(_ client: AdminClient, age: Int64) async -> [String] {
+        do {
+            _ = try await client.call(
+                AdminRequest(command: "backupdone", arguments: ["keyspaces": .texts(keyspaces), "age": .text(String(age))])
+            )
+            return []
+        } catch {
+            // An older node has neither the command nor the metric.
+            if case .refused(let failure) = error, failure.kind == .badRequest { return [] }
+            return ["the backup is complete, but the node's metrics do not show it: \(error)"]
+        }
     }
 }

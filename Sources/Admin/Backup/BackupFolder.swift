@@ -2,17 +2,17 @@
 
 import AdminProtocol
 internal import Bytes
-import Environment
 import Foundation
 import Model
 
 /// Why a backup cannot be written or read.
 enum BackupError: Error {
-    case file(FileError)
     /// The path of a file, and what is wrong with it.
     case damaged(String, String)
     /// The folder is not the right one; the text says what to do.
     case wrongFolder(String)
+    /// Another run now writes the backup at this path.
+    case takenOver(String)
 }
 
 /// `manifest.json`.
@@ -47,15 +47,16 @@ struct BackupManifest: Codable {
 ///
 /// `INCOMPLETE` is created first and removed last, so an interrupted backup is never taken for a whole one.
 struct BackupFolder {
-    private static let incomplete: String = "INCOMPLETE"
+    static let incomplete: String = "INCOMPLETE"
     private static let manifest: String = "manifest.json"
     private static let checksum: String = "checksum.txt"
     private static let schema: String = "schema.bin"
     private static let statements: String = "schema.cql"
     private static let changes: String = "changes.bin"
 
-    let path: String
-    let fileSystem: any FileSystem
+    let store: any BackupStore
+
+    private var path: String { store.path }
 
     static func fileName(of table: TableSchema) -> String {
         "\(FolderName.safe(table.keyspace)).\(FolderName.safe(table.name))-\(table.id.digits).rows"
@@ -63,17 +64,11 @@ struct BackupFolder {
 
     private static func checksum(of bytes: [UInt8]) -> String { String(bytes.withView { Checksum.xxh3($0) }, radix: 16) }
 
-    private func file(_ name: String) -> SmallFile { SmallFile(path: "\(path)/\(name)", fileSystem: fileSystem) }
-
     // MARK: Writing
 
-    /// Creates the folder, or empties one that holds an interrupted backup.
-    ///
-    /// The lock keeps other backups out until `commit`.
-    func prepare() throws -> any FileLock {
-        if case .file = try fileSystem.kind(path) { throw BackupError.wrongFolder("\(path) is a file; name a new or empty folder") }
-        try fileSystem.createDirectoryDurably(path)
-        let names: [String] = try fileSystem.list(path)
+    /// Creates the folder, or takes over one that holds an interrupted backup, and returns its checkpoint.
+    func prepare() throws -> BackupCheckpoint? {
+        let names: [String] = try store.list() ?? []
         let own: [String] = [Self.incomplete, Self.manifest, Self.checksum, Self.schema, Self.statements, Self.changes].flatMap {
             [$0, "\($0).new"]
         }
@@ -81,23 +76,27 @@ struct BackupFolder {
         else {
             throw BackupError.wrongFolder("\(path) is not empty; name a new or empty folder")
         }
-        let lock: any FileLock
-        do throws(FileError) {
-            lock = try fileSystem.lock(file(Self.incomplete).path)
-        } catch {
-            throw error.reason == .locked ? BackupError.wrongFolder("another backup is being written to \(path)") : .file(error)
-        }
-        try fileSystem.syncDirectory(path)
-        for name in names where name != Self.incomplete { try fileSystem.remove(file(name).path) }
-        return lock
+        return try store.begin()
+    }
+
+    /// Removes the files of an interrupted backup, except those of some tables.
+    func clear(keeping tables: [TableSchema]) throws {
+        let kept: Set<String> = Set(tables.map(Self.fileName) + [Self.incomplete])
+        for name in try store.list() ?? [] where !kept.contains(name) { try store.remove(name) }
+    }
+
+    private func write(_ bytes: [UInt8], to name: String) throws {
+        let file: any BackupOutput = try store.create(name)
+        try bytes.withView { try file.append($0) }
+        try file.finish()
     }
 
     /// Writes the schema, and returns a manifest without tables.
     func write(schema: [UInt8], statements: String, id: Model.UUID, created: String) throws -> BackupManifest {
-        var writer: BlockFile.Writer = try BlockFile.Writer(file(Self.schema).path, fileSystem)
+        var writer: BlockFile.Writer = try BlockFile.Writer(store.create(Self.schema))
         try writer.append(schema)
         let text: [UInt8] = Array(statements.utf8)
-        try file(Self.statements).write(text)
+        try write(text, to: Self.statements)
         return BackupManifest(
             id: id.description,
             created: created,
@@ -107,44 +106,61 @@ struct BackupFolder {
     }
 
     func writer(for table: TableSchema) throws -> BlockFile.Writer {
-        try BlockFile.Writer(file(Self.fileName(of: table)).path, fileSystem)
+        try BlockFile.Writer(store.create(Self.fileName(of: table)))
     }
 
-    func changesWriter() throws -> BlockFile.Writer { try BlockFile.Writer(file(Self.changes).path, fileSystem) }
+    /// Continues a table's file; nil if what was `written` is gone.
+    func writer(for table: TableSchema, after written: BlockFile.Summary) throws -> BlockFile.Writer? {
+        try store.resume(Self.fileName(of: table), size: written.bytes).map { BlockFile.Writer($0, after: written) }
+    }
+
+    func size(of table: TableSchema) throws -> Int? { try store.open(Self.fileName(of: table))?.size }
+
+    func changesWriter() throws -> BlockFile.Writer { try BlockFile.Writer(store.create(Self.changes)) }
 
     /// Gives the file of a table the name that it has after a rename.
     func move(_ old: TableSchema, to new: TableSchema) throws {
-        try fileSystem.rename(file(Self.fileName(of: old)).path, to: file(Self.fileName(of: new)).path)
+        let (from, to): (String, String) = (Self.fileName(of: old), Self.fileName(of: new))
+        if from != to { try store.rename(from, to: to) }
     }
 
     /// Marks the backup as complete, and removes the files of tables that are not in its manifest.
     ///
     /// All other files must be durable.
     func commit(_ manifest: BackupManifest) throws {
-        for name in try fileSystem.list(path) where name.hasSuffix(".rows") && manifest.tables[name] == nil {
-            try fileSystem.remove(file(name).path)
+        for name in try store.list() ?? [] where name.hasSuffix(".rows") && manifest.tables[name] == nil {
+            try store.remove(name)
         }
         let encoder: JSONEncoder = JSONEncoder()
         encoder.outputFormatting = [.prettyPrinted, .sortedKeys, .withoutEscapingSlashes]
         let json: [UInt8] = Array(try encoder.encode(manifest)) + [10]
-        try file(Self.manifest).write(json)
-        try file(Self.checksum).write(Array("\(Self.checksum(of: json))\n".utf8))
-        try file(Self.incomplete).remove()
+        try write(json, to: Self.manifest)
+        try write(Array("\(Self.checksum(of: json))\n".utf8), to: Self.checksum)
+        try store.commit()
     }
 
     // MARK: Reading
 
+    /// Whether these are the files of a backup, which may be incomplete or damaged.
+    static func isBackup(_ names: [String]) -> Bool {
+        names.contains(incomplete) || names.contains(checksum) || names.contains(manifest) && names.contains(schema)
+    }
+
+    func names() throws -> [String] {
+        guard let names = try store.list() else { throw BackupError.wrongFolder("there is no folder \(path)") }
+        return names
+    }
+
     /// Reads and verifies the manifest and the schema.
     func open() throws -> (manifest: BackupManifest, schema: Schema) {
-        guard try fileSystem.kind(path) == .directory else { throw BackupError.wrongFolder("there is no folder \(path)") }
-        let names: [String] = try fileSystem.list(path)
+        let names: [String] = try names()
         guard !names.contains(Self.incomplete) else {
             throw AdminFailure(
                 .failed,
                 "the backup in \(path) is incomplete: it was interrupted or is still running; use another one"
             )
         }
-        guard names.contains(Self.checksum) || names.contains(Self.manifest) && names.contains(Self.schema) else {
+        guard Self.isBackup(names) else {
             throw BackupError.wrongFolder("\(path) holds no backup; name the folder that tholos admin backup wrote")
         }
         let checksum: String = String(decoding: try read(Self.checksum), as: UTF8.self).trimmingCharacters(
@@ -161,30 +177,51 @@ struct BackupFolder {
             )
         }
         guard let manifest = try? JSONDecoder().decode(BackupManifest.self, from: json) else {
-            throw BackupError.damaged(file(Self.manifest).path, "it is not a manifest")
+            throw BackupError.damaged(store.path(of: Self.manifest), "it is not a manifest")
         }
         _ = try read(Self.statements, checksum: manifest.statements)
-        var reader: BlockFile.Reader = try BlockFile.Reader(file(Self.schema).path, manifest.schema, fileSystem)
+        var reader: BlockFile.Reader = try BlockFile.Reader(Self.schema, manifest.schema, in: store)
         var encoded: [UInt8] = []
         while let block = try reader.next() { encoded += block }
         return (manifest, try Schema(encoded))
     }
 
-    func reader(for table: TableSchema, in manifest: BackupManifest) throws(BackupError) -> BlockFile.Reader {
-        let name: String = Self.fileName(of: table)
-        guard let entry = manifest.tables[name] else { throw .damaged(file(Self.manifest).path, "it lacks \(table.title)") }
-        return try BlockFile.Reader(file(name).path, entry.data, fileSystem)
-    }
-
-    func changesReader(in manifest: BackupManifest) throws(BackupError) -> BlockFile.Reader? {
-        guard let changes = manifest.changes else { return nil }
-        return try BlockFile.Reader(file(Self.changes).path, changes, fileSystem)
+    /// Reads and verifies the blocks of a schema's tables, and then their writes during the backup.
+    func forEachBlock(
+        of schema: Schema,
+        in manifest: BackupManifest,
+        progress: (String) -> Void,
+        _ body: (TableSchema, [UInt8]) async throws -> Void = { _, _ in }
+    ) async throws {
+        let total: Int = max(BackupReport(manifest, schema, folder: path).bytes, 1)
+        var done: Int = 0
+        for table in schema.baseTables {
+            let name: String = Self.fileName(of: table)
+            guard let entry = manifest.tables[name] else {
+                throw BackupError.damaged(store.path(of: Self.manifest), "it lacks \(table.title)")
+            }
+            var reader: BlockFile.Reader = try BlockFile.Reader(name, entry.data, in: store)
+            while let block = try reader.next() {
+                try await body(table, block)
+                progress("\(table.title): \((done + reader.offset) * 100 / total) % of the backup")
+            }
+            done += reader.offset
+        }
+        var changes: BlockFile.Reader? = try manifest.changes.map { try BlockFile.Reader(Self.changes, $0, in: store) }
+        while let block = try changes?.next() {
+            // The others are of tables that are not restored, or of collections that were dropped during the backup.
+            let storageID: Model.UUID? = Array(block.prefix(16)).withView { Model.UUID($0) }
+            guard let table = storageID.flatMap(schema.table(storageID:)) else { continue }
+            try await body(table, Array(block.dropFirst(16)))
+            progress("the writes made during the backup")
+        }
     }
 
     private func read(_ name: String, checksum: String? = nil) throws -> [UInt8] {
-        guard let bytes = try file(name).read(limit: 1 << 30) else { throw BackupError.damaged(file(name).path, "it is missing") }
+        guard let file = try store.open(name) else { throw BackupError.damaged(store.path(of: name), "it is missing") }
+        let bytes: [UInt8] = try file.read(min(file.size, 1 << 30))
         if let checksum, checksum != Self.checksum(of: bytes) {
-            throw BackupError.damaged(file(name).path, "it fails its checksum")
+            throw BackupError.damaged(store.path(of: name), "it fails its checksum")
         }
         return bytes
     }
@@ -220,13 +257,17 @@ extension AdminRequest.Value {
 extension AdminError {
     /// Any error of a backup or restore, followed by a line that says what state it has left.
     init(_ error: any Error, state: String?) {
+        if case BackupError.takenOver(let path) = error {
+            self = .refused(AdminFailure(.failed, "another run has taken over the backup in \(path), or it was deleted"))
+            return
+        }
         let cause: AdminError =
             switch error {
             case let error as AdminError: error
             case BackupError.wrongFolder(let text): .refused(AdminFailure(.badRequest, text))
             case BackupError.damaged(let path, let text):
                 .refused(AdminFailure(.failed, "\(path) is damaged: \(text); copy the backup again"))
-            case BackupError.file(let error): .refused(AdminFailure(.failed, error.description))
+            case let failure as AdminFailure: .refused(failure)
             default: .refused(AdminFailure(.failed, "\(error)"))
             }
         self = state.map { .interrupted(cause, state: $0) } ?? cause

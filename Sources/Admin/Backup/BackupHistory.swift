@@ -14,6 +14,8 @@ struct BackupHistory {
     private(set) var incomplete: Set<String> = []
     /// The ids of the collections that were written before they were saved.
     private(set) var skipped: Set<Model.UUID> = []
+    /// The time from which the writes are saved.
+    private(set) var start: BackupTime?
 
     private let client: AdminClient
     private let output: BackupFolder
@@ -25,6 +27,16 @@ struct BackupHistory {
 
     init(_ keyspaces: [String], from client: AdminClient, to output: BackupFolder) {
         (self.keyspaces, self.client, self.output) = (keyspaces, client, output)
+    }
+
+    /// Saves the writes since the `start` of an interrupted backup again.
+    ///
+    /// Returns the databases whose history does not cover their `saved` tables, which must therefore be copied again.
+    mutating func resume(from start: BackupTime?, _ saved: [Model.UUID: TableSchema]) async throws -> Set<String> {
+        if let start { (self.start, last) = (start, start) }
+        let started: Set<String> = try await catchUp(saved)
+        defer { incomplete = [] }
+        return started.union(incomplete)
     }
 
     /// Saves the writes since the last call to the `saved` tables, which are given by id.
@@ -44,6 +56,7 @@ struct BackupHistory {
                 arguments["from"] = page.next.map { .text($0) }
             } while arguments["from"] != nil
         }
+        start = start ?? now
         defer { last = now }
         return Set(now.databases).subtracting(last.databases)
     }
@@ -59,5 +72,6 @@ struct BackupHistory {
         }
         if writer == nil { writer = try output.changesWriter() }
         for block in part.blocks { try writer?.append(table.storageID.bytes + BackupScan.bytes(block)) }
+        try writer?.file.flushIfFull { nil }
     }
 }

@@ -5,7 +5,7 @@ import Foundation
 import Model
 import Synchronization
 
-/// What `backup` and `restore` print, also as `--json`.
+/// What `backup`, `restore` and `verifybackup` print, also as `--json`.
 struct BackupReport: Encodable {
     let folder: String
     let created: String
@@ -18,8 +18,9 @@ struct BackupReport: Encodable {
     var milliseconds: Int = 0
     var warnings: [String]
 
-    init(_ manifest: BackupManifest, _ schema: Schema, folder: String) {
-        let entries: [BackupManifest.Table] = schema.baseTables.compactMap { manifest.tables[BackupFolder.fileName(of: $0)] }
+    init(_ manifest: BackupManifest, _ saved: Schema, restoredAs renamed: Schema? = nil, folder: String) {
+        let schema: Schema = renamed ?? saved
+        let entries: [BackupManifest.Table] = saved.baseTables.compactMap { manifest.tables[BackupFolder.fileName(of: $0)] }
         self.folder = folder
         created = manifest.created
         keyspaces = schema.keyspaceNames
@@ -32,20 +33,24 @@ struct BackupReport: Encodable {
     }
 
     /// Prints the warnings, and one line of the form "VERB shop PREPOSITION FOLDER in 5 ms: …".
-    func print(_ verb: String, _ preposition: String, asJSON: Bool) throws {
-        guard !asJSON else {
-            let encoder: JSONEncoder = JSONEncoder()
-            encoder.outputFormatting = [.prettyPrinted, .sortedKeys, .withoutEscapingSlashes]
-            return Terminal.write(TerminalText.escaped(json: String(decoding: try encoder.encode(self), as: UTF8.self)) + "\n")
-        }
+    func print(_ verb: String, _ preposition: String, asJSON: Bool, subject: String? = nil) throws {
+        guard !asJSON else { return try Terminal.write(json: self) }
         var counts: [String] = [
             AnswerText.count(tables.count, "table"), AnswerText.count(views.count, "view"), AnswerText.count(rows, "row"),
             AnswerText.size(bytes),
         ]
         if !roles.isEmpty { counts.insert(AnswerText.count(roles.count, "role"), at: 2) }
-        let subject: String = keyspaces.isEmpty ? "no keyspaces" : AnswerText.list(keyspaces)
+        let subject: String = subject ?? (keyspaces.isEmpty ? "no keyspaces" : AnswerText.list(keyspaces))
         let summary: String = "\(verb) \(subject) \(preposition) \(folder) in \(milliseconds) ms: \(counts.joined(separator: ", "))"
         Terminal.write((warnings.map { "Warning: \($0)" } + [summary]).map { TerminalText.escaped($0) + "\n" }.joined())
+    }
+}
+
+extension Terminal {
+    static func write(json value: some Encodable) throws {
+        let encoder: JSONEncoder = JSONEncoder()
+        encoder.outputFormatting = [.prettyPrinted, .sortedKeys, .withoutEscapingSlashes]
+        write(TerminalText.escaped(json: String(decoding: try encoder.encode(value), as: UTF8.self)) + "\n")
     }
 }
 

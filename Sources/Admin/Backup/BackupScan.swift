@@ -15,6 +15,10 @@ struct BackupScan {
         let table: TableSchema
         let rows: Int
         let data: BlockFile.Summary
+        /// Where the scan continues; nil at the end of the table.
+        var next: String?
+
+        func fits(_ other: TableSchema) -> Bool { table.storageID == other.storageID && table.columns == other.columns }
     }
 
     private static let roundsMax: Int = 5
@@ -32,6 +36,10 @@ struct BackupScan {
     private var history: BackupHistory?
     /// The databases that the last round could not save as of one time.
     private var unfinished: Set<String> = []
+    /// When the first run began, in seconds since 1970.
+    private(set) var started: Int64 = SystemClock().secondsSinceEpoch()
+    /// The size of what was kept of an interrupted run.
+    private(set) var resumedBytes: Int = 0
 
     init(_ keyspaces: [String], at consistency: String, from client: AdminClient, to output: BackupFolder) async throws {
         (self.keyspaces, self.consistency, self.client, self.output) = (keyspaces, consistency, client, output)
@@ -42,6 +50,43 @@ struct BackupScan {
         }
     }
 
+    /// Keeps the copies of an interrupted run that are still valid, and removes its other files.
+    mutating func resume(from earlier: BackupCheckpoint?) async throws {
+        if let earlier, checkpoint().canResume(earlier) {
+            for entry in earlier.copies {
+                guard let table = try? entry.decodedTable() else { continue }
+                let copy: Saved = Saved(table: table, rows: entry.rows, data: entry.data, next: entry.next)
+                guard let current = first.table(id: table.id), copy.fits(current), current.name == table.name,
+                    try copy.next == nil
+                        ? output.size(of: table) == copy.data.bytes : output.writer(for: table, after: copy.data) != nil
+                else { continue }
+                saved[table.id] = copy
+            }
+        }
+        let tables: [Model.UUID: TableSchema] = saved.mapValues(\.table)
+        try output.clear(keeping: Array(tables.values))
+        guard let earlier, !saved.isEmpty else { return }
+        let uncovered: Set<String> = try await history?.resume(from: earlier.historyStart, tables) ?? []
+        forgetCollections(of: uncovered)
+        resumedBytes = saved.values.reduce(0) { $0 + $1.data.bytes }
+        if !saved.isEmpty { started = earlier.started }
+    }
+
+    private func checkpoint(with partial: Saved? = nil) -> BackupCheckpoint {
+        let copies: [Saved] = (Array(saved.values) + [partial].compactMap { $0 }).filter {
+            $0.data.bytes >= BackupCheckpoint.tableSizeMin
+        }
+        return BackupCheckpoint(
+            keyspaces: keyspaces,
+            consistency: consistency,
+            started: started,
+            historyStart: history?.start,
+            copies: copies.sorted { $0.table.title < $1.table.title }.map {
+                BackupCheckpoint.Copy(table: BackupCheckpoint.Copy.encoded($0.table), rows: $0.rows, data: $0.data, next: $0.next)
+            }
+        )
+    }
+
     mutating func saveTables(_ progress: ProgressText) async throws {
         for round in 1...Self.roundsMax {
             if round > 1 { latest = try await currentSchema() }
@@ -49,9 +94,11 @@ struct BackupScan {
             let tables: [TableSchema] = latest.schema.baseTables.filter { copy(of: $0) == nil }
             var isComplete: Bool = true
             for (index, table) in tables.enumerated() {
-                saved[table.id] = nil
+                let partial: Saved? = saved.removeValue(forKey: table.id).flatMap { $0.fits(table) ? $0 : nil }
+                // No checkpoint may refer to a file that is being replaced.
+                try output.store.save(checkpoint(with: partial))
                 do {
-                    saved[table.id] = try await save(table) { rows in
+                    saved[table.id] = try await save(table, after: partial) { rows in
                         progress.value = "Backing up \(table.title), table \(index + 1) of \(tables.count): \(rows) rows"
                     }
                 } catch AdminError.refused(let failure) {
@@ -60,6 +107,7 @@ struct BackupScan {
                     isComplete = false
                 }
             }
+            try output.store.save(checkpoint())
             let started: Set<String> = try await catchUp()
             unfinished = started.union(try await databasesWithSkippedWrites())
             if isComplete, unfinished.isEmpty { return }
@@ -95,7 +143,7 @@ struct BackupScan {
     }
 
     /// Writes the schema of the saved tables and the manifest.
-    func commit(id: Model.UUID, created: String) throws -> (BackupManifest, Schema) {
+    func commit(id: Model.UUID) throws -> (BackupManifest, Schema) {
         var schema: Schema = latest.schema
         var warnings: [String] = latest.answer.warnings ?? ["the backup holds no users, roles or grants; upgrade the node"]
         for table in first.baseTables where schema.table(id: table.id) == nil && schema.table(table.keyspace, table.name) == nil {
@@ -118,7 +166,7 @@ struct BackupScan {
             schema: encoded.array,
             statements: latest.answer.statements,
             id: id,
-            created: created
+            created: Date(timeIntervalSince1970: Double(started)).formatted(.iso8601)
         )
         for table in schema.baseTables where table.options.isTransactional {
             warnings.append("the backup of \(table.title) is not atomic: it may hold parts of CQL transactions that ran meanwhile")
@@ -128,7 +176,7 @@ struct BackupScan {
         if manifest.changes != nil { manifest.format = BackupManifest.currentFormat }
         for table in schema.baseTables {
             guard let copy = copy(of: table) else { continue }
-            if copy.table.name != table.name { try output.move(copy.table, to: table) }
+            try output.move(copy.table, to: table)
             manifest.tables[BackupFolder.fileName(of: table)] = BackupManifest.Table(
                 keyspace: table.keyspace,
                 name: table.name,
@@ -142,23 +190,28 @@ struct BackupScan {
 
     /// The saved rows of a table, perhaps from before a rename.
     private func copy(of table: TableSchema) -> Saved? {
-        saved[table.id].flatMap { $0.table.storageID == table.storageID && $0.table.columns == table.columns ? $0 : nil }
+        saved[table.id].flatMap { $0.fits(table) && $0.next == nil ? $0 : nil }
     }
 
     private func replacedCopy(named title: String) -> TableSchema? {
         saved.values.map(\.table).first { $0.title == title && $0.collection != nil && latest.schema.table(id: $0.id) == nil }
     }
 
-    private func save(_ table: TableSchema, progress: (_ rows: Int) -> Void) async throws -> Saved {
-        var writer: BlockFile.Writer = try output.writer(for: table)
+    private func save(_ table: TableSchema, after partial: Saved?, progress: (_ rows: Int) -> Void) async throws -> Saved {
+        let resumed: BlockFile.Writer? = try partial.flatMap { try output.writer(for: table, after: $0.data) }
+        var writer: BlockFile.Writer = try resumed ?? output.writer(for: table)
         var arguments: [String: AdminRequest.Value] = ["table": .encoded(table.encode), "consistency": .text(consistency)]
         var rows: Int = 0
+        if resumed != nil, let partial { (rows, arguments["from"]) = (partial.rows, partial.next.map { .text($0) }) }
         repeat {
             progress(rows)
             let page: BackupRows = try await client.call("backuprows", arguments)
             for block in page.blocks { try writer.append(Self.bytes(block)) }
             rows += page.rows
             arguments["from"] = page.next.map { .text($0) }
+            if let next = page.next {
+                try writer.file.flushIfFull { checkpoint(with: Saved(table: table, rows: rows, data: writer.summary, next: next)) }
+            }
         } while arguments["from"] != nil
         return Saved(table: table, rows: rows, data: try writer.finish())
     }

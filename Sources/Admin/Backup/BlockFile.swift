@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import Bytes
-import Environment
 
 /// A file of a backup: compressed blocks with chained checksums (docs/formats/backup.md).
 enum BlockFile {
@@ -20,12 +19,20 @@ enum BlockFile {
     }
 
     struct Writer {
-        private let file: any AppendableFile
-        private var checksum: UInt64 = 0
+        let file: any BackupOutput
+        private var size: Int
+        private var checksum: UInt64
 
-        init(_ path: String, _ fileSystem: any FileSystem) throws(FileError) { file = try fileSystem.create(path) }
+        /// `written` is what a resumed file already holds.
+        init(_ file: any BackupOutput, after written: Summary? = nil) {
+            self.file = file
+            size = written?.bytes ?? 0
+            checksum = written.flatMap { UInt64($0.checksum, radix: 16) } ?? 0
+        }
 
-        mutating func append(_ block: [UInt8]) throws(FileError) {
+        var summary: Summary { Summary(bytes: size, checksum: String(checksum, radix: 16)) }
+
+        mutating func append(_ block: [UInt8]) throws {
             var bytes: ByteWriter = ByteWriter()
             bytes.append([UInt8](repeating: 0, count: headerSize))
             let storedSize: Int = block.withView { Codec.zstd.compress($0, into: &bytes) }
@@ -34,68 +41,55 @@ enum BlockFile {
             bytes.putLittleEndian(UInt32(block.count), at: 4)
             bytes.putLittleEndian(checksum, at: 8)
             try file.append(bytes.view)
+            size += bytes.count
         }
 
         /// Makes the file durable and closes it.
-        func finish() throws(FileError) -> Summary {
-            defer { file.close() }
-            try file.sync()
-            return Summary(bytes: file.size, checksum: String(checksum, radix: 16))
+        func finish() throws -> Summary {
+            try file.finish()
+            return summary
         }
     }
 
     struct Reader {
-        private let file: any ReadableFile
+        private let file: BackupInput
+        private let path: String
         private let expected: Summary
         private var checksum: UInt64 = 0
         private(set) var offset: Int = 0
 
-        init(_ path: String, _ expected: Summary, _ fileSystem: any FileSystem) throws(BackupError) {
-            do throws(FileError) {
-                file = try fileSystem.open(path)
-            } catch {
-                throw error.reason == .notFound ? .damaged(path, "it is missing") : .file(error)
-            }
-            self.expected = expected
+        init(_ name: String, _ expected: Summary, in store: any BackupStore) throws {
+            path = store.path(of: name)
+            guard let file = try store.open(name) else { throw BackupError.damaged(path, "it is missing") }
+            (self.file, self.expected) = (file, expected)
             guard file.size == expected.bytes else {
-                throw .damaged(path, "it has \(file.size) bytes instead of \(expected.bytes)")
+                throw BackupError.damaged(path, "it has \(file.size) bytes instead of \(expected.bytes)")
             }
         }
 
         /// The next block; nil after the last.
-        mutating func next() throws(BackupError) -> [UInt8]? {
+        mutating func next() throws -> [UInt8]? {
             guard offset < file.size else {
                 guard String(checksum, radix: 16) == expected.checksum else {
-                    throw .damaged(file.path, "it belongs to another backup")
+                    throw BackupError.damaged(path, "it belongs to another backup")
                 }
                 return nil
             }
-            let damaged: BackupError = .damaged(file.path, "the block at byte \(offset) fails its checksum")
-            let header: ByteWriter = try read(headerSize, at: offset, or: damaged)
-            let size: Int = Int(header.view.loadLittleEndian(4, as: UInt32.self))
-            let stored: ByteWriter = try read(
-                Int(header.view.loadLittleEndian(0, as: UInt32.self)),
-                at: offset + headerSize,
-                or: damaged
-            )
-            checksum = BlockFile.checksum(stored.view, size: size, after: checksum)
-            guard checksum == header.view.loadLittleEndian(8, as: UInt64.self), size <= blockSizeMax else { throw damaged }
+            let damaged: BackupError = .damaged(path, "the block at byte \(offset) fails its checksum")
+            let header: [UInt8] = try file.read(headerSize)
+            guard header.count == headerSize else { throw damaged }
+            let storedSize: Int = header.withView { Int($0.loadLittleEndian(0, as: UInt32.self)) }
+            let size: Int = header.withView { Int($0.loadLittleEndian(4, as: UInt32.self)) }
+            guard storedSize <= min(file.size - offset - headerSize, blockSizeMax), size <= blockSizeMax else { throw damaged }
+            let stored: [UInt8] = try file.read(storedSize)
+            checksum = stored.withView { BlockFile.checksum($0, size: size, after: checksum) }
+            guard checksum == header.withView({ $0.loadLittleEndian(8, as: UInt64.self) }) else { throw damaged }
             var block: [UInt8] = [UInt8](repeating: 0, count: size)
-            guard block.withUnsafeMutableBytes({ Codec.zstd.decompress(stored.view, into: $0) }) else { throw damaged }
-            offset += headerSize + stored.count
-            return block
-        }
-
-        private func read(_ count: Int, at offset: Int, or damaged: BackupError) throws(BackupError) -> ByteWriter {
-            guard count <= min(file.size - offset, blockSizeMax) else { throw damaged }
-            var bytes: ByteWriter = ByteWriter()
-            do throws(FileError) {
-                try bytes.append(upTo: count) { (buffer) throws(FileError) in try file.read(at: offset, into: buffer) }
-            } catch {
-                throw .file(error)
+            guard block.withUnsafeMutableBytes({ output in stored.withView { Codec.zstd.decompress($0, into: output) } }) else {
+                throw damaged
             }
-            guard bytes.count == count else { throw damaged }
-            return bytes
+            offset += headerSize + storedSize
+            return block
         }
     }
 }

@@ -1,0 +1,118 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import ArgumentParser
+internal import Bytes
+import Environment
+import Model
+internal import TextFormat
+
+/// `tholos admin listbackups`.
+struct ListBackupsCommand: ConnectedCommand {
+    private struct Entry: Encodable {
+        let folder: String
+        /// `complete`, `incomplete` or `unreadable`.
+        var state: String = "incomplete"
+        var problem: String?
+        var created: String?
+        var keyspaces: [String]?
+        var tables: [String]?
+        var rows: Int?
+        var bytes: Int?
+
+        /// Nil if the folder holds no backup.
+        init?(_ backup: BackupFolder) throws {
+            folder = backup.store.path
+            do {
+                let names: [String] = try backup.store.list() ?? []
+                guard BackupFolder.isBackup(names) else { return nil }
+                guard !names.contains(BackupFolder.incomplete) else { return }
+                let (manifest, schema): (BackupManifest, Schema) = try backup.open()
+                let report: BackupReport = BackupReport(manifest, schema, folder: folder)
+                (state, created, keyspaces) = ("complete", report.created, report.keyspaces)
+                (tables, rows, bytes) = (report.tables, report.rows, report.bytes)
+            } catch let error as S3Error where error.code == nil {
+                // Without a connection, nothing is known about the backup.
+                throw error
+            } catch {
+                (state, problem) = ("unreadable", AdminError(error, state: nil).description)
+            }
+        }
+    }
+
+    static let configuration: CommandConfiguration = CommandConfiguration(
+        commandName: "listbackups",
+        abstract: "List the backups in a folder or under an s3:// address, oldest first.",
+        discussion: "It needs no node, and reads only manifests and schemas. With --json it also names the tables."
+    )
+
+    @Argument(help: "The folder or address directly above the backups.", completion: .directory, transform: BackupLocation.parse)
+    var folder: String
+
+    @OptionGroup var connection: AdminCommand.Connection
+    @ParentCommand var parent: AdminCommand
+
+    func run() async throws {
+        let entries: [Entry] = try await inspect(folder) { top, _ in
+            let folders: [BackupFolder] =
+                try BackupFolder.isBackup(top.names()) ? [top] : top.store.folders().map { BackupFolder(store: $0) }
+            return try folders.compactMap(Entry.init).sorted { ($0.created ?? "", $0.folder) < ($1.created ?? "", $1.folder) }
+        }
+        guard !isJSON else { return try Terminal.write(json: ["backups": entries]) }
+        guard !entries.isEmpty else { return Terminal.write("There are no backups in \(TerminalText.escaped(folder))\n") }
+        var table: TextTable = TextTable(["Backup", "State", "Created", "Rows", "Size", "Keyspaces"])
+        for entry in entries {
+            let cells: [String?] = [
+                entry.folder, entry.state, entry.created, entry.rows?.description, entry.bytes.map(AnswerText.size),
+                entry.keyspaces.map { AnswerText.list($0) },
+            ]
+            table.add(cells.map { TerminalText.escaped($0 ?? "-") })
+        }
+        Terminal.write(table.text(gap: 2) + entries.compactMap(\.problem).map { "Warning: \(TerminalText.escaped($0))\n" }.joined())
+    }
+}
+
+/// `tholos admin verifybackup`.
+struct VerifyBackupCommand: ConnectedCommand {
+    static let configuration: CommandConfiguration = CommandConfiguration(
+        commandName: "verifybackup",
+        abstract: "Read a whole backup and verify its checksums, without restoring it.",
+        discussion: "It needs no node. The exit code is 1 if the backup is incomplete or damaged."
+    )
+
+    @Argument(help: "The backup's folder or s3:// address.", completion: .directory, transform: BackupLocation.parse)
+    var folder: String
+
+    @OptionGroup var connection: AdminCommand.Connection
+    @ParentCommand var parent: AdminCommand
+
+    func run() async throws {
+        let start: UInt64 = SystemClock().monotonicNanoseconds()
+        var report: BackupReport = try await inspect(folder) { backup, progress in
+            let (manifest, schema): (BackupManifest, Schema) = try backup.open()
+            try await backup.forEachBlock(of: schema, in: manifest, progress: { progress.value = "Verifying \($0)" })
+            return BackupReport(manifest, schema, folder: folder)
+        }
+        report.milliseconds = Int((SystemClock().monotonicNanoseconds() - start) / 1_000_000)
+        try report.print("Verified", "at", asJSON: isJSON)
+    }
+}
+
+extension ConnectedCommand {
+    /// Runs `body` on a folder without a node. Prints its error, if any, and exits.
+    fileprivate func inspect<Result>(
+        _ folder: String,
+        _ body: (BackupFolder, ProgressText) async throws -> Result
+    ) async throws -> Result {
+        let progress: ProgressText = ProgressText()
+        return try await showing(progress: { progress.value }) { () async throws(AdminError) in
+            do {
+                guard [connection, parent.connection].allSatisfy({ $0.host == nil && $0.port == nil }) else {
+                    throw BackupError.wrongFolder("this command reads \(folder) itself and asks no node; omit --host and --port")
+                }
+                return try await body(BackupFolder(store: BackupLocation.open(folder)), progress)
+            } catch {
+                throw AdminError(error, state: nil)
+            }
+        }
+    }
+}

@@ -1,0 +1,72 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import ArgumentParser
+internal import Bytes
+internal import ClientOptions
+import Environment
+import Foundation
+
+/// Where the files of one backup are: a local folder, or a prefix in a bucket.
+protocol BackupStore: AnyObject {
+    /// The path or address, for messages.
+    var path: String { get }
+
+    /// The names of its files and folders; nil if there is no such folder.
+    func list() throws -> [String]?
+    func folders() throws -> [any BackupStore]
+    /// Nil if there is no such file.
+    func open(_ name: String) throws -> BackupInput?
+
+    /// Creates the file `INCOMPLETE`, and keeps other backups from writing.
+    ///
+    /// Returns the last checkpoint of an interrupted backup, if the store keeps checkpoints.
+    func begin() throws -> BackupCheckpoint?
+    func save(_ checkpoint: BackupCheckpoint) throws
+    func create(_ name: String) throws -> any BackupOutput
+    /// Continues the file that a checkpoint left with `size` bytes; nil if these are gone.
+    func resume(_ name: String, size: Int) throws -> (any BackupOutput)?
+    func rename(_ name: String, to newName: String) throws
+    func remove(_ name: String) throws
+    /// Removes `INCOMPLETE`, once all finished files are durable.
+    func commit() throws
+}
+
+extension BackupStore {
+    func path(of name: String) -> String { path.hasSuffix("/") ? path + name : "\(path)/\(name)" }
+}
+
+/// A file that is read from its start to its end.
+struct BackupInput {
+    let size: Int
+    /// The next bytes; fewer than `count` only at the end.
+    let read: (_ count: Int) throws -> [UInt8]
+}
+
+/// A file that is being written.
+protocol BackupOutput: AnyObject {
+    func append(_ bytes: ByteView) throws
+    /// Lets buffered bytes go to the store, which then saves the checkpoint, if any.
+    func flushIfFull(_ checkpoint: () -> BackupCheckpoint?) throws
+    func finish() throws
+}
+
+/// The argument that names a store.
+enum BackupLocation {
+    @Sendable static func parse(_ text: String) throws -> String {
+        if text.isEmpty { throw ValidationError("the folder's name is empty") }
+        if try S3Address(text) == nil, let problem = LocalPath.problem(with: text) {
+            throw ValidationError("\(problem), or s3://BUCKET/PREFIX")
+        }
+        return text
+    }
+
+    static func open(_ text: String) throws -> any BackupStore {
+        let fileSystem: POSIXFileSystem = POSIXFileSystem()
+        guard let address = try S3Address(text) else { return LocalBackupStore(path: text, fileSystem: fileSystem) }
+        let settings: S3Settings = try S3Settings(environment: ProcessInfo.processInfo.environment) { path in
+            // A service often inherits a home folder that it may not enter.
+            (try? fileSystem.kind(path)) == nil ? nil : try SmallFile(path: path, fileSystem: fileSystem).read()
+        }
+        return S3BackupStore(try S3Connection(bucket: address.bucket, settings), prefix: address.prefix)
+    }
+}

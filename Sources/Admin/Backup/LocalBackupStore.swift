@@ -1,0 +1,80 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Bytes
+import Environment
+
+/// A backup in a local folder.
+///
+/// It keeps no checkpoints, so an interrupted backup starts over.
+final class LocalBackupStore: BackupStore {
+    private final class Output: BackupOutput {
+        private let file: any AppendableFile
+
+        init(_ file: any AppendableFile) { self.file = file }
+
+        func append(_ bytes: ByteView) throws { try file.append(bytes) }
+
+        func flushIfFull(_ checkpoint: () -> BackupCheckpoint?) {}
+
+        func finish() throws {
+            defer { file.close() }
+            try file.sync()
+        }
+    }
+
+    let path: String
+    private let fileSystem: any FileSystem
+    private var lock: (any FileLock)?
+
+    init(path: String, fileSystem: any FileSystem) { (self.path, self.fileSystem) = (path, fileSystem) }
+
+    deinit { lock?.close() }
+
+    func list() throws -> [String]? { try fileSystem.kind(path) == .directory ? fileSystem.list(path) : nil }
+
+    func folders() throws -> [any BackupStore] {
+        try fileSystem.list(path).map(path(of:)).filter { try fileSystem.kind($0) == .directory }
+            .map { LocalBackupStore(path: $0, fileSystem: fileSystem) }
+    }
+
+    func open(_ name: String) throws -> BackupInput? {
+        guard case .file = try fileSystem.kind(path(of: name)) else { return nil }
+        let file: any ReadableFile = try fileSystem.open(path(of: name))
+        var offset: Int = 0
+        return BackupInput(size: file.size) { wanted in
+            try [UInt8](unsafeUninitializedCapacity: wanted) { buffer, count in
+                count = try file.read(at: offset, into: UnsafeMutableRawBufferPointer(start: buffer.baseAddress, count: wanted))
+                offset += count
+            }
+        }
+    }
+
+    func begin() throws -> BackupCheckpoint? {
+        if case .file = try fileSystem.kind(path) { throw BackupError.wrongFolder("\(path) is a file; name a new or empty folder") }
+        try fileSystem.createDirectoryDurably(path)
+        do {
+            lock = try fileSystem.lock(path(of: BackupFolder.incomplete))
+        } catch {
+            guard error.reason == .locked else { throw error }
+            throw BackupError.wrongFolder("another backup is being written to \(path)")
+        }
+        try fileSystem.syncDirectory(path)
+        return nil
+    }
+
+    func save(_ checkpoint: BackupCheckpoint) {}
+
+    func create(_ name: String) throws -> any BackupOutput { Output(try fileSystem.create(path(of: name))) }
+
+    func resume(_ name: String, size: Int) -> (any BackupOutput)? { nil }
+
+    func rename(_ name: String, to newName: String) throws { try fileSystem.rename(path(of: name), to: path(of: newName)) }
+
+    func remove(_ name: String) throws { try fileSystem.remove(path(of: name)) }
+
+    func commit() throws {
+        try fileSystem.syncDirectory(path)
+        try remove(BackupFolder.incomplete)
+        try fileSystem.syncDirectory(path)
+    }
+}

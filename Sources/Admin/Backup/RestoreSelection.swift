@@ -1,0 +1,150 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import Model
+
+/// The part of a backup that is restored, under the names that it gets.
+struct RestoreSelection {
+    /// The chosen keyspaces and tables as they were saved, without roles.
+    let saved: Schema
+    /// What the cluster gets.
+    private(set) var restored: Schema
+    private(set) var warnings: [String] = []
+    private var newName: (keyspace: String, table: String?)?
+
+    /// `names` are keyspaces or `KEYSPACE.TABLE`; none stands for all.
+    init(_ names: [String], from whole: Schema) throws(BackupError) {
+        var chosen: [String: KeyspaceSchema] = names.isEmpty ? whole.keyspaces : [:]
+        for (name, tableName) in names.map(Self.split) {
+            guard let keyspace = whole.keyspaces[name] else {
+                throw .wrongFolder("the backup has no keyspace \"\(name)\"; it has: \(AnswerText.list(whole.keyspaceNames))")
+            }
+            guard let tableName else {
+                chosen[name] = keyspace
+                continue
+            }
+            guard let table = keyspace.tables[tableName] else {
+                let known: String = AnswerText.list(keyspace.tables.keys.sorted())
+                throw .wrongFolder("the backup of \(name) has no table or collection \"\(tableName)\"; it has: \(known)")
+            }
+            if let base = table.view.flatMap({ whole.table(id: $0.base) }) {
+                throw .wrongFolder("\(table.title) is a materialized view; it is restored with its table, so name \(base.title)")
+            }
+            var part: KeyspaceSchema =
+                chosen[name] ?? KeyspaceSchema(name: name, replication: keyspace.replication, durableWrites: keyspace.durableWrites)
+            for each in [table] + keyspace.views(of: table) { part.tables[each.name] = each }
+            for type in table.userTypes { part.types[type.name] = keyspace.types[type.name] }
+            chosen[name] = part
+        }
+        saved = Schema(edits: chosen.values.flatMap(\.edits), epoch: 0, version: whole.version)
+        restored = saved
+    }
+
+    /// Splits at the first dot, since only the name of a collection can have one.
+    static func split(_ name: String) -> (keyspace: String, table: String?) {
+        let parts: [String] = name.unicodeScalars.split(separator: ".", maxSplits: 1, omittingEmptySubsequences: false).map {
+            String($0)
+        }
+        return (parts[0], parts.dropFirst().first)
+    }
+
+    /// Gives the one chosen keyspace or table another name.
+    ///
+    /// The tables get new ids, so that nothing takes them for the originals.
+    mutating func rename(to name: String, newID: () -> UUID) {
+        guard let old = saved.keyspaces.values.first else { return }
+        let (keyspace, tableName): (String, String?) = Self.split(name)
+        newName = (keyspace, tableName)
+        var new: KeyspaceSchema = KeyspaceSchema(name: keyspace, replication: old.replication, durableWrites: old.durableWrites)
+        new.types = old.types.mapValues { $0.moved(to: keyspace) }
+        for table in saved.baseTables {
+            let copy: TableSchema = table.moved(to: keyspace, name: tableName ?? table.name, id: newID())
+            new.tables[copy.name] = copy
+            for view in old.views(of: table) {
+                if copy.name == table.name {
+                    new.tables[view.name] = view.moved(to: keyspace, name: view.name, id: newID(), base: copy.id)
+                } else {
+                    warnings.append("the materialized view \(view.title) is not restored, because its table gets another name")
+                }
+            }
+        }
+        restored = Schema(edits: new.edits, epoch: 0, version: saved.version)
+    }
+
+    /// A saved table under its new name.
+    ///
+    /// It keeps its id, which tells its counter cells from those of the table that they are restored into.
+    func source(of table: TableSchema) -> TableSchema {
+        newName.map { table.moved(to: $0.keyspace, name: $0.table ?? table.name, id: table.id) } ?? table
+    }
+}
+
+extension TableSchema {
+    fileprivate func moved(to keyspace: String, name newName: String, id: UUID, base: UUID? = nil) -> TableSchema {
+        TableSchema(
+            id: id,
+            storageID: storageID,
+            keyspace: keyspace,
+            name: newName,
+            columns: columns.map {
+                let type: CQLType = $0.type.moved(to: keyspace)
+                return ColumnSchema(
+                    id: $0.id,
+                    name: $0.name,
+                    type: type,
+                    kind: $0.kind,
+                    position: $0.position,
+                    isDescending: $0.isDescending
+                )
+            },
+            nextColumnID: nextColumnID,
+            options: options,
+            droppedColumns: droppedColumns.map {
+                DroppedColumn(
+                    name: $0.name,
+                    type: $0.type.moved(to: keyspace),
+                    kind: $0.kind,
+                    droppedTime: $0.droppedTime,
+                    id: $0.id
+                )
+            },
+            indexes: indexes.map {
+                guard collection == nil, newName != name else { return $0 }
+                // The name of a CQL index is unique in its keyspace.
+                let name: String = "\(newName)_\($0.name)"
+                return IndexSchema(
+                    id: $0.id,
+                    name: name,
+                    column: $0.column,
+                    part: $0.part,
+                    implementation: $0.implementation,
+                    options: $0.options
+                )
+            },
+            nextIndexID: nextIndexID,
+            view: view.map { ViewDefinition(base: base ?? $0.base, hasAllColumns: $0.hasAllColumns, conditions: $0.conditions) },
+            isCompact: isCompact,
+            collection: collection,
+            masks: masks
+        )
+    }
+}
+
+extension UserType {
+    fileprivate func moved(to keyspace: String) -> UserType {
+        UserType(keyspace: keyspace, name: name, fields: fields.map { Field($0.name, $0.type.moved(to: keyspace)) })
+    }
+}
+
+extension CQLType {
+    fileprivate func moved(to keyspace: String) -> CQLType {
+        switch self {
+        case .userDefined(let type, let frozen): .userDefined(type.moved(to: keyspace), frozen: frozen)
+        case .list(let element, let frozen): .list(element.moved(to: keyspace), frozen: frozen)
+        case .set(let element, let frozen): .set(element.moved(to: keyspace), frozen: frozen)
+        case .map(let key, let value, let frozen): .map(key.moved(to: keyspace), value.moved(to: keyspace), frozen: frozen)
+        case .tuple(let types): .tuple(types.map { $0.moved(to: keyspace) })
+        case .vector(let element, let dimension): .vector(element.moved(to: keyspace), dimension: dimension)
+        default: self
+        }
+    }
+}

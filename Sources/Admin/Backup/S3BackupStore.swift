@@ -1,0 +1,220 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import AdminProtocol
+internal import Bytes
+import Environment
+import Foundation
+import Model
+
+/// A backup under a prefix of a bucket, with one object for each file.
+///
+/// S3 has no lock that ends with its process. So a new run takes the backup over by writing its id into `INCOMPLETE`, and an
+/// earlier one that still runs stops before its next write.
+final class S3BackupStore: BackupStore, @unchecked Sendable {  // Only jobs of `queue` use the variables.
+    /// The content of `INCOMPLETE` after the line with the run's id.
+    private struct Progress: Codable {
+        /// By file name.
+        var uploads: [String: S3Connection.Upload] = [:]
+        var checkpoint: BackupCheckpoint?
+    }
+
+    /// Fills one part while the previous one is uploaded.
+    private final class Output: BackupOutput {
+        private let store: S3BackupStore
+        private let name: String
+        private var partCount: Int
+        private var buffer: [UInt8] = []
+        private var previous: [UInt8] = []
+
+        /// An upload has at most 10,000 parts, so they grow after 31 GiB, to reach 2.9 TiB.
+        private var partSize: Int { (8 << 20) << max(0, (partCount - 3250) / 750) }
+
+        init(_ store: S3BackupStore, _ name: String, partCount: Int) {
+            (self.store, self.name, self.partCount) = (store, name, partCount)
+        }
+
+        func append(_ bytes: ByteView) {
+            if !buffer.isEmpty { buffer.reserveCapacity(partSize + (4 << 20)) }
+            buffer.append(contentsOf: bytes.buffer.bindMemory(to: UInt8.self))
+        }
+
+        func flushIfFull(_ checkpoint: () -> BackupCheckpoint?) throws {
+            guard buffer.count >= partSize else { return }
+            try store.inBackground { [store, name, buffer, checkpoint = checkpoint()] in
+                try store.upload(buffer, to: name, checkpoint)
+            }
+            partCount += 1
+            swap(&buffer, &previous)
+            buffer.removeAll(keepingCapacity: true)
+        }
+
+        func finish() throws { try store.inTurn { try store.finish(name, with: buffer) } }
+    }
+
+    let path: String
+    private let connection: S3Connection
+    private let prefix: String
+    private let runLine: [UInt8] = Array("\(Model.UUID(random: SystemRandom().next(), SystemRandom().next()))\n".utf8)
+    private let queue: DispatchQueue = DispatchQueue(label: "upload")
+    private var progress: Progress = Progress()
+    /// The ETags of the files that this run has written.
+    private var written: [String: String] = [:]
+    private var backgroundFailure: (any Error)?
+
+    init(_ connection: S3Connection, prefix: String) {
+        (self.connection, self.prefix) = (connection, prefix)
+        path = String("s3://\(connection.bucket)/\(prefix)".dropLast())
+    }
+
+    // MARK: Reading
+
+    func list() throws -> [String]? {
+        let (objects, prefixes): ([S3Connection.Object], [String]) = try connection.list(prefix)
+        // Web consoles create a folder as an object with the name of the prefix.
+        return (objects.map(\.key) + prefixes).map(name(of:)).filter { !$0.isEmpty }
+    }
+
+    func folders() throws -> [any BackupStore] {
+        try connection.list(prefix).prefixes.map { S3BackupStore(connection, prefix: $0) }
+    }
+
+    func open(_ name: String) throws -> BackupInput? {
+        guard let object = try connection.object(prefix + name) else { return nil }
+        var (window, offset): (ArraySlice<UInt8>, Int) = ([], 0)
+        return BackupInput(size: object.size) { [connection] count in
+            var bytes: [UInt8] = []
+            while bytes.count < count, !window.isEmpty || offset < object.size {
+                if window.isEmpty {
+                    window = []
+                    window = try connection.get(object.key, offset..<min(offset + S3Connection.responseSizeMax, object.size))[...]
+                    offset += window.count
+                }
+                let taken: ArraySlice<UInt8> = window.prefix(count - bytes.count)
+                bytes += taken
+                window = window[taken.endIndex...]
+            }
+            return bytes
+        }
+    }
+
+    private func name(of key: String) -> String { String(decoding: key.utf8.dropFirst(prefix.utf8.count), as: UTF8.self) }
+
+    // MARK: Writing
+
+    func begin() throws -> BackupCheckpoint? {
+        try inTurn {
+            let earlier: [UInt8] = try open(BackupFolder.incomplete)?.read(1 << 30) ?? []
+            progress = (try? JSONDecoder().decode(Progress.self, from: Data(earlier.dropFirst(runLine.count)))) ?? Progress()
+            // These objects may be a copy of those under another prefix.
+            progress.uploads = progress.uploads.filter { $0.value.key == prefix + $0.key }
+            try writeProgress()
+            return progress.checkpoint
+        }
+    }
+
+    func save(_ checkpoint: BackupCheckpoint) throws {
+        try inTurn {
+            guard checkpoint != progress.checkpoint else { return }
+            progress.checkpoint = checkpoint
+            try requireOwnership()
+            try writeProgress()
+        }
+    }
+
+    func create(_ name: String) throws -> any BackupOutput {
+        try inTurn {
+            guard let upload = progress.uploads.removeValue(forKey: name) else { return }
+            try requireOwnership()
+            try connection.abort(upload)
+        }
+        return Output(self, name, partCount: 0)
+    }
+
+    func resume(_ name: String, size: Int) throws -> (any BackupOutput)? {
+        try inTurn {
+            guard let upload = progress.uploads[name], upload.size == size, try connection.exists(upload) else { return nil }
+            return Output(self, name, partCount: upload.tags.count)
+        }
+    }
+
+    /// Copies the file, since S3 cannot rename one.
+    func rename(_ name: String, to newName: String) throws {
+        guard let input = try open(name) else { throw BackupError.damaged(path(of: name), "it is missing") }
+        let output: any BackupOutput = try create(newName)
+        for _ in stride(from: 0, to: input.size, by: 1 << 20) {
+            try input.read(1 << 20).withView { try output.append($0) }
+            try output.flushIfFull { nil }
+        }
+        try output.finish()
+        try remove(name)
+    }
+
+    func remove(_ name: String) throws {
+        try inTurn {
+            try requireOwnership()
+            try connection.delete(prefix + name)
+            written[name] = nil
+        }
+    }
+
+    func commit() throws {
+        try inTurn {
+            try requireOwnership()
+            for upload in progress.uploads.values { try connection.abort(upload) }
+            // The last request of an earlier run may have arrived late.
+            let tags: [String: String] = Dictionary(try connection.list(prefix).objects.map { (name(of: $0.key), $0.tag) }) { $1 }
+            for (name, tag) in written where tags[name]?.split(separator: "\"") != tag.split(separator: "\"") {
+                progress = Progress()
+                try writeProgress()
+                throw AdminFailure(.failed, "\(path(of: name)) was changed or deleted during the backup")
+            }
+            try connection.delete(prefix + BackupFolder.incomplete)
+        }
+    }
+
+    /// Runs a job after the part that is being uploaded, unless that fails.
+    private func inTurn<Value>(_ job: () throws -> Value) throws -> Value {
+        try queue.sync {
+            if let backgroundFailure { throw backgroundFailure }
+            return try job()
+        }
+    }
+
+    private func inBackground(_ job: @escaping @Sendable () throws -> Void) throws {
+        try inTurn {}
+        queue.async { do { try job() } catch { self.backgroundFailure = error } }
+    }
+
+    private func upload(_ part: [UInt8], to name: String, _ checkpoint: BackupCheckpoint?) throws {
+        try requireOwnership()
+        var upload: S3Connection.Upload = try progress.uploads[name] ?? connection.beginUpload(prefix + name)
+        // The next run must know of the upload to abort it.
+        if progress.uploads.updateValue(upload, forKey: name) == nil { try writeProgress() }
+        try connection.append(part, to: &upload)
+        progress.uploads[name] = upload
+        guard let checkpoint else { return }
+        progress.checkpoint = checkpoint
+        try requireOwnership()
+        try writeProgress()
+    }
+
+    private func finish(_ name: String, with rest: [UInt8]) throws {
+        if progress.uploads[name] != nil, !rest.isEmpty { try upload(rest, to: name, nil) }
+        try requireOwnership()
+        written[name] =
+            try progress.uploads.removeValue(forKey: name).map(connection.complete) ?? connection.put(prefix + name, rest)
+    }
+
+    private func writeProgress() throws {
+        _ = try connection.put(prefix + BackupFolder.incomplete, runLine + JSONEncoder().encode(progress))
+    }
+
+    private func requireOwnership() throws {
+        do {
+            if try connection.get(prefix + BackupFolder.incomplete, runLine.indices) == runLine { return }
+        } catch {
+            guard error.code == "NoSuchKey" else { throw error }
+        }
+        throw BackupError.takenOver(path)
+    }
+}

@@ -1,0 +1,105 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import Foundation
+
+/// The operations of S3 that backups need.
+extension S3Connection {
+    struct Object {
+        let key: String
+        let size: Int
+        /// The ETag.
+        let tag: String
+    }
+
+    /// A multipart upload that is not complete yet.
+    struct Upload: Codable {
+        let key: String
+        let id: String
+        /// The ETags of its parts.
+        var tags: [String] = []
+        var size: Int = 0
+    }
+
+    /// The objects and prefixes directly below a prefix.
+    func list(_ prefix: String) throws(S3Error) -> (objects: [Object], prefixes: [String]) {
+        var query: [String: String] = ["list-type": "2", "prefix": prefix, "delimiter": "/"]
+        var all: (objects: [Object], prefixes: [String]) = ([], [])
+        while true {
+            let page: Response = try send("list", Request(method: "GET", key: "", query: query, root: "ListBucketResult"))
+            for (key, (size, tag)) in zip(page["Contents/Key"], zip(page["Contents/Size"], page["Contents/ETag"])) {
+                all.objects.append(Object(key: key, size: max(Int(size) ?? 0, 0), tag: tag))
+            }
+            all.prefixes += page["CommonPrefixes/Prefix"]
+            guard page["IsTruncated"] == ["true"] else { return all }
+            guard let token = page["NextContinuationToken"].first, query.updateValue(token, forKey: "continuation-token") != token
+            else { throw S3Error(description: "cannot list s3://\(bucket)/\(prefix): the server does not support ListObjectsV2") }
+        }
+    }
+
+    /// Nil if there is none.
+    func object(_ key: String) throws(S3Error) -> Object? { try list(key).objects.first { $0.key == key } }
+
+    /// Reads at most `responseSizeMax` bytes.
+    func get(_ key: String, _ range: Range<Int>) throws(S3Error) -> [UInt8] {
+        try send("read", Request(method: "GET", key: key, range: range)).body
+    }
+
+    /// Returns the ETag.
+    func put(_ key: String, _ bytes: [UInt8]) throws(S3Error) -> String {
+        try send("write", Request(method: "PUT", key: key, body: bytes)).tag
+    }
+
+    func delete(_ key: String) throws(S3Error) { try find("delete", Request(method: "DELETE", key: key)) }
+
+    func beginUpload(_ key: String) throws(S3Error) -> Upload {
+        // Otherwise `complete` could take an older object for its own.
+        try delete(key)
+        let request: Request = Request(method: "POST", key: key, query: ["uploads": ""], root: "InitiateMultipartUploadResult")
+        guard let id = try send("write", request)["UploadId"].first else {
+            throw S3Error(description: "cannot write s3://\(bucket)/\(key): the response has no UploadId")
+        }
+        return Upload(key: key, id: id)
+    }
+
+    func append(_ part: [UInt8], to upload: inout Upload) throws(S3Error) {
+        let query: [String: String] = ["uploadId": upload.id, "partNumber": String(upload.tags.count + 1)]
+        upload.tags.append(try send("write", Request(method: "PUT", key: upload.key, query: query, body: part)).tag)
+        upload.size += part.count
+    }
+
+    /// Returns the object's ETag.
+    func complete(_ upload: Upload) throws(S3Error) -> String {
+        let parts: [String] = upload.tags.enumerated().map { "<Part><PartNumber>\($0 + 1)</PartNumber><ETag>\($1)</ETag></Part>" }
+        var request: Request = Request(method: "POST", key: upload.key, query: ["uploadId": upload.id])
+        request.body = Array("<CompleteMultipartUpload>\(parts.joined())</CompleteMultipartUpload>".utf8)
+        request.root = "CompleteMultipartUploadResult"
+        do {
+            return try send("write", request)["ETag"].first ?? ""
+        } catch {
+            // An earlier attempt may have succeeded and lost its response.
+            if error.code == "NoSuchUpload", let object = try object(upload.key), object.size == upload.size { return object.tag }
+            // It can never be completed, so it must not be resumed.
+            if error.code == "InvalidPart" { try abort(upload) }
+            throw error
+        }
+    }
+
+    func abort(_ upload: Upload) throws(S3Error) {
+        try find("abort the upload of", Request(method: "DELETE", key: upload.key, query: ["uploadId": upload.id]))
+    }
+
+    func exists(_ upload: Upload) throws(S3Error) -> Bool {
+        try find("list the parts of", Request(method: "GET", key: upload.key, query: ["uploadId": upload.id, "max-parts": "1"]))
+    }
+
+    /// Sends a request, and returns false if its object or upload does not exist.
+    @discardableResult private func find(_ verb: String, _ request: Request) throws(S3Error) -> Bool {
+        do {
+            try send(verb, request)
+            return true
+        } catch {
+            guard ["NoSuchKey", "NoSuchUpload"].contains(error.code) else { throw error }
+            return false
+        }
+    }
+}

@@ -1,0 +1,156 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import CCrypto
+internal import CCurl
+import Environment
+import Foundation
+import Model
+
+/// A request to S3 that has failed for good.
+struct S3Error: Error, CustomStringConvertible {
+    /// The server's code, such as `NoSuchKey`.
+    var code: String?
+    let description: String
+}
+
+/// Sends signed requests to one bucket, and repeats them with back-off.
+///
+/// Calls block, and take turns.
+final class S3Connection: @unchecked Sendable {  // `lock` guards the handle and `wasReached`.
+    struct Request {
+        var method: String
+        var key: String
+        var query: [String: String] = [:]
+        var body: [UInt8] = []
+        var range: Range<Int>?
+        /// The root element of the response, if that is XML.
+        var root: String?
+    }
+
+    struct Response {
+        var body: [UInt8]
+        var xml: XMLValues?
+        var tag: String
+
+        subscript(path: String) -> [String] { xml?[path] ?? [] }
+    }
+
+    private struct Failure: Error {
+        var code: String?
+        var reason: String
+        var attemptsMax: Int
+    }
+
+    static let responseSizeMax: Int = 8 << 20
+    private static let loadFailure: String? = tholos_curl_load().map { String(cString: $0) }
+
+    let bucket: String
+    private let settings: S3Settings
+    private let handle: OpaquePointer
+    private let lock: Lock = Lock()
+    private var wasReached: Bool = false
+
+    init(bucket: String, _ settings: S3Settings) throws(S3Error) {
+        guard Self.loadFailure == nil,
+            let handle = tholos_curl_open(
+                "aws:amz:\(settings.region):s3",
+                settings.accessKey,
+                settings.secretKey,
+                settings.authorityFile
+            )
+        else {
+            let reason: String = Self.loadFailure ?? "the installed one cannot sign requests"
+            throw S3Error(description: "s3:// needs libcurl 7.88 or later (Debian: libcurl4): \(reason)")
+        }
+        (self.bucket, self.settings, self.handle) = (bucket, settings, handle)
+    }
+
+    deinit { tholos_curl_close(handle) }
+
+    /// `verb` names the request in an error.
+    @discardableResult func send(_ verb: String, _ request: Request) throws(S3Error) -> Response {
+        lock.lock()
+        defer { lock.unlock() }
+        var count: Int = 0
+        while true {
+            count += 1
+            do throws(Failure) {
+                return try attempt(request)
+            } catch {
+                guard count < min(error.attemptsMax, settings.attemptsMax) else {
+                    let place: String = "s3://\(bucket)/\(request.query["prefix"] ?? request.key)"
+                    let attempts: String = count > 1 ? " after \(count) attempts" : ""
+                    throw S3Error(code: error.code, description: "cannot \(verb) \(place)\(attempts): \(error.reason)")
+                }
+            }
+            let delay: UInt64 = min(25_000_000 << UInt64(min(count, 10)), 10_000_000_000)
+            lock.wait(until: SystemClock().monotonicNanoseconds() + delay + SystemRandom().next() % delay)
+        }
+    }
+
+    private func attempt(_ request: Request) throws(Failure) -> Response {
+        let url: String = settings.url(of: bucket) + S3Address.target(key: request.key, query: request.query)
+        var result: tholos_curl_result = tholos_curl_result()
+        let capacity: Int = request.method == "GET" ? Self.responseSizeMax : 64 << 10
+        let body: [UInt8] = Array(unsafeUninitializedCapacity: capacity) { output, count in
+            let input: [UInt8] = request.body
+            result = tholos_curl_send(
+                handle,
+                request.method,
+                url,
+                headers(of: request),
+                input,
+                input.count,
+                output.baseAddress,
+                capacity
+            )
+            count = result.size
+        }
+        guard result.status != 0 else {
+            // A wrong endpoint should not take a minute to show.
+            let attempts: Int = result.is_permanent ? 1 : result.is_unreachable && !wasReached ? 4 : .max
+            let advice: String = wasReached ? "" : "; check AWS_ENDPOINT_URL, and AWS_CA_BUNDLE for a private authority"
+            throw Failure(reason: String(cString: result.error) + advice, attemptsMax: attempts)
+        }
+        let isSuccess: Bool = (200..<300).contains(result.status)
+        // libcurl 7.88 reports no error for a response that ends among its headers.
+        if isSuccess ? request.method == "PUT" && header("etag") == nil : body.isEmpty && header("content-length") != "0" {
+            throw Failure(reason: "the response with HTTP status \(result.status) is incomplete", attemptsMax: .max)
+        }
+        let xml: XMLValues? = isSuccess && request.root == nil ? nil : XMLValues(body)
+        // The completion of an upload can fail after its status 200 was sent.
+        guard isSuccess, xml?.root != "Error" else { throw refusal(status: result.status, xml) }
+        guard xml?.root == request.root, request.range?.count ?? body.count == body.count else {
+            throw Failure(reason: "the response is incomplete, or not from an S3 server", attemptsMax: wasReached ? .max : 4)
+        }
+        wasReached = true
+        return Response(body: body, xml: xml, tag: header("etag") ?? "")
+    }
+
+    /// libcurl 7.88 does not add the hash that S3 requires, but signs one that it is given.
+    ///
+    /// It would also sign an empty header that only turns off one of its own, so there must be none.
+    private func headers(of request: Request) -> String {
+        var hash: [UInt8] = [UInt8](repeating: 0, count: 32)
+        EVP_Digest(request.body, request.body.count, &hash, nil, EVP_sha256(), nil)
+        var lines: [String] = ["x-amz-content-sha256: \(TextDigits.hexadecimal(hash))", "content-type: application/octet-stream"]
+        if let token = settings.sessionToken { lines.append("x-amz-security-token: \(token)") }
+        if let range = request.range { lines.append("range: bytes=\(range.lowerBound)-\(range.upperBound - 1)") }
+        return lines.joined(separator: "\n")
+    }
+
+    private func header(_ name: String) -> String? { tholos_curl_header(handle, name).map { String(cString: $0) } }
+
+    private func refusal(status: Int, _ xml: XMLValues?) -> Failure {
+        let code: String? = xml?["Code"].first
+        var reason: String = "\(xml?["Message"].first?.prefix(300) ?? "the server refused it") (\(code ?? "HTTP status \(status)"))"
+        if let region = header("x-amz-bucket-region") ?? xml?["Region"].first, !region.isEmpty, region != settings.region {
+            reason += "; set AWS_REGION=\(region)"
+        }
+        let isTransient: Bool =
+            [408, 429, 500, 502, 503, 504].contains(status)
+            || ["InternalError", "ServiceUnavailable", "SlowDown", "RequestTimeout", "IncompleteBody", "XAmzContentSHA256Mismatch"]
+                .contains(code)
+        return Failure(code: code, reason: reason, attemptsMax: isTransient ? .max : 1)
+    }
+}

@@ -1,0 +1,119 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import AdminProtocol
+import Foundation
+
+/// The endpoint and credentials, from the variables and files of the AWS CLI.
+struct S3Settings {
+    let accessKey: String
+    let secretKey: String
+    let sessionToken: String?
+    let region: String
+    /// Nil for AWS.
+    let endpoint: String?
+    let authorityFile: String?
+    let attemptsMax: Int
+
+    /// `read` returns the content of a file, or nil if there is none.
+    init(environment: [String: String], read: (String) throws -> [UInt8]?) throws {
+        // Secrets that come from files often end with a line feed.
+        let variables: [String: String] = environment.mapValues { Self.trimmed($0) }.filter { !$0.value.isEmpty }
+        let profile: [String: String] = try Self.profile(variables, read)
+        let hasKeyVariables: Bool = variables["AWS_ACCESS_KEY_ID"] != nil || variables["AWS_SECRET_ACCESS_KEY"] != nil
+        let ownEndpoint: String? = variables["AWS_ENDPOINT_URL_S3"] ?? variables["AWS_ENDPOINT_URL"]
+        if !hasKeyVariables, profile["role_arn"] != nil {
+            throw AdminFailure(.badRequest, "role_arn in an AWS profile is not supported; use aws configure export-credentials")
+        }
+        // Ignoring these would send the backup to another server.
+        if ownEndpoint == nil, let name = ["services", "s3.endpoint_url"].first(where: { profile[$0] != nil }) {
+            throw AdminFailure(.badRequest, "\(name) in an AWS profile is not supported; set AWS_ENDPOINT_URL")
+        }
+        func credential(_ name: String) throws -> String? {
+            let value: String? = hasKeyVariables ? variables[name] : profile[name.lowercased()]
+            if value?.utf8.contains(where: { $0 < 32 }) == true {
+                throw AdminFailure(.badRequest, "\(name) has a control character")
+            }
+            return value
+        }
+        guard let key = try credential("AWS_ACCESS_KEY_ID"), let secret = try credential("AWS_SECRET_ACCESS_KEY") else {
+            throw AdminFailure(
+                .badRequest,
+                "no credentials for S3; set both AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or put them in ~/.aws/credentials"
+                    + " (instance roles, web identities, SSO and credential_process are not supported)"
+            )
+        }
+        (accessKey, secretKey, sessionToken) = (key, secret, try credential("AWS_SESSION_TOKEN"))
+        region = variables["AWS_REGION"] ?? variables["AWS_DEFAULT_REGION"] ?? profile["region"] ?? "us-east-1"
+        guard region.count <= 64, region.utf8.allSatisfy(S3Address.isUnreserved) else {
+            throw AdminFailure(.badRequest, "AWS_REGION: expected a name such as eu-west-1, got \"\(region)\"")
+        }
+        endpoint = (ownEndpoint ?? profile["endpoint_url"]).map { $0.hasSuffix("/") ? String($0.dropLast()) : $0 }
+        if let endpoint, !["http://", "https://"].contains(where: endpoint.hasPrefix) || endpoint.contains(where: "@?# ".contains) {
+            let shown: String = endpoint.contains("@") ? "one with a user name" : "\"\(endpoint)\""
+            throw AdminFailure(.badRequest, "AWS_ENDPOINT_URL: expected a URL such as https://HOST:PORT, got \(shown)")
+        }
+        authorityFile = variables["AWS_CA_BUNDLE"] ?? profile["ca_bundle"]
+        let attempts: String = variables["AWS_MAX_ATTEMPTS"] ?? profile["max_attempts"] ?? "12"
+        attemptsMax = Int(attempts) ?? 0
+        guard attemptsMax > 0 else { throw AdminFailure(.badRequest, "AWS_MAX_ATTEMPTS: expected 1 or more, got \"\(attempts)\"") }
+    }
+
+    /// The URL of a bucket, without a last slash.
+    func url(of bucket: String) -> String {
+        if let endpoint { return "\(endpoint)/\(bucket)" }
+        let host: String = "s3.\(region).amazonaws.com" + (region.hasPrefix("cn-") ? ".cn" : "")
+        // The certificate of AWS covers only one more label.
+        let isLabel: Bool = bucket.allSatisfy { $0.isLowercase || $0.isNumber || $0 == "-" }
+        return isLabel ? "https://\(bucket).\(host)" : "https://\(host)/\(bucket)"
+    }
+
+    private static func profile(_ variables: [String: String], _ read: (String) throws -> [UInt8]?) throws -> [String: String] {
+        let name: String = variables["AWS_PROFILE"] ?? "default"
+        var found: [[String: String]] = []
+        for (variable, file) in [("AWS_CONFIG_FILE", "config"), ("AWS_SHARED_CREDENTIALS_FILE", "credentials")] {
+            guard let path = variables[variable] ?? variables["HOME"].map({ "\($0)/.aws/\(file)" }), let bytes = try read(path)
+            else { continue }
+            let all: [String: [String: String]] = try sections(of: bytes, path: path)
+            found += [all[name], all["profile \(name)"]].compactMap { $0 }
+        }
+        guard !found.isEmpty || name == "default" else {
+            throw AdminFailure(.badRequest, "AWS_PROFILE: the config and credentials files have no profile \"\(name)\"")
+        }
+        return Dictionary(found.joined().map { ($0.key, $0.value) }) { $1 }
+    }
+
+    /// Parses an INI file.
+    ///
+    /// A setting that is indented under `parent =` is named `parent.name`.
+    private static func sections(of bytes: [UInt8], path: String) throws(AdminFailure) -> [String: [String: String]] {
+        guard !bytes.contains(0) else { throw AdminFailure(.badRequest, "\(path) is not UTF-8; save it as that") }
+        let text: String = String(decoding: bytes.trimmingPrefix([0xEF, 0xBB, 0xBF]), as: UTF8.self)
+        var sections: [String: [String: String]] = [:]
+        var section: String?
+        var parent: (name: String, indent: Int)?
+        for (index, whole) in text.split(omittingEmptySubsequences: false, whereSeparator: \.isNewline).enumerated() {
+            let (line, indent): (String, Int) = (trimmed(whole), whole.prefix(while: \.isWhitespace).count)
+            guard let first = line.first, first != "#", first != ";" else { continue }
+            if first == "[", let end = line.firstIndex(of: "]") {
+                section = line[..<end].dropFirst().split { $0.isWhitespace || $0 == "\"" }.joined(separator: " ")
+                parent = nil
+                continue
+            }
+            // The line may hold a secret, so the error does not show it.
+            guard let section, let mark = line.firstIndex(where: "=:".contains) else {
+                throw AdminFailure(.badRequest, "\(path), line \(index + 1): expected [PROFILE], or NAME = VALUE below one")
+            }
+            var name: String = trimmed(line[..<mark]).lowercased()
+            let value: String = trimmed(line[mark...].dropFirst())
+            if let parent, indent > parent.indent {
+                name = "\(parent.name).\(name)"
+            } else {
+                parent = value.isEmpty ? (name, indent) : nil
+            }
+            sections[section, default: [:]][name] = value.isEmpty ? nil : value
+        }
+        return sections
+    }
+
+    private static func trimmed(_ text: some StringProtocol) -> String { text.trimmingCharacters(in: .whitespacesAndNewlines) }
+}
