@@ -114,11 +114,15 @@ final class CompactionJob: @unchecked Sendable {  // Owner: the background step 
     private var openDeletion: Deletion?
     private var purged = ByteWriter(capacity: 4096)
     /// Of all outputs: trained from the inputs when the first output begins; nil for none.
-    private lazy var dictionary = DictionaryTrainer.train(
-        from: (left + waiting).map(\.sstable.reader),
-        CompressionSettings(plan.schema.options.compression, level: plan.reason.outputLevel),
-        fileCount: min(plan.sliceCount, size / max(plan.fileSize.lowerBound, 1))
-    )
+    private lazy var dictionary: TrainedDictionary? = {
+        let readers: [SSTableReader] = (left + waiting).map(\.sstable.reader)
+        let fileCount: Int = min(plan.sliceCount, size / max(plan.fileSize.lowerBound, 1))
+        guard plan.schema.collection == nil else {
+            return DictionaryTrainer.train(forDocumentsIn: readers, of: plan.schema, fileCount: fileCount)
+        }
+        let settings: CompressionSettings = CompressionSettings(plan.schema.options.compression, level: plan.reason.outputLevel)
+        return DictionaryTrainer.train(from: readers, settings, fileCount: fileCount)
+    }()
 
     init(_ plan: CompactionPlan, planted: PlantedBugs = []) {
         // A file that is removed gives its room back to the disk when nobody holds it any more.

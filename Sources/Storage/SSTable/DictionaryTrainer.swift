@@ -46,8 +46,10 @@ package struct DictionaryTrainer: ~Copyable {
     }
 
     private mutating func add(_ block: ByteView) {
-        samples.append(block)
-        sizes.append(block.count)
+        // The block of one large row must not crowd out the others.
+        let size: Int = min(block.count, 4 * settings.blockCount)
+        samples.append(block.prefix(size))
+        sizes.append(size)
     }
 
     private func train() -> TrainedDictionary? {
@@ -81,6 +83,39 @@ package struct DictionaryTrainer: ~Copyable {
             trainer.sample(reader, count: Int(Double(wanted) * part))
         }
         return trainer.train()
+    }
+
+    /// Trains for a collection, whose blocks otherwise get LZ4; nil unless zstd saves two fifths of their stored size.
+    ///
+    /// Field names take most of many small documents, and each block repeats them. Elsewhere zstd is not worth its slower reads.
+    static func train(forDocumentsIn readers: [SSTableReader], of table: TableSchema, fileCount: Int) -> TrainedDictionary? {
+        var settings: CompressionSettings = CompressionSettings(table.options.compression, level: nil)
+        guard settings.codec == .lz4, ![TableSchema.receiptsName, TableSchema.historyName].contains(table.name),
+            let largest = readers.max(by: { $0.statistics.uncompressedCount < $1.statistics.uncompressedCount })
+        else { return nil }
+        let total: Int = readers.reduce(0) { $0 + min($1.statistics.uncompressedCount, 1 << 50) }
+        guard total >= 2 << 20, largest.statistics.uncompressedCount / max(largest.statistics.dataBlockCount, 1) < 16 << 10 else {
+            return nil
+        }
+        settings.sampleCount = 128 << 10
+        var trial: DictionaryTrainer = DictionaryTrainer(settings, contentCount: total)
+        trial.sample(largest, count: settings.sampleCount)
+        guard trial.isZstdMuchSmaller else { return nil }
+        // Training takes about ten times as long for a byte as merging does.
+        settings.sampleCount = min(total / 32, CompressionSettings.sampleCountDefault)
+        settings.dictionaryCount = CompressionSettings.dictionaryCountDefault
+        return train(from: readers, settings, fileCount: fileCount)
+    }
+
+    /// Compressed as one piece, the samples are about as small as each would be with a dictionary.
+    private var isZstdMuchSmaller: Bool {
+        var (rest, lz4Size): (ByteView, Int) = (samples.view, 0)
+        var output: ByteWriter = ByteWriter(capacity: samples.count)
+        for size in sizes {
+            lz4Size += Codec.lz4.compress(rest.prefix(size), into: &output)
+            rest = rest.dropFirst(size)
+        }
+        return 5 * Codec.zstd.compress(samples.view, into: &output) < 3 * lz4Size
     }
 
     /// Takes about `count` bytes of a file's blocks.

@@ -94,6 +94,7 @@ package final class TableFiles: Sendable {
         schema.encode(to: &encoded)
         var options = SSTableWriterOptions(schema.options, level: level)
         options.dictionary = dictionary
+        if dictionary != nil { options.codec = .zstd }
         options.identity = environment.random.next()
         options.schema = encoded.array
         options.table = schema
