@@ -41,7 +41,7 @@ final class BulkInsert: Sendable {
         func decide(_ lookup: RowLookup, timestamp: Int64) throws(ProxyError) -> UpdateDecision<UInt64> {
             // The node has joined a cluster meanwhile, where each partition needs its own round.
             guard case .shard(let shard) = lookup else { return .keep(0) }
-            let new: UInt64 = try insert.findNew(among: positions, in: shard.store)
+            let new: UInt64 = try insert.findNew(among: positions, in: shard.store, isProbe: isProbe)
             return isProbe || new == 0 ? .keep(new) : .write(insert.mutation(of: positions, new, timestamp), new)
         }
     }
@@ -135,13 +135,13 @@ final class BulkInsert: Sendable {
         return isNew
     }
 
-    private func findNew(among positions: ArraySlice<Int>, in store: ShardStore) throws(ProxyError) -> UInt64 {
+    private func findNew(among positions: ArraySlice<Int>, in store: ShardStore, isProbe: Bool) throws(ProxyError) -> UInt64 {
         let rows: TableStore? = store.table(storageID: collection.table.storageID)
         let receipts: TableStore? = operation.retry == nil ? nil : store.table(storageID: collection.receipts.storageID)
         var receiptKey: ByteWriter = ByteWriter(capacity: 128)
         var new: UInt64 = 0
         var failure: StorageError?
-        for position in positions { withKey(at: position) { rows?.prefetch($0) } }
+        for position in positions { withKey(at: position) { rows?.prefetch(new: $0, forWrite: !isProbe) } }
         for (bit, position) in positions.enumerated() {
             withKey(at: position) { key in
                 // It goes on after a lookup that must wait for the disk, so that the blocks are read together.
@@ -164,6 +164,10 @@ final class BulkInsert: Sendable {
         let size: Int = positions.reduce(0) { $0 + documents[$1].size + Self.rowOverhead }
         var mutation: RowMutation = RowMutation(timestamp: timestamp, capacity: size)
         for (bit, position) in positions.enumerated() where new >> bit & 1 == 1 {
+            // Another shard has received the documents, and this one takes only some of them.
+            if case let next = positions.startIndex + bit + 2, next < positions.endIndex {
+                prefetch(documents[positions[next]].bytes.base, lines: 8)
+            }
             withKey(at: position) { mutation.put(documents[position], origin: attempt(at: position), at: $0, in: collection.table) }
         }
         return mutation.bytes

@@ -14,6 +14,7 @@ package final class MemtablePostings {
     private var builder: PostingBuilder
     private let arenaCapacity: Int
     private var arenas: [Arena] = []
+    private var arenaBytes: Int = 0
     /// Maps with different parts of the postings; a posting is in one of them or more.
     private(set) var maps: [OrderedMap] = []
     private var value = ByteWriter(capacity: 16)
@@ -50,8 +51,14 @@ package final class MemtablePostings {
     /// `TermList.multikeyFields` of an index, over all that was added.
     func multikeyFields(of index: UInt32) -> UInt32 { builder.multikeyFields(of: index) }
 
+    /// Whether `maps[0]` has the postings of the rows in a table's indexes, and no stale ones.
+    func isExact(for table: TableSchema) -> Bool {
+        maps.count == 1 && unsettled.byteCount == 0 && deferred.queue.isEmpty && indexes == table.indexes
+            && indexes.allSatisfy { $0.definition != nil }
+    }
+
     /// The bytes that the postings take.
-    var byteCount: Int { arenas.reduce(unsettled.byteCount) { $0 + $1.used } }
+    var byteCount: Int { unsettled.byteCount + arenaBytes }
 
     /// Call it after `add`, before the memtable merges the entry.
     func note(key: ByteView, value: ByteView, isRewrite: Bool) {
@@ -103,5 +110,6 @@ package final class MemtablePostings {
         value.appendVarint(placeOffset)
         let place = slot ?? maps[maps.count - 1].slot(key)
         maps[maps.count - 1].insert(key, value.view, at: place)
+        arenaBytes = arenas.reduce(0) { $0 + $1.used }
     }
 }

@@ -33,6 +33,8 @@ final class PostingCollector {
     private let extracted: [UInt32]
     private let table: TableSchema
     private let extractors: TermExtractorFactory?
+    /// The postings of all rows that will be added, if a memtable has them. They then need no extracting and sorting.
+    var known: MemtablePostings?
 
     /// A collector for the indexes of `table` in the file `path`; nil when it has none.
     init?(
@@ -60,6 +62,7 @@ final class PostingCollector {
         value: ByteView,
         malformed: (MalformedBytes) -> StorageError
     ) throws(StorageError) {
+        guard known == nil else { return }
         // This bounds the postings of one row that are in memory together.
         builder.credit = 1 << 20
         do throws(MalformedBytes) {
@@ -99,7 +102,7 @@ final class PostingCollector {
         let writer = PostingWriter(codec: codec, level: level)
         let start = output.offset
         var filter = TermFilter(indexes: extracted)
-        try sorter.drain { (key, placeOffset) throws(StorageError) in
+        try forEachPosting { (key, placeOffset) throws(StorageError) in
             try writer.add(key, placeOffset: placeOffset, to: &output)
             filter.add(key, placeOffset: placeOffset)
         }
@@ -108,11 +111,22 @@ final class PostingCollector {
         var list = ByteWriter()
         for id in extracted {
             list.appendVarint(UInt64(id))
-            list.appendVarint(UInt64(builder.multikeyFields(of: id)))
+            list.appendVarint(UInt64(known?.multikeyFields(of: id) ?? builder.multikeyFields(of: id)))
         }
         let handle = try output.store(list.view, codec: .none, level: 0)
         return sections + [Section(.multikey, offset: handle.offset, count: handle.storedCount, required: false)]
             + (try filter.write(to: &output))
+    }
+
+    private func forEachPosting(_ body: (_ key: ByteView, _ placeOffset: Int) throws(StorageError) -> Void) throws(StorageError) {
+        guard let map = known?.maps[0] else { return try sorter.drain(body) }
+        var position: OrderedMap.Position = map.first
+        while position.isValid {
+            var value: ByteReader = ByteReader(map.value(position))
+            guard let offset = try? value.readCount(max: .max) else { invariantFailure("a memtable holds a malformed posting") }
+            try body(map.key(position), offset)
+            position = map.next(position, lines: 2)
+        }
     }
 
     /// Removes the temporary files of a file that is given up.
@@ -132,7 +146,7 @@ private final class PostingWriter {
     private var lastTermLength = 0
     private var separator = ByteWriter(capacity: 256)
     private var scratch = ByteWriter(capacity: 64)
-    private var counts: [UInt32: (postings: Int, terms: Int)] = [:]
+    private var counts: [(index: UInt32, postings: Int, terms: Int)] = []
 
     init(codec: Codec, level: Int) {
         self.codec = codec
@@ -163,8 +177,9 @@ private final class PostingWriter {
         let isNewTerm = shared < placeOffset || lastTermLength != placeOffset
         lastTermLength = placeOffset
         let id = key.loadBigEndian(0, as: UInt32.self)
-        counts[id, default: (0, 0)].postings += 1
-        if isNewTerm { counts[id, default: (0, 0)].terms += 1 }
+        if counts.last?.index != id { counts.append((id, 0, 0)) }
+        counts[counts.count - 1].postings += 1
+        if isNewTerm { counts[counts.count - 1].terms += 1 }
     }
 
     private func cutData(_ output: inout BlockOutput) throws(StorageError) {
@@ -187,8 +202,8 @@ private final class PostingWriter {
         scratch.removeAll()
         for id in indexes {
             scratch.appendVarint(UInt64(id))
-            scratch.appendVarint(counts[id]?.postings ?? 0)
-            scratch.appendVarint(counts[id]?.terms ?? 0)
+            scratch.appendVarint(counts.first { $0.index == id }?.postings ?? 0)
+            scratch.appendVarint(counts.first { $0.index == id }?.terms ?? 0)
         }
         let list = try output.store(scratch.view, codec: .none, level: 0)
         return [

@@ -20,6 +20,10 @@ final class PostingSorter {
         let offset: Int
         let count: UInt32
         let placeOffset: UInt32
+        /// The eight bytes of the key by which it is being sorted.
+        var word: UInt64 = 0
+
+        func key(in bytes: ByteView) -> ByteView { ByteView(bytes.base + offset, count: Int(count)) }
     }
 
     /// A sorter that writes its runs beside `path` when it holds more than `memoryMax` bytes.
@@ -84,19 +88,31 @@ final class PostingSorter {
         _ body: (_ key: ByteView, _ placeOffset: Int) throws(StorageError) -> Void
     ) throws(StorageError) {
         let view = bytes.view
-        records.sort { a, b in
-            let first = ByteView(view.base + a.offset, count: Int(a.count))
-            return first.compare(ByteView(view.base + b.offset, count: Int(b.count))) < 0
-        }
+        records.withUnsafeMutableBufferPointer { Self.sort($0, in: view) }
         var last = ByteView.empty
-        for record in records {
-            let key = ByteView(view.base + record.offset, count: Int(record.count))
+        for (index, record) in records.enumerated() {
+            prefetch(view.base + records[min(index + 8, records.count - 1)].offset, lines: 2)
+            let key: ByteView = record.key(in: view)
             if key.equals(last) { continue }
             try body(key, Int(record.placeOffset))
             last = key
         }
         records.removeAll(keepingCapacity: true)
         bytes.removeAll()
+    }
+
+    /// Sorts by the first eight bytes in which keys differ, and then each run of ties, so that comparisons miss no cache.
+    private static func sort(_ records: UnsafeMutableBufferPointer<Record>, in bytes: ByteView, depth: Int = 0) {
+        var records: UnsafeMutableBufferPointer<Record> = records
+        guard records.count > 16, depth < 8 else { return records.sort { $0.key(in: bytes).compare($1.key(in: bytes)) < 0 } }
+        let shared: ByteView = records.reduce(records[0].key(in: bytes)) { $0.prefix($0.commonPrefixCount($1.key(in: bytes))) }
+        for index in records.indices { records[index].word = records[index].key(in: bytes).leadingWord(from: shared.count) }
+        records.sort { $0.word < $1.word }
+        var start: Int = 0
+        for end in 1...records.count where end == records.count || records[end].word != records[start].word {
+            if end - start > 1 { sort(UnsafeMutableBufferPointer(rebasing: records[start..<end]), in: bytes, depth: depth + 1) }
+            start = end
+        }
     }
 
     private func spill() throws(StorageError) {

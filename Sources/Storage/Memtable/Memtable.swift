@@ -24,6 +24,7 @@ package final class Memtable: @unchecked Sendable {  // Owner: the shard; read-o
     let vectors: MemtableVectors?
     /// What reads have noted of deleted rows.
     var deletedRuns = DeletedRuns()
+    private var tokens: TokenFilter = TokenFilter()
     private var scratch = ByteWriter(capacity: 1024)
     /// The most bytes of a row and its key.
     ///
@@ -90,7 +91,7 @@ package final class Memtable: @unchecked Sendable {  // Owner: the shard; read-o
     package var byteCount: Int { arena.used + (postings?.byteCount ?? 0) + (vectors?.byteCount ?? 0) }
 
     /// The same, with the memory that it has taken over from an earlier memtable and not used yet.
-    var residentCount: Int { arena.touchedCount + (postings?.byteCount ?? 0) + (vectors?.byteCount ?? 0) }
+    var residentCount: Int { arena.touchedCount + tokens.byteCount + (postings?.byteCount ?? 0) + (vectors?.byteCount ?? 0) }
 
     /// Whether nothing has been written.
     package var isEmpty: Bool { rows.count == 0 && markers.count == 0 }
@@ -132,6 +133,12 @@ package final class Memtable: @unchecked Sendable {  // Owner: the shard; read-o
     /// Has the processor fetch where a key belongs that will be written in a moment.
     func approach(_ key: ByteView) { rows.approach(key) }
 
+    /// Prepares for the lookup of a key that is probably absent.
+    func expectMiss(of key: ByteView) {
+        tokens.cover(rows)
+        tokens.prefetchWord(of: key.leadingWord())
+    }
+
     /// Merges one entry of a mutation in.
     ///
     /// - Returns: false when what comes of the merge doesn't fit, here or in an SSTable, and for the deletion of a range that would
@@ -162,6 +169,7 @@ package final class Memtable: @unchecked Sendable {  // Owner: the shard; read-o
             lastingRowCount &+= RowFragment.isLasting(value) ? 1 : 0
             rowBytes &+= key.count &+ value.count
             rows.insert(key, value, at: slot)
+            tokens.insert(key.leadingWord())
             return true
         }
         let position = slot.taken
@@ -259,6 +267,7 @@ package final class Memtable: @unchecked Sendable {  // Owner: the shard; read-o
 
     /// The row of a key, valid until the next write or the next call; nil if there is none.
     func row(_ key: ByteView) -> ByteView? {
+        guard tokens.mayContain(key.leadingWord()) else { return nil }
         let position = rows.find(key)
         return position.isValid ? value(position, through: &scratch) : nil
     }

@@ -52,11 +52,13 @@ package final class MemtableCursor {
     }
 
     /// Goes to the next entry. Only after `seek(atOrAfter:)`.
-    package func next() {
+    ///
+    /// - Parameter lines: how many cache lines of the rows ahead are fetched.
+    package func next(lines: Int = 3) {
         if isAtMarker {
             marker = memtable.markers.next(marker)
         } else {
-            row = memtable.rows.next(row)
+            row = memtable.rows.next(row, lines: lines)
         }
         chooseSmaller()
     }

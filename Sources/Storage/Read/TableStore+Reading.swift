@@ -117,8 +117,12 @@ extension TableStore {
         return RowMerge.isEmpty(spare.view) ? nil : spare.view
     }
 
-    /// Has the processor fetch the leaf of the memtable for a key that will be read in a moment.
-    package func prefetch(_ key: ByteView) { _ = active?.rows.prefetchLeaf(of: key) }
+    /// Has the processor fetch what the lookup of a key needs that is probably new, and what its write needs if one follows.
+    package func prefetch(new key: ByteView, forWrite: Bool) {
+        guard let active else { return }
+        active.expectMiss(of: key)
+        if forWrite { _ = active.rows.prefetchLeaf(of: key) }
+    }
 
     private func getFromSSTables(
         _ row: SoughtRow,

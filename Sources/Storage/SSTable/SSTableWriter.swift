@@ -125,6 +125,9 @@ package final class SSTableWriter {
     /// ends files at a size.
     package var estimatedCount: Int { output.offset + data.count }
 
+    /// Uses a memtable's postings, which must be exactly those of the entries that will be added.
+    func adopt(_ known: MemtablePostings) { postings?.known = known }
+
     /// How many entries were added.
     package var entryCount: Int { statistics.statistics.entryCount }
 

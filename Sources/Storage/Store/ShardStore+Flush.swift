@@ -191,6 +191,7 @@ extension ShardStore {
 final class FlushJob: @unchecked Sendable {  // Owner: the background step that runs.
     private let memtable: Memtable
     private let cursor: MemtableCursor
+    private let exactPostings: MemtablePostings?
     private let schema: TableSchema
     private let replacedShare: Double?
     private let ranges: [TokenRange]
@@ -204,6 +205,7 @@ final class FlushJob: @unchecked Sendable {  // Owner: the background step that 
         cursor = MemtableCursor(memtable)
         cursor.seek(atOrAfter: .empty)
         schema = table.schema
+        exactPostings = memtable.postings?.isExact(for: schema) == true ? memtable.postings : nil
         replacedShare = table.replacedShare
         self.ranges = ranges
     }
@@ -231,6 +233,7 @@ final class FlushJob: @unchecked Sendable {  // Owner: the background step that 
                 dictionary: dictionary,
                 replacedShare: replacedShare
             )
+            if let exactPostings { output?.writer.adopt(exactPostings) }
         }
         guard let output else { return nil }
         let end = done + budget
@@ -240,7 +243,7 @@ final class FlushJob: @unchecked Sendable {  // Owner: the background step that 
             try output.writer.add(key: key, value: value)
             done += key.count + value.count
             entryCount += 1
-            cursor.next()
+            cursor.next(lines: min((key.count + value.count) / OrderedMap.lineSize + 2, 12))
         }
         self.output = nil
         return .some(try files.publish(output, schema: schema, ranges: ranges, removing: []))
