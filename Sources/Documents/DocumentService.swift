@@ -106,7 +106,7 @@ package final class DocumentService: Sendable {
         var invocation: Invocation?
         defer { noteReplyTime(of: request, invocation, on: connection) }
         do throws(DocumentError) {
-            try await admission.admit(request, on: connection)
+            if admission.hasRateLimits { try await admission.admit(request, on: connection) }
             let started = try Invocation(request, connection: connection, service: self)
             invocation = started
             if let session = started.session { cursors.refresh(session) }

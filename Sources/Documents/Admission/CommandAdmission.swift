@@ -32,9 +32,11 @@ final class CommandAdmission: Sendable {
         self.control = control
     }
 
+    /// Whether requests need `admit`. Even an async call that returns at once has its cost.
+    var hasRateLimits: Bool { control.limits.nodeRate > 0 || schemaLimits.roles }
+
     /// Counts a request against the limits of the node and of its role, before it is parsed.
     func admit(_ request: CommandRequest, on connection: ConnectionState) async throws(DocumentError) {
-        guard control.limits.nodeRate > 0 || schemaLimits.roles else { return }
         let principal: Principal = connection.principal
         // A client that has not logged in is refused anyway, and must not use up the node's limit.
         guard !connection.isAnonymous, !Self.unlimited.contains(request.body.first?.name ?? "") else { return }

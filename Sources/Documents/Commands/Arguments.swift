@@ -28,9 +28,24 @@ struct Arguments: Sendable {
         for field in body where !names.contains(field.name) { throw unknown(field.name) }
     }
 
+    /// The same for commands that are sent often.
+    ///
+    /// - Parameter skipped: how many leading fields may have any name.
+    func allow(_ names: FieldNames, after skipped: Int = 0) throws(DocumentError) {
+        var (count, refused): (Int, String?) = (0, nil)
+        body.forEachElement { _, name, _ in
+            count += 1
+            if count > skipped, refused == nil, !names.contains(name) { refused = String(decoding: name.buffer, as: UTF8.self) }
+        }
+        if let refused { throw unknown(refused) }
+    }
+
     @inline(__always)
-    func value(_ name: String) -> Value? {
-        present & Self.bit(count: name.utf8.count, first: name.utf8.first) == 0 ? nil : find(name)
+    func value(_ name: String) -> Value? { mayHave(name) ? find(name) : nil }
+
+    private func mayHave(_ name: String) -> Bool {
+        var name: String = name
+        return present & name.withUTF8 { Self.bit(count: $0.count, first: $0.first) } != 0
     }
 
     private func find(_ name: String) -> Value? { body[name].flatMap { $0.isNullish ? nil : $0 } }

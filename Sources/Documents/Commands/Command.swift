@@ -11,6 +11,8 @@ final class Command: Sendable {
     let needs: Requirement
     /// The fields that it takes besides its name and the generic ones; nil if it ignores unknown fields.
     let fields: Set<String>?
+    /// The same with the generic ones.
+    let allFields: FieldNames
     /// Whether it must be sent to the database `admin`.
     let isAdminOnly: Bool
     /// Whether it changes data or the catalog, and so takes a write concern.
@@ -29,6 +31,7 @@ final class Command: Sendable {
         self.names = names
         self.needs = needs
         self.fields = fields
+        allFields = FieldNames(Invocation.genericFields.union(fields ?? []))
         self.isAdminOnly = isAdminOnly
         self.isWrite = isWrite
         self.run = run

@@ -20,12 +20,13 @@ struct WriteConcern: Sendable {
             throw DocumentError(.invalidOptions, "\(generic.owner) does not write and takes no writeConcern")
         }
         let concern = Arguments(document, of: "writeConcern")
-        try concern.allow(only: Self.fields)
+        try concern.allow(Self.fields)
         try checkProvenance(concern)
-        guard document["wtimeout"]?.asClampedInt64 ?? 0 <= Int32.max else {
+        let milliseconds: Int64 = concern.value("wtimeout")?.asClampedInt64 ?? 0
+        guard milliseconds <= Int32.max else {
             throw DocumentError(.failedToParse, "writeConcern.wtimeout must be at most \(Int32.max)")
         }
-        if let milliseconds = document["wtimeout"]?.asClampedInt64, milliseconds > 0 { timeout = UInt64(milliseconds) * 1_000_000 }
+        if milliseconds > 0 { timeout = UInt64(milliseconds) * 1_000_000 }
         let (w, isJournaled, isSynced) = try (document["w"], concern.flag("j"), concern.flag("fsync"))
         isDurable = isJournaled == true || isSynced == true || w == "majority"
         switch w {
@@ -52,7 +53,7 @@ struct WriteConcern: Sendable {
         }
     }
 
-    private static let fields: Set<String> = ["w", "j", "wtimeout", "fsync", "provenance", "getLastError"]
+    private static let fields: FieldNames = ["w", "j", "wtimeout", "fsync", "provenance", "getLastError"]
 }
 
 /// A command's `readConcern` and `$readPreference` as a consistency level.

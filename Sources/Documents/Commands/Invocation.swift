@@ -163,18 +163,13 @@ final class Invocation: Sendable {
         _ arguments: Arguments
     ) throws(DocumentError) {
         guard let fields = command.fields else { return }
-        for field in request.body.dropFirst() {
-            let name = field.name
-            guard name == "$db" || name == "lsid" || fields.contains(name) || genericFields.contains(name) else {
-                throw arguments.unknown(name)
-            }
-        }
+        try arguments.allow(command.allFields, after: 1)
         for (name, _) in request.sequences where !fields.contains(name) { throw arguments.unknown(name) }
     }
 
     /// Half of the result is the user's, so that no choice of `lsid` reaches another user's cursors or receipts.
     static func sessionID(_ lsid: Document, of user: UUID?) throws(DocumentError) -> UUID {
-        let id = try Arguments(lsid, of: "lsid").require("id", lsid.field("id"))
+        guard let id = lsid.field("id") else { throw DocumentError(.missingField, "lsid.id is required but missing") }
         guard id.type == .binary, id.payload.count == 21, id.payload[4] == 4, let uuid = UUID(id.payload.dropFirst(5)) else {
             throw DocumentError(.typeMismatch, "lsid.id must be a UUID")
         }

@@ -17,8 +17,8 @@ enum WriteCommands {
     static let options: Set<String> = [
         "ordered", "bypassDocumentValidation", "bypassEmptyTsReplacement", "stmtId", "stmtIds",
     ]
-    private static let updateFields = StatementParser.updateOptions.union(["q", "u", "c"])
-    private static let deleteFields: Set<String> = ["q", "limit", "hint", "collation"]
+    private static let updateFields: FieldNames = FieldNames(["q", "u", "c"] + StatementParser.updateOptions)
+    private static let deleteFields: FieldNames = ["q", "limit", "hint", "collation"]
 
     private static func insert(_ invocation: Invocation) async throws(DocumentError) -> Document {
         let runner = try runner(invocation)
@@ -57,7 +57,7 @@ enum WriteCommands {
         }
         return try documents.map { (document) throws(DocumentError) in
             let arguments = Arguments(document, of: "update.updates")
-            try arguments.allow(only: updateFields)
+            try arguments.allow(updateFields)
             return try parser.updateStatement(arguments, names: .init(filter: "q", update: "u", constants: "c"))
         }
     }
@@ -67,7 +67,7 @@ enum WriteCommands {
         _ parser: StatementParser
     ) throws(DocumentError) -> StatementParser.Parsed {
         let arguments = Arguments(document, of: "delete.deletes")
-        try arguments.allow(only: deleteFields)
+        try arguments.allow(deleteFields)
         let limit = try arguments.require("limit", document["limit"]).asDouble ?? 0
         guard limit == 0 || limit == 1 else { throw DocumentError(.failedToParse, "a delete's limit is 0 or 1, got \(limit)") }
         return try parser.deleteStatement(arguments, filterName: "q", isMulti: limit == 0)
