@@ -36,6 +36,8 @@ final class ChangeFeed: Sendable {
         var timer: UInt64?
         var lastRound: (start: UInt64, end: UInt64) = (0, 0)
         var failure: (error: DocumentError, since: UInt64)?
+        /// How many records the last round has read.
+        var lastCount: Int = 0
 
         var end: [UInt8] { History.position(after: closed) }
 
@@ -144,7 +146,9 @@ final class ChangeFeed: Sendable {
         guard !state.isRunning, !state.waiters.isEmpty else { return }
         // A lone node hears of each write, while a member must ask for those of other nodes.
         let (busy, idle): (UInt64, UInt64) = service.node.proxy.isAlone ? (2_000_000, 1_000_000_000) : (20_000_000, 80_000_000)
-        let time: UInt64 = state.lastRound.end + (state.isDue && state.failure == nil ? busy : idle)
+        // A round costs as much as several writes, so under load more of them share one.
+        let pause: UInt64 = max(busy, UInt64(min(state.lastCount, 16)) * 500_000)
+        let time: UInt64 = state.lastRound.end + (state.isDue && state.failure == nil ? pause : idle)
         guard time < state.timer ?? .max else { return }
         state.timer = time
         executor.schedule(after: time - min(time, now)) { [self] in startRound(plannedFor: time) }
@@ -172,7 +176,7 @@ final class ChangeFeed: Sendable {
         let woken: [Waiter] = state.withLock { state in
             state.closed = time
             state.failure = failure.map { ($0, state.failure?.since ?? start) }
-            (state.isRunning, state.lastRound) = (false, (start, now))
+            (state.isRunning, state.lastRound, state.lastCount) = (false, (start, now), page?.entries.count ?? 0)
             // Where other nodes have just written, they are likely to write again.
             if page?.entries.isEmpty == false, !service.node.proxy.isAlone { state.isDue = true }
             if let page, page.end == state.end {

@@ -51,8 +51,16 @@ struct ResumeToken {
     var time: Int64 { position.withView { $0.loadBigEndian(0, as: Int64.self) } }
 
     var value: Value {
-        let bytes: [UInt8] = [Self.version] + position + [kind.rawValue]
-        return ["_data": .string(TextDigits.hexadecimal(bytes + Self.checksum(bytes)).uppercased())]
+        var bytes: [UInt8] = [Self.version] + position + [kind.rawValue]
+        bytes += Self.checksum(bytes)
+        let text: String = String(unsafeUninitializedCapacity: 2 * bytes.count) { digits in
+            for index in 0..<2 * bytes.count {
+                let digit: UInt8 = index.isMultiple(of: 2) ? bytes[index / 2] >> 4 : bytes[index / 2] & 15
+                digits[index] = digit + (digit < 10 ? UInt8(ascii: "0") : UInt8(ascii: "A") - 10)
+            }
+            return 2 * bytes.count
+        }
+        return ["_data": .string(text)]
     }
 
     private static func checksum(_ bytes: [UInt8]) -> [UInt8] {
