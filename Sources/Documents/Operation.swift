@@ -51,6 +51,7 @@ final class Operation: MeteredRequest {
     private let written: Atomic<Bool> = Atomic(false)
     private let latestTime: Atomic<Int64> = Atomic(0)
     private let unconfirmed = Mutex<DocumentError?>(nil)
+    private let keptImages: Mutex<[Document]> = Mutex([])
 
     /// - Parameter timeLimit: in nanoseconds.
     init(
@@ -119,6 +120,17 @@ final class Operation: MeteredRequest {
     var hasWritten: Bool { written.load(ordering: .relaxed) }
 
     func noteWrite() { written.store(true, ordering: .relaxed) }
+
+    /// The results of the writes that its `findAndModify` has proposed.
+    var images: [Document] { keptImages.withLock { $0 } }
+
+    /// Returns the image's position in `images`.
+    func keep(image: Document) -> Int {
+        keptImages.withLock { images in
+            if images.last != image { images.append(image) }
+            return images.count - 1
+        }
+    }
 
     /// The latest time of the hybrid clock at which it has written or read; 0 if there is none.
     var operationTime: Int64 { latestTime.load(ordering: .relaxed) }

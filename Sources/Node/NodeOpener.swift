@@ -143,6 +143,7 @@ struct NodeOpener {
         let live = try openSSTables(sweep.tables, files, &report)
         let shardMap = ShardMap(count: options.shardCount, ignoredBits: options.ignoredTokenBits)
         let shards = makeShards(schema, shardMap, files, live)
+        for shard in shards { shard.store.otherLogs = shards.filter { $0 !== shard }.map(\.store.logHandle) }
         let isMember = try isMember()
         if isMember { for shard in shards { shard.store.joinCluster() } }
         let replay = try checkCommitLogs(sweep)

@@ -34,6 +34,22 @@ import Testing
         try TestNode(fileSystem.crashClone(keepUnsynced: .none)).scan(table).count
     }
 
+    @Test(arguments: [false, true]) func aCopyKeepsTheUnsyncedWriteOfAnotherShard(freesLog: Bool) throws {
+        let node = try TestNode(fileSystem, shardCount: 2)
+        try node.change(TestTables.keyspace, .putTable(table))
+        let first = insert(0)
+        let second = try #require((1...99).map(insert).first { node.shard($0.partition) !== node.shard(first.partition) })
+        first.bytes.withView { node.shard(first.partition).store.write($0, atOnce: true, timing: .unsynced) { #expect($0 == nil) } }
+        node.drain()
+        #expect(try countAfterPowerLoss() == 0)
+        let store = node.shard(second.partition).store
+        second.bytes.withView { store.write($0, atOnce: true, copy: first.bytes) { #expect($0 == nil) } }
+        node.drain()
+        if freesLog { store.renewLog { #expect($0 == nil) } }
+        node.drain()
+        #expect(try countAfterPowerLoss() == 2)
+    }
+
     /// A program that has a database in it may open one after the other.
     @Test func aClosedNodeGivesItsBlockCacheBack() throws {
         weak var cache: BlockCache?

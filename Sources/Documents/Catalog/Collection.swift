@@ -13,6 +13,8 @@ final class Collection: Sendable {
         let definition: IndexDefinition
         /// The table of claims of a unique index other than `_id_`.
         let claims: TableSchema?
+        /// Makes the terms of most claims cheaply.
+        let plainKey: PlainKey?
         /// Whether it has the sort keys of another ICU than this node's.
         let isOutdated: Bool
         /// The node that is filling its claims after a change of ICU.
@@ -28,6 +30,7 @@ final class Collection: Sendable {
             self.schema = schema
             self.definition = definition
             self.claims = claims
+            plainKey = claims == nil ? nil : PlainKey(definition)
             isOutdated = definition.isOutdated
             rebuilder = claims.flatMap(CollectionTables.rebuilder)
         }

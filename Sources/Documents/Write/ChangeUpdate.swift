@@ -12,7 +12,7 @@ struct ChangeUpdate: Sendable {
     enum Verdict: Sendable {
         case decided(PlannedChange)
         /// An earlier attempt has ended the statement.
-        case repeated(Result<WriteResult, DocumentError>)
+        indirect case repeated(Result<WriteResult, DocumentError>)
         /// Nothing was written: the claims must be taken first.
         case needsClaims(PlannedChange)
         /// Nothing was written: deciding takes too long for a shard, so the change must come with a plan.
@@ -103,6 +103,18 @@ struct ChangeUpdate: Sendable {
         return update
     }
 
+    /// Plans a small insert without a read, as if its `_id` had never been used. The compare-and-set checks that.
+    mutating func planAsNew() -> PlannedChange? {
+        switch try? evaluate(DocumentRow(unversioned: nil), receipt: nil) {
+        case .decided(let new), .needsClaims(let new):
+            if case .put(let document) = new.effect, document.size <= StorageProxy.smallRowSizeMax, new.gained.count <= 16 {
+                plan = new
+            }
+        default: break
+        }
+        return plan
+    }
+
     /// The planned change as a part of a group, which holds if a compare-and-set would apply that plan; nil if it cannot be one.
     ///
     /// - Parameters:
@@ -161,7 +173,7 @@ struct ChangeUpdate: Sendable {
                 return .repeated(.success(WriteResult(count: 1)))
             }
             if let receipt, try attempt.isSame(as: Receipt.number(in: receipt)) {
-                let receipt: Receipt = Receipt(receipt)
+                let receipt: Receipt = Receipt(receipt, images: target.operation.images)
                 if let result = receipt.result { return .repeated(result) }
                 if attempt.generation <= receipt.stoppedGeneration { return .stopped }
             }
@@ -171,11 +183,12 @@ struct ChangeUpdate: Sendable {
             return needsClaims ? .needsClaims(plan) : .decided(plan)
         }
         if let failure, failure.version == row.version { throw failure.error }
-        let plan: PlannedChange? = try target.operation.attempt { () throws(DocumentError) in
+        var plan: PlannedChange?
+        let isDone: Bool = try target.operation.finishes { () throws(DocumentError) in
             try charge((row.document?.size ?? 0) / 16)
-            return try PlannedChange(target.change, on: row, in: target.collection)
+            plan = try PlannedChange(target.change, on: row, in: target.collection)
         }
-        guard let plan else { return .needsPlan }
+        guard isDone, let plan else { return .needsPlan }
         return plan.gained.isEmpty ? .decided(plan) : .needsClaims(plan)
     }
 
@@ -211,7 +224,8 @@ struct ChangeUpdate: Sendable {
             target.operation.noteTime(timestamp)
         }
         if let attempt, !isInsert || evictionIndex != nil {
-            let receipt: Document = Receipt(number: attempt.id.number, result: .success(plan.result)).document
+            let receipt: Document =
+                Receipt(number: attempt.id.number, result: .success(plan.result)).document(for: target.operation)
             mutation.put(receipt, at: target.rows[1].key, in: collection.receipts, lifetime: Attempt.lifetime)
         }
         return mutation.bytes

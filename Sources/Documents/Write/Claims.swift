@@ -13,7 +13,13 @@ struct Claim: Hashable, Sendable {
     let term: [UInt8]
 
     static func all(of document: Document, in index: Collection.Index) throws(DocumentError) -> [Claim] {
-        try index.definition.terms(of: document).map { Claim(index: index, term: $0.bytes) }
+        var key: ByteWriter = ByteWriter(capacity: 128)
+        if document.size <= 16 << 10,
+            withExtendedLifetime(document, { index.plainKey?.append(of: document.bytes, to: &key) }) == true
+        {
+            return [Claim(index: index, term: key.array)]
+        }
+        return try index.definition.terms(of: document).map { Claim(index: index, term: $0.bytes) }
     }
 
     static func == (a: Claim, b: Claim) -> Bool { a.index === b.index && a.term == b.term }
@@ -68,6 +74,12 @@ struct Claims {
         var held: [Claim: Document] = [:]
     }
 
+    private final class Written: Sendable {
+        let mutation: [UInt8]
+
+        init(_ mutation: [UInt8]) { self.mutation = mutation }
+    }
+
     /// The most claims that are taken or released at once.
     static let batchMax: Int = 1024
     /// Documents up to this size are read together.
@@ -94,6 +106,28 @@ struct Claims {
             }
         }
         return errors
+    }
+
+    /// On a lone node, claims terms for a new document without waiting for a sync.
+    ///
+    /// - Returns: the mutation that the document's log record must repeat; nil if a term has a claim, or `take` must do it.
+    func takeFree(_ claims: [Claim], for owner: [UInt8]) async -> [UInt8]? {
+        let holder: Document = Holder.document(owner: owner, version: 0)
+        var copy: [UInt8] = []
+        for claim in claims {
+            guard let row = claim.row, !claim.index.awaitsRebuild else { return nil }
+            let update: CompareAndSet<StorageProxy.Boxed> = CompareAndSet([row]) { fragments, timestamp in
+                guard let found = try? DocumentRow(fragments[0]), found.document == nil else { return .keep(Written([])) }
+                var mutation: RowMutation = RowMutation(timestamp: timestamp)
+                mutation.put(holder, at: row.key, in: row.table)
+                let written: Written = Written(mutation.bytes)
+                return .write(written.mutation, written)
+            }
+            let outcome = await operation.proxy.compareAndSet(local: update, options: UpdateOptions(), logging: .unsynced)
+            guard case .success(let result) = outcome, result.isApplied else { return nil }
+            copy += unsafeDowncast(result.value as AnyObject, to: Written.self).mutation
+        }
+        return copy
     }
 
     /// Returns the duplicates among the requests at some positions, with their values.
@@ -179,6 +213,12 @@ struct Claims {
                 guard (try? await background.perform(updates)) != nil else { return }
             }
         }
+    }
+
+    /// Releases claims that were taken for a new document, if its `_id` has been used and that document lacks their terms.
+    func releaseUnused(_ claims: [Claim], of owner: [UInt8]) async {
+        guard let finding = try? await find(claims.map { ($0, owner) })[owner], finding.version > 0 else { return }
+        release(claims.filter { finding.held[$0] == nil }.map { Request(claim: $0, owner: owner, version: 0) })
     }
 
     private static func releasing(_ request: Request) -> RowUpdate<Void>? {

@@ -19,6 +19,8 @@ final class DocumentWriter {
         /// Another attempt of the same statement has taken over.
         case stopped
 
+        var isDone: Bool { if case .done = self { true } else { false } }
+
         var error: DocumentError? {
             switch self {
             case .failed(let error), .repeated(.failure(let error)): error
@@ -97,16 +99,31 @@ final class DocumentWriter {
     /// The usual case takes one compare-and-set and none of the bookkeeping of a batch.
     func apply(_ change: DocumentChange) async throws(DocumentError) -> Outcome {
         let planted: PlantedBugs = operation.service.planted
-        if collection.uniqueIndexes.isEmpty, collection.validator == nil, collection.isWritable, planted.isEmpty,
-            operation.service.node.proxy.isAlone, collection.capped == nil
+        short: if collection.uniqueIndexes.isEmpty || change.isInsert, collection.validator == nil, collection.isWritable,
+            planted.isEmpty, operation.service.node.proxy.isAlone, collection.capped == nil
         {
             try operation.checkDeadline()
-            let update: CompareAndSet<StorageProxy.Boxed> = ChangeUpdate(change, in: collection, operation).compareAndSet
-            switch await operation.proxy.compareAndSet(boxed: [update], options: operation.updateOptions)[0] {
-            case .success(let update):
-                if update.isApplied { noteWrite() }
-                if let outcome = outcome(of: update) { return outcome }
+            var (update, logging): (ChangeUpdate, UpdateLogging) = (ChangeUpdate(change, in: collection, operation), .plain)
+            if !collection.uniqueIndexes.isEmpty {
+                guard let plan = update.planAsNew(), let copy = await claims.takeFree(plan.gained, for: change.id) else {
+                    break short
+                }
+                (update.isClaimed, logging) = (true, .withCopy(copy))
+            }
+            switch await operation.proxy.compareAndSet(
+                local: update.compareAndSet,
+                options: operation.updateOptions,
+                logging: logging
+            )
+            {
+            case .success(let result):
+                if result.isApplied { noteWrite() }
+                if let outcome = outcome(of: result) {
+                    if let plan = update.plan, !outcome.isDone { await claims.releaseUnused(plan.gained, of: change.id) }
+                    return outcome
+                }
                 needsPlan = true
+            case .failure(.locked) where logging != .plain: break
             case .failure(.largeRow(let size)):
                 try await operation.waitForTurn(size: size)
                 needsPlan = size > ChangeUpdate.decidedSizeMax
@@ -117,6 +134,8 @@ final class DocumentWriter {
         }
         return try await apply([change], isOrdered: true)[0]
     }
+
+    private var claims: Claims { Claims(collection: collection, operation: operation) }
 
     /// Paxos may leave an outcome open.
     ///
@@ -144,7 +163,8 @@ final class DocumentWriter {
         let (isUnique, isInsert) = (!collection.uniqueIndexes.isEmpty, changes[changes.startIndex].isInsert)
         let planted = operation.service.planted
         let needsPlan = updates.count > 1 ? isOrdered || isUnique || !isInsert : isUnique && isInsert
-        if needsPlan || planted.contains(.skipDocumentCondition) {
+        let guess: PlannedChange? = needsPlan && updates.count == 1 && !updates[0].needsPlan ? updates[0].planAsNew() : nil
+        if needsPlan && guess == nil || planted.contains(.skipDocumentCondition) {
             try await plan(&updates, isOrdered: isOrdered)
         }
         var outcomes = [Outcome?](repeating: nil, count: updates.count)
@@ -171,6 +191,7 @@ final class DocumentWriter {
                 outcomes.removeLast(outcomes.count - updates.count)
             }
         }
+        if let guess, outcomes[0]?.isDone == false { await claims.releaseUnused(guess.gained, of: updates[0].change.id) }
         return outcomes.compactMap { $0 }
     }
 
@@ -278,7 +299,7 @@ final class DocumentWriter {
             outcomes.append(.done(plan.result))
             lost += plan.lost.map { Claims.Request(claim: $0, owner: update.change.id, version: plan.version) }
         }
-        if !lost.isEmpty { Claims(collection: collection, operation: operation).release(lost) }
+        if !lost.isEmpty { claims.release(lost) }
         return outcomes
     }
 
@@ -393,7 +414,7 @@ final class DocumentWriter {
         for index in collection.uniqueIndexes where index.awaitsRebuild && requests.contains(where: { $0.claim.index === index }) {
             try await operation.waitForRebuild(of: index, in: collection)
         }
-        let errors = try await Claims(collection: collection, operation: operation).take(requests)
+        let errors = try await claims.take(requests)
         for index in owners { updates[index].isClaimed = true }
         for case (let index, let error?) in zip(owners, errors) where index < updates.count && updates[index].duplicate == nil {
             updates[index].duplicate = error
@@ -411,7 +432,7 @@ final class DocumentWriter {
         let open = updates.indices.filter { outcomes[$0] == nil }
         var stale: ProxyError?
         var lost: [Claims.Request] = []
-        defer { if !lost.isEmpty { Claims(collection: collection, operation: operation).release(lost) } }
+        defer { if !lost.isEmpty { claims.release(lost) } }
         let results = await operation.gatedProxy.compareAndSet(
             boxed: open.map { updates[$0].compareAndSet },
             options: operation.updateOptions

@@ -136,7 +136,7 @@ final class Pins {
             isDeletion: isDeletion,
             isOfSession: id == noDocument
         ) { (row, _) throws(DocumentError) in
-            if let receipt = row.document.map(Receipt.init), try attempt.isSame(as: receipt.number),
+            if let receipt = row.document.map({ Receipt($0) }), try attempt.isSame(as: receipt.number),
                 receipt.result != nil || receipt.stoppedGeneration >= generation
             {
                 return (.keep, receipt.result)

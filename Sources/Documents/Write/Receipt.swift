@@ -91,7 +91,8 @@ struct Receipt: Sendable {
         self.stoppedGeneration = stoppedGeneration
     }
 
-    init(_ document: Document) {
+    /// - Parameter images: those that the statement's operation has kept.
+    init(_ document: Document, images: [Document] = []) {
         let integer = { (name: String) -> Int? in document[name]?.asExactInt64.map(Int.init) }
         number = Self.number(in: document)
         stoppedGeneration = integer("stopped") ?? 0
@@ -100,13 +101,25 @@ struct Receipt: Sendable {
             result = .failure(DocumentError(ErrorCode(integerLiteral: Int32(clamping: code)), message, details: details))
         } else {
             result = integer("n").map { count in
-                let image: Document? = document["image"]?.asDocument
+                let image: Document? =
+                    document["image"]?.asDocument ?? integer("kept").flatMap { images.dropFirst(max($0, 0)).first }
                 return .success(WriteResult(count: count, modified: integer("m") ?? 0, upsertedID: document["id"], image: image))
             }
         }
     }
 
     static func number(in document: Document) -> Int64 { (document["failed"] ?? document["txn"])?.asExactInt64 ?? 0 }
+
+    /// Only `operation` repeats a write that its client cannot retry, so it keeps the image, and the receipt has its number.
+    func document(for operation: Operation) -> Document {
+        guard number == Attempt.internalNumber, case .success(var result) = result, let image = result.image.take() else {
+            return document
+        }
+        var builder: DocumentBuilder = DocumentBuilder()
+        builder.append(contentsOf: Receipt(number: number, result: .success(result)).document)
+        builder.append("kept", .integer(operation.keep(image: image)))
+        return builder.finish()
+    }
 
     var document: Document {
         switch result {

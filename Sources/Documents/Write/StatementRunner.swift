@@ -91,7 +91,8 @@ struct StatementRunner {
     }
 
     func withholdingValues(_ outcome: Outcome) -> Outcome {
-        outcome.mapError { operation.withholdingValues($0, of: namespace) }
+        guard case .failure(let error) = outcome else { return outcome }
+        return .failure(operation.withholdingValues(error, of: namespace))
     }
 
     /// Runs the leading statements that name their `_id` together, or else those that need a query.

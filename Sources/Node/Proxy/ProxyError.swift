@@ -8,7 +8,9 @@ package import Storage
 /// Why a request to the `StorageProxy` failed.
 ///
 /// Most callers need only `kind`, `mayHaveWritten` and `description`.
-package enum ProxyError: Error, Sendable, CustomStringConvertible {
+///
+/// It is indirect so that the results of requests that succeed are small, and cheap to copy.
+package indirect enum ProxyError: Error, Sendable, CustomStringConvertible {
     /// This node could not read the rows, or could not make what it read durable.
     case storage(StorageError)
     /// This node's store refused the write or failed at it.

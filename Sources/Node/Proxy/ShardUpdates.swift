@@ -51,6 +51,9 @@ final class ShardUpdates<Update: PartitionUpdate>: Sendable {
     let batch: ShardedBatch<Update.Outcome>
     let shard: Shard
     let proxy: StorageProxy
+    /// Set these before `start`. `home` is another shard that waits for the result, which a sync can then tell directly.
+    nonisolated(unsafe) var logging: UpdateLogging = .plain  // Owner: the shard's executor.
+    nonisolated(unsafe) var home: Int?  // Owner: the shard's executor.
 
     init(_ updates: [Update], options: UpdateOptions, batch: ShardedBatch<Update.Outcome>, shard: Shard, proxy: StorageProxy) {
         self.updates = updates
@@ -78,6 +81,7 @@ final class ShardUpdates<Update: PartitionUpdate>: Sendable {
     }
 
     func start(_ indices: ArraySlice<Int>) {
+        if logging != .plain, coordinator != nil { return fail(indices, .staleSchema) }
         if let coordinator { return runAlone(BatchDriver.start(indices, of: self, coordinator), coordinator) }
         // The store cannot delay a write that must follow its read, so backpressure is applied before the read.
         let delay = options.queues ? shard.store.writeDelay : 0
@@ -140,7 +144,7 @@ final class ShardUpdates<Update: PartitionUpdate>: Sendable {
         var written = indices.count > 1 ? TokenSet(capacity: indices.count) : nil
         for index in indices {
             let update = updates[index]
-            let token = update.partition.withView { Key.token(of: $0) }
+            let token: Token = indices.count == 1 ? .min : update.partition.withView { Key.token(of: $0) }
             if written?.contains(token) == true { break }
             let decision: UpdateDecision<Update.Value>
             let tracked: TrackedKeyspace? = clock == 0 ? nil : shard.tracking(of: update.table)
@@ -188,6 +192,10 @@ final class ShardUpdates<Update: PartitionUpdate>: Sendable {
                     chunk.unlocked.append(partition)
                 }
             }
+            // The mutations of a batch are mostly of one size.
+            if chunk.results.count == 2, !chunk.mutation.isEmpty {
+                chunk.mutation.reserveCapacity(min(chunk.mutation.count * indices.count, sizeMax))
+            }
             if chunk.mutation.isEmpty { chunk.mutation = decision.mutation } else { chunk.mutation += decision.mutation }
             if chunk.mutation.count >= sizeMax { break }
             if !decision.mutation.isEmpty { written?.insert(token) }
@@ -220,9 +228,13 @@ final class ShardUpdates<Update: PartitionUpdate>: Sendable {
         // What the updates read may not be durable yet, and nobody may hear of it before it is.
         guard !chunk.mutation.isEmpty else { return shard.store.whenDurable { report($0.map { .storage($0) }) } }
         shard.store.noteConditionalWrite()
+        let copy: [UInt8] = if case .withCopy(let copy) = logging { copy } else { [] }
+        let timing: WriteTiming = logging == .unsynced ? .unsynced : .prompt
+        let home: Int? = logging == .unsynced ? nil : home
+        let needsSync: Bool = options.durable && !shard.store.syncsInGroups
         chunk.mutation.withView { view in
-            shard.store.write(view, atOnce: true, chunk.viewChanges) { [self] error in
-                guard error == nil, options.durable else { return report(error.map { .write($0) }) }
+            shard.store.write(view, atOnce: true, copy: copy, chunk.viewChanges, for: home, timing: timing) { [self] error in
+                guard error == nil, needsSync else { return report(error.map { .write($0) }) }
                 shard.store.beforeTelling { failure in
                     guard case .commitLog(let cause) = failure else { return report(nil) }
                     report(.write(.commitLog(cause)))

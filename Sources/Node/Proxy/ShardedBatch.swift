@@ -21,7 +21,7 @@ final class ShardedBatch<Output: Sendable>: Sendable {
     init(count: Int, completion: @escaping @Sendable ([Output]) -> Void) {
         self.count = count
         self.completion = completion
-        state = Mutex((Array(repeating: nil, count: count), count))
+        state = Mutex((count == 1 ? [] : Array(repeating: nil, count: count), count))
     }
 
     /// Calls `body` on each shard that owns some items, with their indices in ascending order.
@@ -39,6 +39,7 @@ final class ShardedBatch<Output: Sendable>: Sendable {
 
     /// Records the results of some items, and completes the batch after the last.
     func finish(_ indices: ArraySlice<Int>, with output: (_ offset: Int) -> Output) {
+        if count == 1 { return indices.isEmpty ? () : completion([output(0)]) }
         let outputs = state.withLock { state -> [Output]? in
             for (offset, index) in indices.enumerated() { state.outputs[index] = output(offset) }
             state.missing -= indices.count

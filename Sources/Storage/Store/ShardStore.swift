@@ -23,6 +23,11 @@ package final class ShardStore: @unchecked Sendable {  // Owner: the shard's exe
     private(set) var log: CommitLog?
     /// The log of a drained shard. A restart replays what could not be removed of it.
     private var drainedLog: CommitLog?
+    package let logHandle: LogHandle
+    /// Those of the node's other shards.
+    package var otherLogs: [LogHandle] = []
+    /// The last record that has a copy of other rows.
+    private(set) var lastCopy: CommitLogPosition?
 
     private(set) var tables = ShardTables()
     /// The memory of a large memtable that was flushed, for the next one.
@@ -93,6 +98,7 @@ package final class ShardStore: @unchecked Sendable {  // Owner: the shard's exe
         tokenSpace = TokenSpace(tokenRanges)
         self.environment = environment
         self.executor = executor
+        logHandle = LogHandle(executor)
         self.files = files
         self.options = options
         pacing = BackgroundPacing(compactionThroughput: options.compactionThroughput)
@@ -137,6 +143,7 @@ package final class ShardStore: @unchecked Sendable {  // Owner: the shard's exe
     package func start(log: CommitLog) {
         guard !refusesWrites else { return }
         self.log = log
+        logHandle.log = log
         if pendingReplay.take() != nil { checkDisk() }
         // Not weak: references to an object that has weak ones are counted slowly.
         log.onOwedAppended = { [unowned self] position in
@@ -234,6 +241,8 @@ package final class ShardStore: @unchecked Sendable {  // Owner: the shard's exe
     ///   - atOnce: whether it is not held up however far background work is behind: a write that
     ///     follows from a read of the same turn. The caller has asked `hasRoom`.
     ///   - usesReserve: whether it is accepted below the disk's reserve whatever it holds. Only with `atOnce`.
+    ///   - copy: a mutation that any shard has written without a sync. It is added to the log record, so that no crash keeps this
+    ///     write without it: a replay gives each row to its owner. Only with `atOnce`, and for tables without views.
     ///   - changes: what it changes in views, if that was worked out in the same turn.
     ///   - home: a shard that waits for the write. If all goes well, `completion` may be called there.
     ///   - timing: only with `atOnce`, and without `home`.
@@ -241,6 +250,7 @@ package final class ShardStore: @unchecked Sendable {  // Owner: the shard's exe
         _ mutation: ByteView,
         atOnce: Bool = false,
         usesReserve: Bool = false,
+        copy: [UInt8] = [],
         _ changes: ViewChanges? = nil,
         for home: Int? = nil,
         timing: WriteTiming = .prompt,
@@ -258,7 +268,7 @@ package final class ShardStore: @unchecked Sendable {  // Owner: the shard's exe
             }
         }
         if !atOnce, holdUp(mutation, completion) { return }
-        admit(mutation, changes, usesReserve: usesReserve, for: home, timing: timing, completion: completion)
+        admit(mutation, changes, usesReserve: usesReserve, copy: copy, for: home, timing: timing, completion: completion)
     }
 
     /// Tells the commit log that the next write has read first, so that its client takes longer to send another.
@@ -277,6 +287,7 @@ package final class ShardStore: @unchecked Sendable {  // Owner: the shard's exe
         _ changes: ViewChanges? = nil,
         withViews: Bool = false,
         usesReserve: Bool = false,
+        copy: [UInt8] = [],
         for home: Int? = nil,
         timing: WriteTiming = .prompt,
         completion: @escaping @Sendable (WriteError?) -> Void
@@ -313,8 +324,15 @@ package final class ShardStore: @unchecked Sendable {  // Owner: the shard's exe
         var waiter: CommitLogWaiter? = if case .prompt = timing, !isUnawaited { .write(ended) } else { nil }
         let position: CommitLogPosition
         do throws(CommitLogError) {
-            let isOversize = mutation.count > log.payloadMax && isOfDocuments(mutation)
-            position = try log.append(mutation, for: &waiter, on: home, isOversize: isOversize)
+            let isOversize = mutation.count + copy.count > log.payloadMax && isOfDocuments(mutation)
+            if copy.isEmpty {
+                position = try log.append(mutation, for: &waiter, on: home, isOversize: isOversize)
+            } else {
+                position = try (copy + mutation.buffer).withView { (record) throws(CommitLogError) in
+                    try log.append(record, for: &waiter, on: home, isOversize: isOversize)
+                }
+                lastCopy = position
+            }
         } catch {
             return completion(.commitLog(error))
         }
@@ -535,7 +553,7 @@ package final class ShardStore: @unchecked Sendable {  // Owner: the shard's exe
     func whenLogged(_ memtable: Memtable, _ body: @escaping @Sendable (CommitLogError?) -> Void) {
         if case .sync(let cause)? = pendingReplay { return body(.noRoom(cause)) }
         guard let log, memtable.lastPosition != nil else { return body(nil) }
-        log.whenDurable { error in
+        whenDurable(log, for: memtable) { error in
             if case .failed = error, log.options.sync != .group { return body(nil) }
             body(error)
         }
@@ -556,6 +574,7 @@ package final class ShardStore: @unchecked Sendable {  // Owner: the shard's exe
             guard error == nil, !isClosed, let log else { return done(error) }
             self.log = nil
             drainedLog = log
+            logHandle.isFlushed = true
             // The store isn't closed before: the next log of the folder gives the same names to its segments.
             backgroundJobs += 1
             log.close(keepingRecords: false) { [self] failure in
@@ -583,6 +602,7 @@ package final class ShardStore: @unchecked Sendable {  // Owner: the shard's exe
                         to: files.tasks.tell
                     )
                 }
+                logHandle.isFlushed = error == nil
                 log.close(keepingRecords: error != nil) { closeError in
                     done(error ?? closeError.map { .commitLog($0) })
                 }
