@@ -213,7 +213,7 @@ let package = Package(
         .testTarget(
             name: "ClientTests",
             dependencies: [
-                "Bytes", "CQLProtocol", "Client", "Cluster", "Environment", "Model", "Transport",
+                "Bytes", "CQLProtocol", "Client", "Cluster", "Environment", "Model", "TholosClient", "Transport",
                 .product(name: "NIOCore", package: "swift-nio"),
                 .product(name: "NIOPosix", package: "swift-nio"),
             ],

@@ -14,6 +14,7 @@ extension CQLClient {
         var shards: ShardMap?
         var localHost: String
         var isLoggedIn: Bool
+        var remoteHost: String?
     }
 
     /// Opens all connections to a host, in the newest version that both sides speak.
@@ -39,6 +40,7 @@ extension CQLClient {
             return try await open(host, settings, .v4, group)
         }
         var opened = Opened(connections: [first.connection], version: version, localHost: first.localHost, isLoggedIn: first.isLoggedIn)
+        opened.remoteHost = first.address?.ipAddress
         do throws(ClientError) {
             try await openOthers(host, settings, first, group, &opened)
         } catch {

@@ -33,6 +33,8 @@ package final class CQLClient: Sendable {
     package let version: ProtocolVersion
     /// This machine's address, as the host sees it.
     let localHost: String
+    /// The host's IP address.
+    let remoteHost: String?
     /// Whether the server asked for a login.
     package let isLoggedIn: Bool
     private let shards: ShardMap?
@@ -52,6 +54,7 @@ package final class CQLClient: Sendable {
         self.version = opened.version
         self.shards = opened.shards
         self.localHost = opened.localHost
+        self.remoteHost = opened.remoteHost
         self.isLoggedIn = opened.isLoggedIn
         self.state = Mutex(State(connections: opened.connections, keyspace: settings.keyspace))
     }

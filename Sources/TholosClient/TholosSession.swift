@@ -22,21 +22,26 @@ public final class TholosSession: Sendable {
     ///   - requestTimeout: how long to wait for each response.
     ///   - login: for a cluster that requires one.
     ///   - tls: nil for plain connections.
+    ///   - loadBalancing: which nodes get the requests.
     /// - Returns: a session that is ready for requests.
-    /// - Throws: if no host answers, the login or TLS fails, or the keyspace does not exist.
+    /// - Throws: if no host answers, the login or TLS fails, or the keyspace or data center does not exist.
     public static func connect(
         hosts: [String] = ["127.0.0.1"],
         port: Int = 9042,
         keyspace: String? = nil,
         requestTimeout: Duration = .seconds(30),
         login: TholosLogin? = nil,
-        tls: TholosTLS? = nil
+        tls: TholosTLS? = nil,
+        loadBalancing: TholosLoadBalancing = TholosLoadBalancing()
     ) async throws(TholosError) -> TholosSession {
         guard (1...65_535).contains(port) else { throw TholosError(.invalidArgument, "port: expected 1 to 65535, got \(port)") }
         var settings: ClientSettings = ClientSettings(hosts: hosts, port: port, security: try ConnectionSecurity(login, tls))
         settings.keyspace = keyspace
         settings.requestTimeout = UInt64(min(max(requestTimeout / .nanoseconds(1), 0), 1e18))
-        return TholosSession(try await translating { () async throws(ClientError) in try await ClusterClient.connect(settings) })
+        let routing: RoutingSettings = try loadBalancing.routing()
+        return TholosSession(
+            try await translating { () async throws(ClientError) in try await ClusterClient.connect(settings, routing) }
+        )
     }
 
     /// Closes all connections.

@@ -111,7 +111,8 @@ extension ClusterClient {
             else { return false }
             state.members[index].client = client
             state.members[index].isConnecting = false
-            state.router.setWeight(index, routing.weights[node.host] ?? Double(client.shardCount))
+            // The host of the node that was asked for the others may be a name.
+            state.router.setWeight(index, routing.weights[client.remoteHost ?? node.host] ?? Double(client.shardCount))
             return true
         }
         if isUsed { return true }
