@@ -23,6 +23,8 @@ final class Catalog: Sendable {
     /// In each data center, for a new database.
     private static let replicasMax = 3
     /// The collections and views that were parsed in one state of the schema, by name.
+    /// The last parsed form of each collection, by table id. It hands its counts of index uses on when others' schemas change.
+    private let lastParsed: Mutex<[UUID: Collection]> = Mutex([:])
     private let cache = Mutex<(epoch: UInt64, sources: [Namespace: Source])>((0, [:]))
 
     init(node: Node) { self.node = node }
@@ -113,15 +115,26 @@ final class Catalog: Sendable {
 
     private func parsed(_ table: TableSchema, in schema: Schema) throws(DocumentError) -> Collection {
         let now: Int64 = node.environment.clock.microsecondsSinceEpoch() / 1000
-        let collection = try Work.unmetered { () throws(DocumentError) in try Collection(table, in: schema, loadTime: now) }
+        let since: Int64 = lastParsed.withLock { $0[table.id] }.flatMap { $0.table === table ? $0.loadTime : nil } ?? now
+        let collection = try Work.unmetered { () throws(DocumentError) in try Collection(table, in: schema, loadTime: since) }
         remember(.collection(collection), as: collection.namespace, in: schema)
         return collection
     }
 
     private func remember(_ source: Source, as namespace: Namespace, in schema: Schema) {
         cache.withLock { cache in
-            if cache.epoch < schema.epoch { cache = (schema.epoch, [:]) }
-            if cache.epoch == schema.epoch { cache.sources[namespace] = source }
+            if cache.epoch < schema.epoch {
+                cache = (schema.epoch, [:])
+                lastParsed.withLock { all in all = all.filter { schema.table(id: $0.key) === $0.value.table } }
+            }
+            guard cache.epoch == schema.epoch else { return }
+            cache.sources[namespace] = source
+            guard case .collection(let new) = source,
+                let old = lastParsed.withLock({ $0.updateValue(new, forKey: new.table.id) }), old.table === new.table
+            else { return }
+            for (index, former) in zip(new.indexes, old.indexes) {
+                index.uses.wrappingAdd(former.uses.load(ordering: .relaxed), ordering: .relaxed)
+            }
         }
     }
 
