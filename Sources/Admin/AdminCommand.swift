@@ -47,6 +47,7 @@ package struct AdminCommand: AsyncParsableCommand {
                     ClientStats.self, ProxyHistograms.self, StatusBinary.self, EnableBinary.self, DisableBinary.self,
                 ]
             ),
+            SettingCommands.group,
             OverloadCommands.group,
             CommandGroup(
                 name: "Tables",

@@ -24,12 +24,12 @@ enum NodetoolHabits {
         (["refresh", "import"], "use restore, restoresnapshot or tholos import"),
         (["enablebackup", "disablebackup", "statusbackup"], "use backup or snapshot"),
         (["getseeds", "reloadseeds"], "set seeds in tholos.yaml and restart"),
-        (["gettimeout", "settimeout"], "timeouts are settings in tholos.yaml, such as read_request_timeout"),
+        (["gettimeout", "settimeout"], "use getsettings or setclustersetting with a name such as read_request_timeout"),
         (
             [
                 "getstreamthroughput", "setstreamthroughput", "getinterdcstreamthroughput",
                 "setinterdcstreamthroughput",
-            ], "stream_throughput is a setting in tholos.yaml"
+            ], "use getsettings or setclustersetting with stream_throughput"
         ),
         (["getconcurrency", "setconcurrency"], "num_shards is a setting in tholos.yaml: each shard has a thread"),
         (["enablehintsfordc", "disablehintsfordc"], "enablehandoff and disablehandoff are for all data centers"),
@@ -57,7 +57,7 @@ enum NodetoolHabits {
             ], "the audit log is a setting in tholos.yaml, and there is no query log"
         ),
         (["gettraceprobability", "settraceprobability"], "clients request tracing: use TRACING ON in a shell"),
-        (["getlogginglevels", "setlogginglevel"], "log_level is a setting in tholos.yaml"),
+        (["getlogginglevels", "setlogginglevel"], "use getsettings or setclustersetting with log_level"),
         (["gcstats"], "there is no garbage collector"),
         (["resetlocalschema", "reloadlocalschema"], "all nodes get the schema from the metadata log"),
         (["replaybatchlog"], "the batch log is replayed automatically"),

@@ -24,7 +24,6 @@ package struct AdmissionSettings: Sendable {
 
 /// A node's overload control, shared by both query languages and the admin port.
 package final class AdmissionControl: Sendable {
-    package let settings: AdmissionSettings
     package let clock: any Clock
     package let limits: RequestLimits
     package let breakers: CircuitBreakers
@@ -32,17 +31,35 @@ package final class AdmissionControl: Sendable {
     package let slowQueries: SlowQueries
     package let refusals: RefusalCounts = RefusalCounts()
     private let partitions: PartitionLimits = PartitionLimits()
+    /// In nanoseconds; 0 for no limit.
+    private let readTime: Atomic<UInt64> = Atomic(0)
+    private let documentTime: Atomic<UInt64> = Atomic(0)
+    private let slowTime: Atomic<UInt64> = Atomic(.max)
     /// A schema's epoch, followed by the two bits of `schemaLimits`.
     private let knownLimits: Atomic<UInt64> = Atomic(.max)
 
     /// Takes the executors of the shards.
     package init(_ settings: AdmissionSettings = AdmissionSettings(), clock: any Clock, executors: [any Executor]) {
-        self.settings = settings
         self.clock = clock
         limits = RequestLimits(nodeRate: settings.requestsPerSecond)
         breakers = CircuitBreakers(failuresMax: settings.breakerFailures, openTime: settings.breakerOpenTime)
         running = RunningRequests(executors: executors, clock: clock)
         slowQueries = SlowQueries(clock: clock)
+        update(times: settings)
+    }
+
+    /// As in `AdmissionSettings`.
+    package var readTimeLimit: UInt64? { Self.limit(readTime.load(ordering: .relaxed)) }
+    package var documentTimeLimit: UInt64? { Self.limit(documentTime.load(ordering: .relaxed)) }
+    package var slowQueryThreshold: UInt64 { slowTime.load(ordering: .relaxed) }
+
+    private static func limit(_ time: UInt64) -> UInt64? { time == 0 ? nil : time }
+
+    /// Changes the time limits and the slow-query threshold of later requests.
+    package func update(times settings: AdmissionSettings) {
+        readTime.store(settings.readTimeLimit ?? 0, ordering: .relaxed)
+        documentTime.store(settings.documentTimeLimit ?? 0, ordering: .relaxed)
+        slowTime.store(settings.slowQueryThreshold, ordering: .relaxed)
     }
 
     /// Whether any role, and any table, has a rate limit.

@@ -250,7 +250,7 @@ final class MetadataLog {
         }
     }
 
-    /// Appends the whole state: the node's id, then a change for each keyspace and each role.
+    /// Appends the whole state: the node's id, then a change for each keyspace, role and setting.
     private static func appendSnapshot(
         _ schema: Schema,
         _ hostID: UUID,
@@ -266,6 +266,7 @@ final class MetadataLog {
             try log.append { encode(keyspace.edits, version: schema.version, to: &$0) }
         }
         for role in schema.roles.all { try log.append { encode([.putRole(role)], version: schema.version, to: &$0) } }
+        for edit in schema.settingEdits(from: [:]) { try log.append { encode([edit], version: schema.version, to: &$0) } }
     }
 
     private static func path(_ folder: String, _ number: UInt64) -> String {

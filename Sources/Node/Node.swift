@@ -37,6 +37,10 @@ package final class Node: Sendable {
         get { recorder.withLock { $0 } }
         set { recorder.withLock { $0 = newValue } }
     }
+    /// Called on a shard when `schema` has changed, before the change is acknowledged.
+    package let schemaObserver: Collected<(@Sendable () -> Void)?> = Collected(nil)
+    /// Answers the questions of `askMembers`, off the shards; nil for one that it does not understand.
+    package let reporter: Collected<(@Sendable ([UInt8]) -> [UInt8]?)?> = Collected(nil)
     /// The memory of answers to clients.
     package let answerSpace: AnswerSpace
     /// What requests may take of the memory: a quarter.
@@ -291,6 +295,7 @@ package final class Node: Sendable {
                 if new.epoch > schema.epoch { schema = new }
                 publishedEpoch.store(schema.epoch, ordering: .releasing)
             }
+            schemaObserver.value?()
             let all = Countdown<Never>(shards.count) { _ in done() }
             let gates = shards.map { shard in
                 Countdown<Never>(shards.count) { _ in

@@ -28,7 +28,7 @@ LOOKING = [
     "getcompactionthroughput", "getendpoints", "getsstables", "gossipinfo", "info", "listpendinghints", "listsnapshots",
     "netstats", "proxyhistograms", "repair_admin", "ring", "status", "statusautocompaction", "statusbinary", "statushandoff",
     "tablehistograms", "tablestats", "tpstats", "version", "viewbuildstatus",
-    "getratelimits", "listbreakers", "listrefusals", "listrequests",
+    "getratelimits", "listbreakers", "listrefusals", "listrequests", "getsettings", "nodestats", "indexstats",
     "doctor", "requeststats", "toppartitions", "sstables", "tasks", "historystats", "backuptime", "backupchanges",
 ]  # fmt: skip
 

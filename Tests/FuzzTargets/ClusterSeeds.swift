@@ -99,7 +99,7 @@ enum ClusterSeeds {
             .putKeyspace(name: "k", replication: replication, durableWrites: true), .putTable(table), .putTable(view),
             .putType(userType), .dropType(keyspace: "k", name: "y"), .putTable(typedTable),
             .putTable(typedTable.changing(isCompact: true)), .dropTable(keyspace: "k", name: "v"), .dropKeyspace(name: "k"),
-            .putRole(role), .dropRole(name: "g"),
+            .putRole(role), .dropRole(name: "g"), .setting(name: "s", value: "1"), .setting(name: "t", value: nil),
         ]
     }
 

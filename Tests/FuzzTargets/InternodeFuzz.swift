@@ -57,6 +57,8 @@ enum InternodeFuzz {
         case .founding: read(body, as: FoundingMessage.self)
         case .transfer: read(body, as: TransferMessage.self)
         case .proofs: body.withView { RecordFuzz.read($0, RepairSchedule.init(from:)) { $0.encode(to: &$1) } }
+        // Foundation decodes these.
+        case .report, .reportAnswer: break
         // These have no body, or two ids.
         case .writeAnswer, .adopted: break
         }

@@ -234,8 +234,8 @@ import Testing
     }
 
     @Test func everyFieldOfTheConfigurationHasASetting() {
-        // All but `choosesAdminPort`, which only tests set, and `resetsSuperuser`, which is a flag.
-        let fields = Mirror(reflecting: Configuration()).children.count - 2
+        // All but `choosesAdminPort`, which only tests set, `resetsSuperuser`, which is a flag, and `origins`.
+        let fields = Mirror(reflecting: Configuration()).children.count - 3
         #expect(fields == Setting.all.count)
     }
 

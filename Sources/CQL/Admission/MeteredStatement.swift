@@ -77,7 +77,7 @@ extension QueryProcessor {
             node.computePool,
             running: origin.running,
             abandoned: origin.abandoned,
-            timeLimit: admission.settings.readTimeLimit.map { max($0, RunningStatement.planningTimeMin) }
+            timeLimit: admission.readTimeLimit.map { max($0, RunningStatement.planningTimeMin) }
         )
     }
 

@@ -100,8 +100,8 @@ final class RunningStatement: RunningRequest {
     static let planningTimeMin: UInt64 = 10_000_000_000
 
     private var timeLimit: UInt64? {
-        if case .select = statement.plan { return timeout ?? admission.settings.readTimeLimit }
-        return timeout ?? admission.settings.readTimeLimit.map { max($0, Self.planningTimeMin) }
+        if case .select = statement.plan { return timeout ?? admission.readTimeLimit }
+        return timeout ?? admission.readTimeLimit.map { max($0, Self.planningTimeMin) }
     }
 
     private var table: TableSchema? {

@@ -157,7 +157,7 @@ extension SchemaPlan {
         case .dropTable(let keyspace, let name): Resource.table(keyspace: keyspace, name: name).description
         case .putType(let type): "<type \(type.keyspace).\(type.name)>"
         case .dropType(let keyspace, let name): "<type \(keyspace).\(name)>"
-        case .putRole, .dropRole, nil: nil
+        case .putRole, .dropRole, .setting, nil: nil
         }
     }
 

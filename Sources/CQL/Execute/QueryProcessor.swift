@@ -9,6 +9,7 @@ internal import Environment
 package import Model
 package import Node
 internal import Storage
+import Synchronization
 
 /// Executes CQL on a node: parses, plans, and hands reads and writes to the shards.
 ///
@@ -21,6 +22,8 @@ package final class QueryProcessor: Sendable {
     let proxy: StorageProxy
     let system: SystemContext
     package let limits: QueryLimits
+    /// `QueryLimits.pageTimeMax` as it is now.
+    private let pageTime: Atomic<UInt64>
     private let prepared: StatementCache
     let memory: StatementMemory
     let gate: AccessGate
@@ -63,6 +66,7 @@ package final class QueryProcessor: Sendable {
         writers = node.shards.map { ShardWriter(on: $0, of: node) }
         self.system = system
         self.limits = limits.fitted(to: node)
+        pageTime = Atomic(limits.pageTimeMax)
         memory = StatementMemory(node, self.limits)
         self.onSchemaChange = onSchemaChange
         prepared = StatementCache(
@@ -79,6 +83,19 @@ package final class QueryProcessor: Sendable {
         let sharedReads = node.shards.map { _ in SharedReads(of: node) }
         self.sharedReads = sharedReads
         trips = node.shards.map { OutgoingTrips(from: $0, among: node.shards, sharedReads) }
+    }
+
+    /// `limits` with the present `pageTimeMax`.
+    var pageLimits: QueryLimits {
+        var current: QueryLimits = limits
+        current.pageTimeMax = pageTime.load(ordering: .relaxed)
+        return current
+    }
+
+    /// Changes how long later pages may take, and how long requests wait for memory.
+    package func update(times limits: QueryLimits) {
+        pageTime.store(limits.pageTimeMax, ordering: .relaxed)
+        memory.waitTime.store(limits.memoryWaitMax, ordering: .relaxed)
     }
 
     /// How many reads have had the answer of another that asked the same.

@@ -94,7 +94,7 @@ final class ExplainExecution: @unchecked Sendable {  // Handed from one page's c
             ).root(isMasked: processor.gate.masking(statement, origin) != nil)
             let given: CQLDuration? = try plan.timeout?.evaluate(text.bindings).withView { $0.flatMap { CQLDuration($0) } }
             // Half, as for a page: the answer should arrive before the driver gives up.
-            timeLimit = given.map { UInt64(clamping: $0.nanoseconds) } ?? processor.admission.settings.readTimeLimit.map { $0 / 2 }
+            timeLimit = given.map { UInt64(clamping: $0.nanoseconds) } ?? processor.admission.readTimeLimit.map { $0 / 2 }
         case (.write(let plan), _): root = try writes.root(plan)
         case (.batch(let batch), _): root = try writes.root(batch)
         default: invariantFailure("\(statement.statement.title) was planned for EXPLAIN")

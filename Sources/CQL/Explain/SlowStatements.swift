@@ -15,7 +15,7 @@ package struct SlowStatements: Sendable {
     package init(_ processor: QueryProcessor) { self.processor = processor }
 
     /// In nanoseconds; `.max` if no statement is listed.
-    package var threshold: UInt64 { processor.admission.settings.slowQueryThreshold }
+    private var threshold: UInt64 { processor.admission.slowQueryThreshold }
 
     /// Lists the execution of a prepared statement that took `threshold` or longer.
     ///

@@ -3,6 +3,7 @@
 internal import CQLProtocol
 internal import Environment
 internal import Node
+import Synchronization
 
 /// Draws the memory of CQL requests from the node's budget.
 ///
@@ -18,12 +19,15 @@ final class StatementMemory: Sendable {
     let answerSpace: AnswerSpace
     /// Results may exceed `answer_space` by this many bytes, which is the size of the largest one.
     private let answerMax: Int
-    private let waitMax: UInt64
+    /// `QueryLimits.memoryWaitMax` as it is now.
+    let waitTime: Atomic<UInt64>
+    private var waitMax: UInt64 { waitTime.load(ordering: .relaxed) }
     private let clock: any Clock
 
     init(_ node: Node, _ limits: QueryLimits) {
         (budget, answerSpace, clock) = (node.memory, node.answerSpace, node.environment.clock)
-        (answerMax, waitMax) = (limits.answerBytesMax, limits.memoryWaitMax)
+        answerMax = limits.answerBytesMax
+        waitTime = Atomic(limits.memoryWaitMax)
     }
 
     // MARK: Reservations

@@ -34,6 +34,8 @@ package struct SystemContext: Sendable {
     package var tokens: [Model.Token]
     /// When the node started, in seconds since 1970.
     package var gossipGeneration: Int32
+    /// The rows of `system_views.settings`. An embedded database has none.
+    package var settings: @Sendable () -> [(name: String, value: String, origin: String, isMutable: Bool)] = { [] }
 
     package init(
         clusterName: String = "Test Cluster",

@@ -284,6 +284,10 @@ extension SystemSchema {
             """
         ),
         (
+            "current settings, and where each was set",
+            "settings (name text PRIMARY KEY, is_mutable boolean, origin text, value text)"
+        ),
+        (
             "how the shards take writes",
             """
             write_admission (

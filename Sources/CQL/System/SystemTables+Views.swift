@@ -16,6 +16,13 @@ extension SystemTables {
             for task in tasks.all { rows.append(Self.row(of: task, now: now)) }
         case "write_admission":
             for admission in tasks.admissions { rows.append(Self.row(of: admission)) }
+        case "settings":
+            for setting in context.settings() {
+                rows.append([
+                    "name": ValueCoding.text(setting.name), "value": ValueCoding.text(setting.value),
+                    "origin": ValueCoding.text(setting.origin), "is_mutable": ValueCoding.boolean(setting.isMutable),
+                ])
+            }
         default: break
         }
     }

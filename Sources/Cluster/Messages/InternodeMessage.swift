@@ -43,6 +43,9 @@ package enum MessageKind: UInt8, Sendable, CaseIterable {
     /// `ClockMessage`, and what answers it.
     case clock = 29
     case clockAnswer = 30
+    /// Asks for a node's figures for the console, and answers. Both bodies are JSON.
+    case report = 35
+    case reportAnswer = 36
 
     /// Written out, since other modules reach what the compiler would derive through a table of functions alone, and each message
     /// is asked some times.

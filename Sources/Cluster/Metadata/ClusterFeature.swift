@@ -35,6 +35,8 @@ package enum ClusterFeature: String, Sendable {
     case vectorIndexes = "vector indexes"
     case replicationChanges = "changing the replication of a keyspace"
     case readDigests = "digests of index pages and of versions"
+    case clusterSettings = "cluster-wide settings"
+    case nodeReports = "the figures of other nodes"
     case cappedCollections = "capped collections"
     case deletionsOnFullDisks = "conditional deletes on a full disk"
     case transactions = "transactions, snapshot reads and change streams"
@@ -43,6 +45,7 @@ package enum ClusterFeature: String, Sendable {
         switch self {
         case .chainedRounds, .readDigests: .replicationChanges
         case .collections, .roles, .columnMasks, .readdedColumns, .partitionRateLimits, .vectorIndexes: .documents
+        case .clusterSettings, .nodeReports: .replicationChanges
         case .replicationChanges, .deletionsOnFullDisks, .transactions: .replicationChanges
         case .cappedCollections: .replicationChanges
         }
@@ -60,6 +63,7 @@ extension ClusterMetadata {
         case .putKeyspace(let name, let replication, _):
             return movesRows(of: name, to: replication) ? .replicationChanges : nil
         case .putRole, .dropRole: return .roles
+        case .setting: return .clusterSettings
         case .putTable(let table):
             if table.collection != nil, table.name == LockRecord.tableName { return .transactions }
             if table.collection != nil, table.columns.contains(where: { $0.name == "position" }) { return .cappedCollections }

@@ -87,7 +87,7 @@ extension ClusterMetadata {
         }
         for edit in edits {
             switch edit {
-            case .putRole, .dropRole: break
+            case .putRole, .dropRole, .setting: break
             case .putKeyspace(let name, let replication, _): planReplicationChange(of: name, to: replication)
             case .dropKeyspace(let name):
                 guard schema.keyspaces[name] != nil else { throw .keyspaceMissing(name) }

@@ -66,7 +66,7 @@ final class CommandAdmission: Sendable {
         }
         // No timer: it could not fire while a long expression holds the shard.
         let working: Operation = invocation.working
-        if let limit = control.settings.documentTimeLimit, Self.dataCommands.contains(invocation.arguments.owner),
+        if let limit = control.documentTimeLimit, Self.dataCommands.contains(invocation.arguments.owner),
             invocation.maxTime == nil
         {
             working.setDefaultDeadline(now + limit)

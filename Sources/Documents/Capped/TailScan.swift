@@ -79,7 +79,7 @@ final class TailScan: DocumentStream {
         pending = nil
         guard awaitsData else { return }
         let end: UInt64 = now + UInt64(getMore.arguments.value("maxTimeMS")?.asExactInt64 ?? 1000) * 1_000_000
-        operation.renewDeadline(service.admissionControl.settings.documentTimeLimit.map { end + $0 })
+        operation.renewDeadline(service.admissionControl.documentTimeLimit.map { end + $0 })
         wait = (getMore, id, end)
     }
 

@@ -106,3 +106,13 @@ extension IndexDefinition {
 
     var hasClaims: Bool { (isUnique || isPreparingUnique) && !isID }
 }
+
+extension DocumentService {
+    /// How many queries of this node have chosen each index of a collection, and since when, in milliseconds since 1970.
+    package func indexUses(database: String, collection name: String) -> [(name: String, uses: Int64, since: Int64)] {
+        guard case .collection(let collection)? = try? catalog.source(Namespace(database: database, collection: name)) else {
+            return []
+        }
+        return collection.indexes.map { ($0.definition.name, $0.uses.load(ordering: .relaxed), collection.loadTime) }
+    }
+}

@@ -94,7 +94,7 @@ final class ChangeStream: DocumentStream {
     func begin(_ getMore: Invocation, cursor id: Int64) {
         let now: UInt64 = service.clock.monotonicNanoseconds()
         let end: UInt64 = now + UInt64(getMore.arguments.value("maxTimeMS")?.asExactInt64 ?? 1000) * 1_000_000
-        operation.renewDeadline(service.admissionControl.settings.documentTimeLimit.map { end + $0 })
+        operation.renewDeadline(service.admissionControl.documentTimeLimit.map { end + $0 })
         // Each batch has its own time slice, or an old stream's events would queue behind the costly requests.
         _ = operation.addShardTime(-operation.addShardTime(0))
         permissions = getMore.permissions

@@ -18,13 +18,13 @@ final class SlowQueryLog: Sendable {
     private static let shapeLengthMax: Int = 1000
 
     /// In nanoseconds; 0 logs nothing.
-    let threshold: UInt64
+    let threshold: Atomic<UInt64>
     private let clock: any Clock
     private let notice: @Sendable (String) -> Void
     private let rate: Mutex<(second: UInt64, lines: Int, omitted: Int)> = Mutex((0, 0, 0))
 
     init(_ settings: DocumentSettings, clock: any Clock) {
-        threshold = settings.slowQueryThreshold
+        threshold = Atomic(settings.slowQueryThreshold)
         notice = settings.notice
         self.clock = clock
     }
@@ -34,6 +34,7 @@ final class SlowQueryLog: Sendable {
     ///   - operation: the command that ran it.
     ///   - duration: in nanoseconds, without the time that its cursor waited for the client.
     func note(_ stream: QueryStream, of operation: Operation, duration: UInt64) {
+        let threshold: UInt64 = self.threshold.load(ordering: .relaxed)
         guard threshold > 0, duration >= threshold, let scan = stream.scan else { return }
         Self.list(stream, scan, operation, duration)
         guard let omitted = admit() else { return }
@@ -101,4 +102,9 @@ final class SlowQueryLog: Sendable {
         let text: String = ExtendedJSON.text(value)
         return text.utf8.count > shapeLengthMax ? String(decoding: text.utf8.prefix(shapeLengthMax), as: UTF8.self) + "…" : text
     }
+}
+
+extension DocumentService {
+    /// Changes `DocumentSettings.slowQueryThreshold`.
+    package func update(slowQueryThreshold: UInt64) { slowQueries.threshold.store(slowQueryThreshold, ordering: .relaxed) }
 }

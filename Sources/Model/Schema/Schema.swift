@@ -46,6 +46,8 @@ package struct Schema: Sendable {
     package private(set) var tables: [TableSchema]
     /// The roles with their grants and password verifiers.
     package private(set) var roles: Roles = Roles()
+    /// The settings that were set for the whole cluster, by name, with values as in tholos.yaml.
+    package private(set) var settings: [String: String] = [:]
     private var tablesByID: [UUID: TableSchema]
     private var tablesByStorageID: [UUID: TableSchema]
 
@@ -67,8 +69,17 @@ package struct Schema: Sendable {
         self.version = version
     }
 
-    /// What makes this schema of nothing: that of each keyspace, by name, then the roles.
-    package var edits: [SchemaEdit] { keyspaceNames.flatMap { keyspaces[$0]?.edits ?? [] } + roles.all.map { .putRole($0) } }
+    /// What makes this schema of nothing: that of each keyspace, by name, then the roles and the settings.
+    package var edits: [SchemaEdit] {
+        let ofKeyspaces: [SchemaEdit] = keyspaceNames.flatMap { keyspaces[$0]?.edits ?? [] }
+        return ofKeyspaces + roles.all.map { .putRole($0) } + settingEdits(from: [:])
+    }
+
+    /// The edits that turn `old` into this schema's settings.
+    package func settingEdits(from old: [String: String]) -> [SchemaEdit] {
+        let names: [String] = Set(old.keys).union(settings.keys).sorted()
+        return names.filter { old[$0] != settings[$0] }.map { .setting(name: $0, value: settings[$0]) }
+    }
 
     /// The keyspaces' names, sorted.
     package var keyspaceNames: [String] { keyspaces.keys.sorted() }
@@ -125,6 +136,7 @@ package struct Schema: Sendable {
         case .putType(let type): keyspaces[type.keyspace]?.types[type.name] = type
         case .dropType(let keyspace, let name): keyspaces[keyspace]?.types[name] = nil
         case .putRole, .dropRole: break
+        case .setting(let name, let value): settings[name] = value
         }
         roles.apply(change)
         epoch += 1
@@ -164,7 +176,7 @@ package struct Schema: Sendable {
                 if isKnown != true { edits.append(.putTable(schema)) }
             }
         }
-        return edits + roles.edits(toBecome: other.roles, after: edits)
+        return edits + roles.edits(toBecome: other.roles, after: edits) + other.settingEdits(from: settings)
     }
 
     private mutating func forget(_ table: TableSchema) {
@@ -199,12 +211,14 @@ package enum SchemaEdit: Sendable {
     case putRole(RoleSchema)
     /// Removes a role, its memberships and the grants on it.
     case dropRole(name: String)
+    /// Sets a setting for the whole cluster; nil leaves it to each node again.
+    case setting(name: String, value: String?)
 
     /// Whether it takes something away and makes nothing.
     package var isRemoval: Bool {
         switch self {
         case .dropKeyspace, .dropTable, .dropType, .dropRole: true
-        case .putKeyspace, .putTable, .putType, .putRole: false
+        case .putKeyspace, .putTable, .putType, .putRole, .setting: false
         }
     }
 }

@@ -465,6 +465,10 @@ extension SchemaEdit {
         case .dropRole(let name):
             writer.append(8)
             writer.append(text: name)
+        case .setting(let name, let value):
+            writer.append(value == nil ? 10 : 9)
+            writer.append(text: name)
+            if let value { writer.append(text: value) }
         }
     }
 
@@ -488,6 +492,8 @@ extension SchemaEdit {
         case 6: self = .dropType(keyspace: try reader.readText(), name: try reader.readText())
         case 7: self = .putRole(try RoleSchema(from: &reader))
         case 8: self = .dropRole(name: try reader.readText())
+        case 9: self = .setting(name: try reader.readText(), value: try reader.readText())
+        case 10: self = .setting(name: try reader.readText(), value: nil)
         default: throw MalformedBytes(offset: reader.offset - 1, expected: "a schema change")
         }
     }

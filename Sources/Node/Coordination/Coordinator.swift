@@ -14,7 +14,12 @@ import Synchronization
 /// that shard's executor, and answers are brought there. Requests for which this node is the only replica
 /// needn't come here.
 package final class Coordinator: Sendable {
-    package let options: CoordinatorOptions
+    /// Only the timeouts and the stream throughput can be changed.
+    package var options: CoordinatorOptions {
+        get { liveOptions.current }
+        set { liveOptions.update(newValue) }
+    }
+    private let liveOptions: LiveCoordinatorOptions
     /// This node.
     package let local: NodeID
     let node: Node
@@ -81,7 +86,7 @@ package final class Coordinator: Sendable {
         self.node = node
         self.network = network
         self.hints = hints
-        self.options = options
+        liveOptions = LiveCoordinatorOptions(options)
         local = view.local
         self.control = control
         replica = ReplicaService(node)
@@ -401,7 +406,7 @@ package final class Coordinator: Sendable {
 
     private func receive(_ message: InternodeMessage, from address: NodeAddress) {
         switch message.kind {
-        case .writeAnswer, .readAnswer, .failure, .paxosAnswer, .counterAnswer, .repairAnswer, .streamAnswer,
+        case .writeAnswer, .readAnswer, .failure, .paxosAnswer, .counterAnswer, .repairAnswer, .streamAnswer, .reportAnswer,
             .orderedReadAnswer, .nearestAnswer, .clockAnswer:
             let index = PendingRequests.shard(of: message.request)
             guard index < node.shards.count else { return }
@@ -417,6 +422,7 @@ package final class Coordinator: Sendable {
                 guard isAtEpoch else { return refuseBehind(message, from: address) }
                 serve(message, from: address)
             }
+        case .report: serve(message, from: address)
         case .transfer, .proofs: if !isMistaken(by: address) { control(address, message) }
         case .gossip, .metadata, .adopted, .founding: control(address, message)
         }

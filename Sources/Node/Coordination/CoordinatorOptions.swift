@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import Cluster
+import Synchronization
 
 /// How long a coordinator waits, in nanoseconds, and how much it sends.
 package struct CoordinatorOptions: Sendable {
@@ -20,4 +21,38 @@ package struct CoordinatorOptions: Sendable {
     package var answerSizeMax = InternodeFrame.payloadMax
 
     package init() {}
+}
+
+/// A coordinator's options, which requests read without a lock while an operator changes them.
+struct LiveCoordinatorOptions: ~Copyable, Sendable {
+    private let initial: CoordinatorOptions
+    private let readTimeout: Atomic<UInt64> = Atomic(0)
+    private let rangeTimeout: Atomic<UInt64> = Atomic(0)
+    private let writeTimeout: Atomic<UInt64> = Atomic(0)
+    private let casTimeout: Atomic<UInt64> = Atomic(0)
+    private let streamThroughput: Atomic<Int> = Atomic(0)
+
+    init(_ options: CoordinatorOptions) {
+        initial = options
+        update(options)
+    }
+
+    @inline(__always)
+    var current: CoordinatorOptions {
+        var options: CoordinatorOptions = initial
+        options.readTimeout = readTimeout.load(ordering: .relaxed)
+        options.rangeTimeout = rangeTimeout.load(ordering: .relaxed)
+        options.writeTimeout = writeTimeout.load(ordering: .relaxed)
+        options.casTimeout = casTimeout.load(ordering: .relaxed)
+        options.streamThroughput = streamThroughput.load(ordering: .relaxed)
+        return options
+    }
+
+    func update(_ options: CoordinatorOptions) {
+        readTimeout.store(options.readTimeout, ordering: .relaxed)
+        rangeTimeout.store(options.rangeTimeout, ordering: .relaxed)
+        writeTimeout.store(options.writeTimeout, ordering: .relaxed)
+        casTimeout.store(options.casTimeout, ordering: .relaxed)
+        streamThroughput.store(options.streamThroughput, ordering: .relaxed)
+    }
 }

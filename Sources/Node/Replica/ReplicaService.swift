@@ -128,6 +128,7 @@ final class ReplicaService: Sendable {
             case .repair:
                 let step = try RepairMessage(decoding: message.body)
                 repair(step, terms(step.timeout)) { $0.tell(as: .repairAnswer, answer) }
+            case .report: node.report(message.body) { answer(.reportAnswer, $0 ?? []) }
             default: invariantFailure("\(message.kind) isn't a replica's")
             }
         } catch {

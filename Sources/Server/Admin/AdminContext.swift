@@ -34,6 +34,7 @@ final class AdminContext: Sendable {
     let lastBackup: LastBackup
     let latencies: RequestLatencies
     let monitoring: MonitoringState
+    let settings: LiveSettings
     private let drained = Mutex(false)
 
     init(
@@ -44,6 +45,7 @@ final class AdminContext: Sendable {
         clients: ServedClients,
         tls: ServerTLS?,
         pools: [NamedPool],
+        settings: LiveSettings,
         monitoring: MonitoringState
     ) {
         self.documents = documents
@@ -54,6 +56,7 @@ final class AdminContext: Sendable {
         self.clients = clients
         self.tls = tls
         self.pools = pools
+        self.settings = settings
         self.monitoring = monitoring
         lastBackup = LastBackup(node)
         latencies = RequestLatencies(node)
@@ -69,6 +72,19 @@ final class AdminContext: Sendable {
 
     func millisecondsSince(_ start: UInt64) -> Int {
         Int((node.environment.clock.monotonicNanoseconds() - start) / 1_000_000)
+    }
+
+    /// - Parameter subject: what `plan` changes, for an error.
+    func changeSchema(
+        of subject: String,
+        _ plan: @escaping @Sendable (Schema) throws(AdminFailure) -> [SchemaEdit]
+    ) async throws(AdminFailure) {
+        switch await withCheckedContinuation({ done in node.changeSchema(plan) { done.resume(returning: $0) } }) {
+        case .success: return
+        case .failure(.refused(let failure)): throw failure
+        case .failure(.storage(let error)): throw AdminFailure(.failed, "\(subject) cannot be changed: \(error)")
+        case .failure(.untimely(let reason)), .failure(.cluster(let reason)): throw AdminFailure(.unavailable, reason)
+        }
     }
 
     // MARK: Tables

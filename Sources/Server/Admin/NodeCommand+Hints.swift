@@ -11,8 +11,12 @@ extension NodeCommand {
         NodeCommand("statushandoff", .look, "Show whether hinted handoff is enabled.") { (_, context) throws(AdminFailure) in
             try await handoff(context) { _ in }
         },
-        handoff("enablehandoff", "Store hints for nodes that are down.") { $0.isEnabled = true },
-        handoff("disablehandoff", "Stop storing hints. Stored hints are still delivered.") { $0.isEnabled = false },
+        NodeCommand("enablehandoff", .change, "Store hints for nodes that are down.") { (_, context) throws(AdminFailure) in
+            try await handoff(context, setting: .hintsEnabled) { $0.keepsHints = true }
+        },
+        NodeCommand("disablehandoff", .change, "Stop storing hints. Stored hints are still delivered.") {
+            (_, context) throws(AdminFailure) in try await handoff(context, setting: .hintsEnabled) { $0.keepsHints = false }
+        },
         handoff("pausehandoff", "Pause hint delivery.") { $0.isPaused = true },
         handoff("resumehandoff", "Resume hint delivery.") { $0.isPaused = false },
         NodeCommand(
@@ -22,7 +26,7 @@ extension NodeCommand {
             [.init("milliseconds", .text, "The window in milliseconds.")]
         ) { (arguments, context) throws(AdminFailure) in
             let milliseconds = try number("milliseconds", arguments)
-            return try await handoff(context) { $0.window = Int64(milliseconds / 1000) }
+            return try await handoff(context, setting: .hintWindow) { $0.hintWindow = .seconds(milliseconds / 1000) }
         },
         NodeCommand(
             "sethintedhandoffthrottlekb",
@@ -31,7 +35,7 @@ extension NodeCommand {
             [.init("kibibytes", .text, "KiB per second for all nodes together; 0 for no limit.")]
         ) { (arguments, context) throws(AdminFailure) in
             let kibibytes = try number("kibibytes", arguments)
-            return try await handoff(context) { $0.throughput = kibibytes << 10 }
+            return try await handoff(context, setting: .hintThroughput) { $0.hintThroughput = kibibytes << 10 }
         },
         NodeCommand("listpendinghints", .look, "List pending hints by target node.") {
             (_, context) throws(AdminFailure) in
@@ -68,6 +72,16 @@ extension NodeCommand {
             windowMilliseconds: Int(options.window) * 1000,
             throttle: options.throughput
         )
+    }
+
+    private static func handoff(
+        _ context: AdminContext,
+        setting: RuntimeSetting,
+        _ change: (inout Configuration) -> Void
+    ) async throws(AdminFailure) -> HandoffFacts {
+        _ = try member(context)
+        context.settings.override(setting, change)
+        return try await handoff(context) { _ in }
     }
 
     /// A number that isn't negative, and far from the largest.

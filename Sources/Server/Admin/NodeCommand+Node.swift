@@ -32,7 +32,7 @@ extension NodeCommand {
             [.init("mebibytes", .text, "MiB per second for all shards; 0 for no limit.")]
         ) { (arguments, context) throws(AdminFailure) in
             let mebibytes = try number("mebibytes", arguments)
-            context.node.compactionThroughput = min(mebibytes, 1 << 20) << 20
+            context.settings.override(.compactionThroughput) { $0.compactionThroughput = min(mebibytes, 1 << 20) }
             return throughput(context)
         },
         NodeCommand(

@@ -52,7 +52,10 @@ enum OverloadCommands {
     private static func setLimit(_ arguments: AdminArguments, _ context: AdminContext) async throws(AdminFailure) -> RateLimits {
         let rate: Int = try number("requests", arguments, max: RequestLimits.rateMax)
         guard let name = arguments.text("role") else {
-            context.admission.limits.nodeRate = rate
+            context.settings.override(.requestRate) { $0.requestsPerSecondMax = rate }
+            if !context.settings.current.isRateLimitingEnabled {
+                context.settings.override(.rateLimiting) { $0.isRateLimitingEnabled = true }
+            }
             return limits(context)
         }
         let plan: @Sendable (Schema) throws(AdminFailure) -> [SchemaEdit] = { (schema) throws(AdminFailure) in
@@ -62,12 +65,8 @@ enum OverloadCommands {
             role.requestsPerSecondMax = rate == 0 ? nil : rate
             return [.putRole(role)]
         }
-        switch await withCheckedContinuation({ done in context.node.changeSchema(plan) { done.resume(returning: $0) } }) {
-        case .success: return limits(context)
-        case .failure(.refused(let failure)): throw failure
-        case .failure(.storage(let error)): throw AdminFailure(.failed, "the role cannot be changed: \(error)")
-        case .failure(.untimely(let reason)), .failure(.cluster(let reason)): throw AdminFailure(.unavailable, reason)
-        }
+        try await context.changeSchema(of: "the role", plan)
+        return limits(context)
     }
 
     private static func breakers(_ admission: AdmissionControl) -> BreakerList {

@@ -60,6 +60,7 @@ extension Configuration {
         }
         do {
             try setting.change(&self, text)
+            origins.byName[name] = origin
         } catch {
             throw setting.error(got: Self.quoted(text), hint: error.hint, at: origin)
         }

@@ -1,6 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import Admission
+internal import Assembly
 import CQL
+internal import Documents
 internal import Environment
 import Model
 internal import Node
@@ -77,5 +80,20 @@ extension QueryLimits {
         pageTimeMax = configuration.rangeRequestTimeout.nanoseconds / 2
         memoryWaitMax = min(pageTimeMax, 5_000_000_000)
         tombstoneWarnThreshold = configuration.tombstoneWarnThreshold
+    }
+}
+
+extension Database.Settings {
+    /// The query languages' part of a configuration.
+    init(_ configuration: Configuration) {
+        self.init()
+        admission = AdmissionSettings(configuration)
+        queryLimits = QueryLimits(configuration)
+        documents.hasTestCommands = configuration.documentTestCommands
+        documents.stageMemory = configuration.documentStageMemory
+        documents.spillLimit = configuration.documentSpillLimit
+        documents.historyRetention = configuration.documentHistoryRetention.nanoseconds
+        documents.historySpace = configuration.documentHistorySpace
+        documents.slowQueryThreshold = configuration.documentSlowQueryThreshold.nanoseconds
     }
 }

@@ -142,6 +142,8 @@ package struct Configuration: Sendable, Equatable {
     package var streamThroughput = 0
     package var diskReserve: Int?
 
+    var origins: SettingOrigins = SettingOrigins()
+
     /// The defaults.
     package init() {}
 }

@@ -7,12 +7,15 @@ import Foundation
 internal import Logging
 
 /// The node's log on standard output.
-struct NodeLog: Sendable {
+package struct NodeLog: Sendable {
     let format: LogFormat
+    /// The level of `notice`, which the cluster can change. The other lines keep the configured one, since scripts wait for them.
+    let noticeLevel: Collected<LogLevel>
     private let logger: Logger
 
     init(level: LogLevel, format: LogFormat) {
         self.format = format
+        noticeLevel = Collected(level)
         logger = Logger(label: "tholos") { _ in LineHandler(logLevel: Logger.Level(level), format: format, output: .standard) }
     }
 
@@ -23,7 +26,11 @@ struct NodeLog: Sendable {
     func error(_ text: String) { logger.error("\(text)") }
 
     /// The callback for the node's components; see `LogLevel`.
-    @Sendable func notice(_ text: String) { logger.log(level: Logger.Level(LogLevel.current), "\(text)") }
+    @Sendable func notice(_ text: String) {
+        var logger: Logger = logger
+        logger.logLevel = Logger.Level(noticeLevel.value)
+        logger.log(level: Logger.Level(LogLevel.current), "\(text)")
+    }
 
     /// Where standard output leads, which decides what a line has to say itself.
     enum Output: Sendable {

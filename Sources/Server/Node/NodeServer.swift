@@ -20,6 +20,7 @@ package final class NodeServer: Sendable {
     private let clients: ServedClients
     private let cluster: ClusterPart?
     private let admin: HTTPServer?
+    private let reports: ClusterReports
     /// In nanoseconds.
     private let quiesceTimeout: UInt64
     /// The port of the CQL listener.
@@ -36,6 +37,7 @@ package final class NodeServer: Sendable {
         cql: CQLServer,
         cluster: ClusterPart?,
         admin: HTTPServer?,
+        reports: ClusterReports,
         quiesceTimeout: UInt64
     ) {
         self.quiesceTimeout = quiesceTimeout
@@ -46,6 +48,7 @@ package final class NodeServer: Sendable {
         self.security = security
         self.clients = clients
         self.admin = admin
+        self.reports = reports
         cqlPort = cql.port
         shardAwarePort = cql.shardAwarePort
     }
@@ -68,6 +71,7 @@ package final class NodeServer: Sendable {
     package static func start(
         _ configuration: Configuration,
         processorCount: Int,
+        log: NodeLog? = nil,
         notice: @escaping @Sendable (String) -> Void = { _ in }
     ) async throws -> NodeServer {
         let replicaSet: ReplicaSetStatus? = try ReplicaSetStatus(configuration)
@@ -87,24 +91,17 @@ package final class NodeServer: Sendable {
             notice(line)
         }
         let tls = try ServerTLS.start(configuration, environment, notice: notice)
-        var languages = Database.Settings()
-        languages.admission = .init(configuration)
+        var languages = Database.Settings(configuration)
         languages.documents.process = process
         languages.documents.notice = notice
         languages.documents.replicaSet = replicaSet
-        languages.documents.hasTestCommands = configuration.documentTestCommands
         if configuration.documentTestCommands { notice("document_test_commands is on: clients can make commands fail") }
-        languages.documents.stageMemory = configuration.documentStageMemory
-        languages.documents.spillLimit = configuration.documentSpillLimit
-        languages.documents.historyRetention = configuration.documentHistoryRetention.nanoseconds
-        languages.documents.historySpace = configuration.documentHistorySpace
-        languages.documents.slowQueryThreshold = configuration.documentSlowQueryThreshold.nanoseconds
         if descriptors.clients.limit < process.connectionLimit {
             languages.documents.process.connectionLimit = descriptors.clients.limit
             notice("At most \(descriptors.clients.limit) clients can connect (\(descriptors.clients.origin))")
         }
-        languages.queryLimits = QueryLimits(configuration)
-        languages.system = { try SystemContext(configuration, $0) }
+        let live = LiveSettings(configuration, log: log)
+        languages.system = live.systemContext
         languages.onSchemaChange = { clients.tell($0) }
         languages.notice = notice
         let security = SecurityThreads(shardCount: shardCount)
@@ -116,6 +113,7 @@ package final class NodeServer: Sendable {
         tell(of: node, notice)
         let superuser = try InitialSuperuser(configuration, node, notice: notice)
         let cluster = try await ClusterPart.start(configuration, node, loops, handshakeLimit: descriptors.handshakes, notice: notice)
+        live.follow(database)
         if let replicaSet { join(replicaSet, database.documents, clients) }
         let context = AdminContext(
             documents: database.documents,
@@ -125,8 +123,10 @@ package final class NodeServer: Sendable {
             clients: clients,
             tls: tls,
             pools: named(pools),
+            settings: live,
             monitoring: MonitoringState(configuration, connections: descriptors.clients, clock: environment.clock)
         )
+        let reports = ClusterReports(context)
         ports.releaseAdmin()
         // It tells how far a node is that joins.
         let admin = try await startAdmin(configuration, context, database, limit: descriptors.adminConnections, notice: notice)
@@ -160,6 +160,7 @@ package final class NodeServer: Sendable {
             cql: cql,
             cluster: cluster,
             admin: admin,
+            reports: reports,
             quiesceTimeout: quiesceTimeout
         )
     }
@@ -277,6 +278,7 @@ package final class NodeServer: Sendable {
         // Commands that wait for a compaction are answered when the node breaks it off.
         await admin?.refuse()
         _ = await clients.end().value
+        await reports.stop()
         database.stop()
         await cluster?.stop()
         let failure = await database.close()

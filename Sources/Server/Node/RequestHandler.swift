@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import Admission
 import Bytes
 import CQL
 import CQLProtocol
@@ -168,7 +169,7 @@ private final class PendingRequest: @unchecked Sendable {  // Owner: who is to a
             let operation: RequestOperation =
                 kind.map { RequestOperation($0) } ?? subject.operation(hasFailed: error != nil, requests.processor)
             let now: UInt64 = requests.latencies.clock.monotonicNanoseconds()
-            if now - start >= requests.slowThreshold, case .prepared(let high, let low) = subject {
+            if now - start >= requests.admission.slowQueryThreshold, case .prepared(let high, let low) = subject {
                 requests.noteSlow(StatementID(high: high, low: low), outcome(), on: responder.connection, duration: now - start)
             }
             if requests.latencies.end(operation, kind, error: error, since: start, at: now) { requests.keep(self) }
@@ -186,13 +187,13 @@ private final class ShardRequests: @unchecked Sendable {  // Owner: the shard's 
 
     let latencies: RequestLatencies.OfShard
     let processor: QueryProcessor
-    let slowThreshold: UInt64
+    let admission: AdmissionControl
     private var answered: [PendingRequest] = []
 
     init(_ latencies: RequestLatencies.OfShard, _ processor: QueryProcessor) {
         self.latencies = latencies
         self.processor = processor
-        slowThreshold = SlowStatements(processor).threshold
+        admission = processor.admission
     }
 
     /// Lists a slow prepared statement. On any thread.

@@ -86,6 +86,7 @@ package struct ServeCommand: AsyncParsableCommand {
             server = try await NodeServer.start(
                 settings,
                 processorCount: settings.usableProcessors(of: ProcessLimits.processorCount),
+                log: log,
                 notice: log.notice
             )
         } catch {

@@ -79,6 +79,31 @@ import Testing
         #expect(try rangesToScan() == [])
     }
 
+    @Test func settingsAndReportsWaitForEveryMember() throws {
+        let cluster = try TestCluster(count: 3)
+        try upgradeAllButLast(cluster)
+        let edit = SchemaEdit.setting(name: "log_level", value: "error")
+        let error = "\(try #require(throws: SchemaChangeError<Never>.self) { try cluster.change(edit) })"
+        #expect(error.contains("cluster-wide settings") && error.contains("10.0.0.3:7000"))
+        for member in cluster.members { member.node.node.reporter.change { $0 = { question in question } } }
+        func reports() throws -> Set<Result<[UInt8], MemberReport.Failure>> {
+            let all = Box<[MemberReport]>([])
+            cluster.members[0].node.node.askMembers([7]) { all.value = $0 }
+            try cluster.run("the reports") { all.value.count == 3 }
+            return Set(all.value.map(\.answer))
+        }
+        #expect(try reports() == [.success([7]), .failure(.upgrading), .failure(.down)])
+        cluster.network.lost = []
+        try cluster.run("the level rises") { cluster.members.allSatisfy { $0.member.coordinator.view.featureLevel == .current } }
+        cluster.run(seconds: 3)
+        try cluster.change(edit)
+        #expect(try reports() == [.success([7])])
+        // A new node gets it from a snapshot of the log.
+        let isReady = try cluster.begin()
+        try cluster.run("the join") { isReady.value }
+        #expect(cluster.members.allSatisfy { $0.node.node.schema.settings == ["log_level": "error"] })
+    }
+
     @Test func aFeatureThatIsInUseStaysOn() throws {
         let cluster = try TestCluster(count: 3)
         try cluster.change(.putRole(RoleSchema(id: UUID(random: 3, 3), name: "reader")))

@@ -181,7 +181,7 @@ final class SelectExecution: @unchecked Sendable {  // Handed from one executor 
         self.plan = plan
         self.question = question
         node = processor.node
-        limits = processor.limits
+        limits = processor.pageLimits
         memory = processor.memory
         keysReservation = request.reservation
         sharedReads = processor.sharedReads

@@ -1,0 +1,52 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Cluster
+internal import Environment
+package import Model
+
+/// A member's answer to `Node.askMembers`.
+package struct MemberReport: Sendable {
+    /// Why there is none, as operators are told.
+    package enum Failure: String, Error, Sendable {
+        case down
+        case silent = "no answer"
+        case upgrading = "shown once all nodes are upgraded"
+    }
+
+    package let hostID: UUID
+    package let answer: Result<[UInt8], Failure>
+}
+
+extension Node {
+    /// In nanoseconds.
+    private static let reportTimeout: UInt64 = 2_000_000_000
+
+    /// Puts a question to the `reporter` of this node and of every other member.
+    ///
+    /// It uses the connections between nodes, so it needs no login at the others, nor their admin ports.
+    package func askMembers(_ question: [UInt8], done: @escaping @Sendable ([MemberReport]) -> Void) {
+        report(question) { [self] answer in
+            let own: MemberReport = MemberReport(hostID: hostID, answer: answer.map { .success($0) } ?? .failure(.silent))
+            guard let coordinator else { return done([own]) }
+            let view: ClusterView = coordinator.view
+            let peers: [NodeID] = view.nodes.filter { $0.id != view.local && $0.state != .left }.map(\.id)
+            let isSupported: Bool = view.featureLevel >= ClusterFeature.nodeReports.level
+            let asked: [NodeID] = isSupported ? peers.filter(coordinator.isAlive) : []
+            let round: Round = Round(of: asked, view, coordinator, owner: shards[0]) { answers in
+                let others: [MemberReport] = peers.map { id in
+                    if let message = answers[id]?.message, message.kind == .reportAnswer, !message.body.isEmpty {
+                        return MemberReport(hostID: id.uuid, answer: .success(message.body))
+                    }
+                    let failure: MemberReport.Failure = !coordinator.isAlive(id) ? .down : isSupported ? .silent : .upgrading
+                    return MemberReport(hostID: id.uuid, answer: .failure(failure))
+                }
+                done([own] + others)
+            }
+            round.ask(.report, question, timeout: Self.reportTimeout)
+        }
+    }
+
+    func report(_ question: [UInt8], done: @escaping @Sendable ([UInt8]?) -> Void) {
+        environment.reading.execute { [self] in done(reporter.value?(question)) }
+    }
+}
