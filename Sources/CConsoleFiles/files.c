@@ -16,6 +16,9 @@ static const unsigned char chart_js[] = {
 static const unsigned char cluster_js[] = {
 #embed "web/cluster.js"
 };
+static const unsigned char collection_js[] = {
+#embed "web/collection.js"
+};
 static const unsigned char console_css[] = {
 #embed "web/console.css"
 };
@@ -36,6 +39,9 @@ static const unsigned char json_js[] = {
 };
 static const unsigned char main_js[] = {
 #embed "web/main.js"
+};
+static const unsigned char nodes_js[] = {
+#embed "web/nodes.js"
 };
 static const unsigned char query_js[] = {
 #embed "web/query.js"
@@ -67,6 +73,7 @@ static const struct {
     ENTRY(dom, js), ENTRY(format, js), ENTRY(icon, svg), ENTRY(index, html),
     ENTRY(json, js), ENTRY(main, js), ENTRY(query, js), ENTRY(results, js),
     ENTRY(ring, js), ENTRY(sstables, js), ENTRY(tables, js), ENTRY(tasks, js),
+    ENTRY(collection, js), ENTRY(nodes, js),
 };
 
 const unsigned char *tholos_console_file(const char *name, size_t *size) {

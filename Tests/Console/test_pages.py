@@ -3,6 +3,7 @@
 
 import json
 import random
+import re
 import urllib.parse
 
 import pytest
@@ -57,6 +58,22 @@ def test_the_cluster_page_shows_the_ring_and_live_charts(page, nodes):
         return page.texts("#requests .legend b")[0] not in ("0", "–")
 
     page.until(has_requests)
+    page.until(lambda: len(page.texts("#memory path.line")) == 3)
+    assert page.texts("#nodes td:first-child") == [f"{nodes.net}.{number}" for number in (1, 2, 3)]
+    assert all("core" in row and "MiB of" in row for row in page.texts("#nodes tbody tr"))
+
+
+def test_a_collection_page_shows_documents_and_the_use_of_indexes(page, nodes):
+    for _ in range(3):
+        nodes.execute("db.people.findOne({_id: 1})", keyspace="shop")
+    page.open("tables/shop/people")
+    page.shows("#size .tiles div", "Documents130")
+    page.shows("#result td", "9007199254740993")
+    page.shows("#indexes .note", "on 3 nodes")
+    assert page.texts("#indexes td:last-child") == ["3"]
+    page.shows("#largest td")
+    page.shows("#sstables title", "documents")
+    assert not re.search("partition|rows", page.texts("main")[0], re.IGNORECASE)
 
 
 def test_the_tables_page_leads_to_schema_sstables_and_partitions(page, nodes):
@@ -127,8 +144,8 @@ def test_markup_in_values_and_names_stays_text(page):
     page.open("tables/shop/marked")
     assert is_text("#schema") and is_text("#largest td")
     page.open(f"tables/shop/{urllib.parse.quote(MARKUP, safe='')}")
-    page.shows("#schema td", "_id_")
-    assert is_text("h1") and is_text("#largest td")
+    page.shows("#indexes td", "_id_")
+    assert is_text("#result .value") and is_text("h1") and is_text("#largest td")
 
 
 def test_other_origins_are_refused_and_the_console_cannot_administer(nodes):
@@ -202,5 +219,6 @@ def test_a_killed_node_turns_down(page, nodes):
     page.shows(".ring .summary", "2 of 3")
     assert page.texts(".ring .node.down .address") == [f"{nodes.net}.2"] and page.texts("#ring .badge.critical") == ["Down"]
     page.shows("#problems li", f"{nodes.net}.2")
+    assert page.shows("#nodes .badge", "down") == ["down"]
     nodes.run("kill", 1)
     page.shows("#offline:not([hidden])")

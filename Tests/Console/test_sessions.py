@@ -67,7 +67,7 @@ def test_the_form_logs_in_and_out(page, nodes):
 def test_every_route_needs_a_session_and_the_permission(nodes):
     token = reader(nodes, "demoted")
     nodes.execute("REVOKE SELECT ON ALL MBEANS FROM demoted", nodes.root)
-    for name in ["query", "status", "tasks", "sstables", "toppartitions", "unknown"]:
+    for name in ["query", "status", "tasks", "sstables", "toppartitions", "nodestats", "indexstats", "unknown"]:
         assert [nodes.api(name, each)[0] for each in ["", "guess", token]] == [401, 401, 403], name
     status, answer = nodes.log_in("demoted", PASSWORD)
     assert status == 403 and "GRANT SELECT ON ALL MBEANS" in answer["error"]

@@ -1,14 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
-// The Cluster page: problems, the ring and live charts.
+// The Cluster page: problems, the ring, and every node with its history.
 
 import { command, poll } from "./api.js";
-import { chartCards } from "./chart.js";
-import { card, h, note, patch, swatch, table } from "./dom.js";
+import { card, h, note, patch, table } from "./dom.js";
 import { bytes, count, isSystemKeyspace, percent } from "./format.js";
+import { coloured, nodeCards, nodeName } from "./nodes.js";
 import { ring } from "./ring.js";
 
 const nodeColumns = [
-  ["Node", (node) => h("span.nowrap", { title: node.host_id }, node.is_up ? swatch(node.colour) : h("span.swatch.down"), node.address)],
+  ["Node", nodeName],
   ["Status", status],
   ["Rack", (node) => node.rack],
   ["Owns", (node) => percent(node.owns), "number"],
@@ -23,7 +23,7 @@ function status(node) {
 }
 
 function dataCenter(center) {
-  const nodes = center.nodes.map((node, colour) => ({ ...node, colour })).sort((a, b) => a.rack.localeCompare(b.rack));
+  const nodes = center.nodes.sort((a, b) => a.rack.localeCompare(b.rack));
   const key = note("Outer arcs: nodes by ownership, grouped by rack. Inner arcs: token ranges by their first replica.");
   return h("div.center", ring(nodes), h("div", h("h3", center.name), table(nodeColumns, nodes), key));
 }
@@ -39,7 +39,7 @@ function ringCard(signal) {
     patch(keyspace, names.map((name) => h("option", { value: name }, name)));
     keyspace.value = names.includes(chosen) ? chosen : names[0];
     picker.hidden = names.length === 0;
-    view.show((await command("status", { keyspace: keyspace.value || undefined })).data_centers.map(dataCenter));
+    view.show(coloured(await command("status", { keyspace: keyspace.value || undefined })).map(dataCenter));
   }
   poll(signal, 2000, refresh, view.fail);
   return view.element;
@@ -57,4 +57,4 @@ function problemsCard(signal) {
   return view.element;
 }
 
-export const clusterPage = (signal) => [problemsCard(signal), ringCard(signal), chartCards()];
+export const clusterPage = (signal) => [problemsCard(signal), ringCard(signal), nodeCards(signal)];

@@ -2,7 +2,6 @@
 // The frame of the console: login, navigation and the page that the address names.
 
 import { command, currentUser, events, logIn, logOut, poll } from "./api.js";
-import { watchRequests } from "./chart.js";
 import { clusterPage } from "./cluster.js";
 import { failure, h, note, patch, replace } from "./dom.js";
 import { queryPage } from "./query.js";
@@ -39,7 +38,6 @@ function showConsole() {
   const leave = h("button", { id: "log-out", click: () => logOut().then(() => location.reload()) }, "Log out");
   replace(account, place, currentUser() != null && [h("span.user", currentUser()), leave]);
   poll(signal, 60000, async () => patch(place, h("b", (await command("describecluster")).name), " ", location.host));
-  watchRequests(signal);
   // A reload leaves nothing in memory for the next user.
   events.addEventListener("expired", () => location.reload(), { once: true });
   addEventListener("hashchange", showPage);

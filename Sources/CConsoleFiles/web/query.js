@@ -57,7 +57,8 @@ class Result {
   }
 }
 
-function resultView(signal) {
+/** A card that runs a request and pages through its result. */
+export function resultView(signal, title = "Result") {
   const element = h("section.card", { id: "result", hidden: true });
   let current;
   signal.addEventListener("abort", () => current?.close());
@@ -79,7 +80,7 @@ function resultView(signal) {
     const labels = { plan: "Plan", table: "Table", json: "JSON" };
     replace(element,
       h("header",
-        h("h2", "Result"),
+        h("h2", title),
         note(views.table && view !== "plan" && `${amount} · `, latency(result.milliseconds * 1000)),
         h("div.tools",
           isPaged && [turn("previous", "Previous", start - pageSize, start === 0), turn("next", "Next", end, end === total && !result.next)],

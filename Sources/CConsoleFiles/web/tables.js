@@ -2,9 +2,9 @@
 // The Tables and collections page: the list, and the details of one table.
 
 import { command, poll, query } from "./api.js";
-import { card, h, note, table, tiles } from "./dom.js";
+import { collectionCards } from "./collection.js";
+import { card, failure, h, note, replace, table, tiles } from "./dom.js";
 import { bytes, count, isSystemKeyspace, latency, percent } from "./format.js";
-import { stringify } from "./json.js";
 import { sstableMap } from "./sstables.js";
 
 const listedMax = 200;
@@ -64,11 +64,11 @@ function listCard(signal) {
 }
 
 /** `scope` names one table, or is empty for all. */
-function partitionCards(signal, scope) {
-  const columns = [["Partition key", (row) => h("span.key", row.key)]];
-  if (!scope.tables) columns.unshift(["Table", (row) => link(row.keyspace, row.table)]);
+function partitionCards(signal, scope, noun) {
+  const columns = [[{ partitions: "Partition key", documents: "_id" }[noun] ?? "Key", (row) => h("span.key", row.key)]];
+  if (!scope.tables) columns.unshift(["Name", (row) => link(row.keyspace, row.table)]);
   const again = h("button", { click: sample }, "Sample again");
-  const [largest, hottest] = [card("largest", "Largest partitions"), card("hottest", "Hottest partitions", again)];
+  const [largest, hottest] = [card("largest", `Largest ${noun}`), card("hottest", `Hottest ${noun}`, again)];
 
   async function sample() {
     again.disabled = true;
@@ -86,25 +86,19 @@ function partitionCards(signal, scope) {
   }
 
   const sizes = [["Rows", (row) => count(row.rows), "number wide-only"], ["Size", (row) => bytes(row.bytes), "number"]];
-  const showLargest = ({ largest: rows }) => largest.show(rows.length ? table([...columns, ...sizes], rows) : note("No partitions in SSTables yet."));
+  if (noun === "documents") sizes.shift();
+  const showLargest = ({ largest: rows }) => largest.show(rows.length ? table([...columns, ...sizes], rows) : note(`No ${noun} in SSTables yet.`));
   command("toppartitions", { ...scope, milliseconds: "0" }).then(showLargest, largest.fail);
   sample();
   return h("div.columns", largest.element, hottest.element);
 }
 
-async function schema(keyspace, name, kind) {
-  if (kind !== "collection") {
-    const quoted = [keyspace, name].map((part) => `"${part.replaceAll('"', '""')}"`).join(".");
-    const result = await query({ language: "cql", statement: `DESCRIBE ${kind === "view" ? "MATERIALIZED VIEW" : "TABLE"} ${quoted}` });
-    return h("pre", result.get("rows").map((row) => row.at(-1)).join("\n\n"));
-  }
-  const run = async (statement) => (await query({ language: "documents", keyspace, statement })).get("documents");
-  const [info] = await run(`db.getCollectionInfos({name: ${JSON.stringify(name)}})`);
-  const indexes = info?.get("type") === "collection" ? await run(`db.getCollection(${JSON.stringify(name)}).getIndexes()`) : [];
-  const options = (index) => new Map([...index].filter(([field]) => !["v", "name", "key"].includes(field)));
-  const code = (value) => value?.size > 0 && h("code", stringify(value));
-  const columns = [["Index", (index) => index.get("name")], ["Key", (index) => code(index.get("key"))], ["Options", (index) => code(options(index))]];
-  return [table(columns, indexes), info?.get("options")?.size > 0 && [h("h3", "Options"), h("pre", stringify(info.get("options")))]];
+function schemaCard(keyspace, name, kind) {
+  const view = card("schema", "Schema");
+  const quoted = [keyspace, name].map((part) => `"${part.replaceAll('"', '""')}"`).join(".");
+  const show = (result) => view.show(h("pre", result.get("rows").map((row) => row.at(-1)).join("\n\n")));
+  query({ language: "cql", statement: `DESCRIBE ${kind === "view" ? "MATERIALIZED VIEW" : "TABLE"} ${quoted}` }).then(show, view.fail);
+  return view.element;
 }
 
 function latencyTable({ read, write }) {
@@ -112,35 +106,55 @@ function latencyTable({ read, write }) {
   return [table([["Request", ([name]) => name], ...columns], [["Read", read], ["Write", write]]), note("On this node, in the last five to ten minutes.")];
 }
 
-function detailPage(signal, keyspace, name) {
-  const scope = { keyspace, tables: [name] };
-  const [size, times, files, definition] = [card("size", "Size"), card("times", "Latency"), card("sstables", "SSTables"), card("schema", "Schema")];
-  const badge = h("span.badge", { hidden: true });
-  async function refresh() {
-    const [row] = (await command("tablestats", scope)).keyspaces[0].tables;
-    size.show(tiles([
-      ["On disk", bytes(row.space_live)],
-      ["In memtables", bytes(row.memtable_bytes)],
-      ["Compressed to", row.sstable_count ? percent(row.compression_ratio) : "–"],
-      ["Partitions on disk", count(row.partitions)],
-      ["Rows on disk", count(row.rows)],
-      ["Tombstones", count(row.tombstones)],
-    ]), note("On this node. A partition or row counts once for each SSTable that has it."));
-    if (badge.hidden) schema(keyspace, name, row.kind).then(definition.show, definition.fail);
-    Object.assign(badge, { hidden: false, textContent: row.kind });
-    times.show(latencyTable((await command("tablehistograms", scope)).tables[0]));
-    files.show(sstableMap(await command("sstables", { keyspace, table: name })));
-  }
-  poll(signal, 3000, refresh, (error) => {
-    for (const each of [size, times, files, definition]) each.fail(error);
-  });
+/** `counts` are the tiles of a whole collection, once they are known. */
+function sizeTiles(row, counts) {
+  const stored = [
+    ["On disk", bytes(row.space_live)],
+    ["In memtables", bytes(row.memtable_bytes)],
+    ["Compressed to", row.sstable_count ? percent(row.compression_ratio) : "–"],
+  ];
+  if (row.kind === "collection") return [tiles([...counts, ...stored]), note("Disk and memtables are this node's.")];
   return [
-    h("div.title", h("a", { href: "#/tables" }, "← All"), h("h1.name", h("span.dim", keyspace, "."), name), badge),
-    h("div.columns", size.element, times.element),
-    files.element,
-    !isInternal({ keyspace, name }) && partitionCards(signal, scope),
-    definition.element,
+    tiles([...stored, ["Partitions on disk", count(row.partitions)], ["Rows on disk", count(row.rows)], ["Tombstones", count(row.tombstones)]]),
+    note("On this node. A partition or row counts once for each SSTable that has it."),
   ];
 }
 
-export const tablesPage = (signal, keyspace, name) => (name ? detailPage(signal, keyspace, name) : [listCard(signal), partitionCards(signal, {})]);
+function detailPage(signal, keyspace, name) {
+  const scope = { keyspace, tables: [name] };
+  const [size, times, files] = [card("size", "Size"), card("times", "Latency"), card("sstables", "SSTables")];
+  const [badge, cards] = [h("span.badge", { hidden: true }), h("div.cards", note("Loading…"))];
+  let [row, counts] = [undefined, []];
+
+  function showCounts(latest) {
+    counts = latest;
+    size.show(sizeTiles(row, counts));
+  }
+
+  function layOut(isCollection) {
+    Object.assign(badge, { hidden: false, textContent: row.kind });
+    const isUsers = !isInternal({ keyspace, name });
+    replace(cards,
+      h("div.columns", size.element, times.element),
+      isCollection && isUsers && collectionCards(signal, keyspace, name, showCounts),
+      files.element,
+      isUsers && partitionCards(signal, scope, isCollection ? "documents" : "partitions"),
+      !isCollection && schemaCard(keyspace, name, row.kind));
+  }
+
+  async function refresh() {
+    [row] = (await command("tablestats", scope, signal)).keyspaces[0].tables;
+    const isCollection = row.kind === "collection";
+    if (badge.hidden) layOut(isCollection);
+    size.show(sizeTiles(row, counts));
+    times.show(latencyTable((await command("tablehistograms", scope)).tables[0]));
+    files.show(sstableMap(await command("sstables", { keyspace, table: name }), isCollection ? "document" : "row"));
+  }
+  poll(signal, 3000, refresh, (error) => {
+    if (!row) replace(cards, failure(error));
+    for (const each of [size, times, files]) each.fail(error);
+  });
+  return [h("div.title", h("a", { href: "#/tables" }, "← All"), h("h1.name", h("span.dim", keyspace, "."), name), badge), cards];
+}
+
+export const tablesPage = (signal, keyspace, name) => (name ? detailPage(signal, keyspace, name) : [listCard(signal), partitionCards(signal, {}, "partitions and documents")]);
