@@ -1,0 +1,10 @@
+# SPDX-License-Identifier: Apache-2.0
+# shellcheck shell=bash
+# Backs the cluster up through the first of the PODS that is ready. At quorum, that works while a node is down.
+for pod in $PODS; do
+    curl --silent --fail --max-time 5 --noproxy '*' --output /dev/null "http://$pod.$DOMAIN:7780/ready" || continue
+    tholos admin --host "$pod.$DOMAIN" backup --consistency quorum "${DESTINATION%/}/$(date -u +%Y%m%dT%H%M%SZ)"
+    exit
+done
+echo 'No node is ready' >&2
+exit 1
