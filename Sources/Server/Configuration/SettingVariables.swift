@@ -26,7 +26,7 @@ package struct SettingVariables: Sendable {
         values.keys.filter { $0.hasPrefix(Self.prefix) }.sorted().compactMap { variable in
             let name: String = variable.dropFirst(Self.prefix.count).lowercased()
             let meant: String? = Setting.nameMeant(by: name).map { Self.prefix + $0.uppercased() }
-            guard meant != variable else { return nil }
+            guard meant != variable, !["password", "password_file"].contains(name) else { return nil }
             let advice: String? = meant.map { "did you mean \($0)?" } ?? CassandraSettings.fate(of: name)
             return advice.map { "Warning: the variable \(variable.debugDescription) is not a setting; \($0)" }
         }
