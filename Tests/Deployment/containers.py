@@ -95,6 +95,7 @@ class Image:
         run(ROOT / "packaging/image/build", BINARY, folder / "image.tar")
         self.buildah = ["buildah", "--root", folder / "storage", "--runroot", folder / "run", "--storage-driver", "vfs"]
         run(*self.buildah, "from", "--name", "unpacked", f"oci-archive:{folder}/image.tar")
+        run(*self.buildah, "pull", f"docker-archive:{folder}/image.tar")
         self.root = pathlib.Path(run(*self.buildah, "mount", "unpacked").strip())
         self.config = json.loads(json.loads(run(*self.buildah, "inspect", "unpacked"))["Config"])["config"]
         self.name = "tholos:" + self.config["Labels"]["org.opencontainers.image.version"]
