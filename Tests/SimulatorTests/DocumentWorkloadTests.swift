@@ -8,7 +8,7 @@ import Testing
     @Test(
         arguments: [
             (.skipDocumentCondition, .document, 3), (.skipUniqueClaim, .unique, 1), (.skipUniqueClaim, .indexBuild, 1),
-            (.skipRetryReceipt, .retry, 1), (.allowLateAttempt, .lateAttempt, 1),
+            (.skipRetryReceipt, .retry, 1), (.allowLateAttempt, .lateAttempt, 1), (.skipDocumentCondition, .bulk, 3),
         ] as [(PlantedBugs, WorkloadKind, Int)]
     )
     func aWorkloadFailsOnlyWithItsPlantedBug(bug: PlantedBugs, workload: WorkloadKind, nodes: Int) {

@@ -18,6 +18,7 @@ package enum WorkloadKind: String, Sendable, CaseIterable {
     case indexBuild = "index-build"
     case lateAttempt = "late-attempt"
     case query
+    case bulk
     case bank
     case append
     case stream
@@ -49,6 +50,7 @@ package enum WorkloadKind: String, Sendable, CaseIterable {
         case .indexBuild: IndexBuildWorkload(context)
         case .lateAttempt: LateAttemptWorkload(context)
         case .query: QueryWorkload(context)
+        case .bulk: BulkWorkload(context)
         case .bank: BankWorkload(context)
         case .append: AppendWorkload(context)
         case .stream: StreamWorkload(context)
