@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import BSON
 import Environment
 import Model
 import Node
@@ -20,11 +21,13 @@ final class SmallCluster {
     private(set) var isolated: Int?
     private let pageWorkMax: Int?
 
-    init(seed: UInt64, pageWorkMax: Int? = nil) throws {
+    init(seed: UInt64, pageWorkMax: Int? = nil, planted: PlantedBugs = []) throws {
         self.pageWorkMax = pageWorkMax
         world = World(seed: seed)
         client = SimulatedClient(world)
-        for _ in 0..<3 { _ = world.addMachine() }
+        var settings = Machine.Settings()
+        settings.planted = planted
+        for _ in 0..<3 { _ = world.addMachine(settings) }
         for machine in world.machines { try start(machine) }
         awaitAll()
         try ask(
@@ -94,6 +97,18 @@ final class SmallCluster {
             world.run(for: SimulatedTime.second)
         }
         throw Unanswered(statement: statement.description, outcome: outcome.value)
+    }
+
+    /// The first node's reply to a MongoDB command, which may be an error.
+    func run(_ command: Document, in database: String) throws -> Document {
+        let outcome = Box<RequestOutcome?>(nil)
+        let request = ClientRequest(command: command).adding(["$db": .string(database)]).acceptingErrors
+        let client = SimulatedClient(world)
+        client.timeout = SimulatedTime.minute
+        client.send(request, to: world.machines[0]) { outcome.value = $0 }
+        _ = world.run(for: SimulatedTime.minute) { outcome.value != nil }
+        guard let reply = outcome.value?.answer?.reply else { throw Unanswered(statement: request.text, outcome: outcome.value) }
+        return reply
     }
 
     /// What a node says against a statement; nil if it refuses nothing.

@@ -374,7 +374,8 @@ extension ClusterMember {
     package func forceRemoval(done: @escaping @Sendable (String?) -> Void) {
         control.execute { [self] in
             guard let lost = underRemoval.first else { return done("there is no removal in progress to force") }
-            restartHistories(of: node.schema.keyspaceNames) { [self] failure in
+            let keepsHorizons: Bool = node.environment.planted.contains(.keepHorizonAfterForce)
+            restartHistories(of: keepsHorizons ? [] : node.schema.keyspaceNames) { [self] failure in
                 if let failure { return done(failure) }
                 remove(lost.id, by: .handOver(lost.id, movement: lost.movement), done)
             }

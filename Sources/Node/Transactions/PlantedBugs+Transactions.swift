@@ -27,6 +27,10 @@ extension PlantedBugs {
     package static let conflictWithoutReceipt: PlantedBugs = PlantedBugs(rawValue: 1 << 27)
     /// A resolver that finds no outcome reports an abort, and does not record it.
     package static let abortWithoutReceipt: PlantedBugs = PlantedBugs(rawValue: 1 << 28)
+    /// A resolver does not ask whether the coordinator is still at work.
+    package static let resolveWithoutAsking: PlantedBugs = PlantedBugs(rawValue: 1 << 29)
+    /// A forced removal does not restart the histories.
+    package static let keepHorizonAfterForce: PlantedBugs = PlantedBugs(rawValue: 1 << 30)
 
     /// `named`, and those of tracked keyspaces.
     package static let all: [(name: String, bug: PlantedBugs)] =
@@ -43,5 +47,7 @@ extension PlantedBugs {
             ("drop-without-drain", .dropWithoutDrain),
             ("conflict-without-receipt", .conflictWithoutReceipt),
             ("abort-without-receipt", .abortWithoutReceipt),
+            ("resolve-without-asking", .resolveWithoutAsking),
+            ("keep-horizon-after-force", .keepHorizonAfterForce),
         ]
 }

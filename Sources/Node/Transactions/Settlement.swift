@@ -77,6 +77,7 @@ final class Settlement {
 
     /// Whether a node may still be at work on what it began at `start`, by its wall clock.
     private func isRunning(_ start: Int64, on id: NodeID) async -> Bool {
+        if proxy.node.environment.planted.contains(.resolveWithoutAsking) { return false }
         if oldestStarts[id] == nil { oldestStarts[id] = await proxy.oldestStart(of: id) }
         guard let oldest = oldestStarts[id], oldest <= start else { return false }
         let now: Int64 = proxy.node.environment.clock.microsecondsSinceEpoch()
