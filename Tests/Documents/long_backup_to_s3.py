@@ -160,7 +160,9 @@ def test_speed_and_memory(minio, new_node, tmp_path):
             runs["backup to a folder"].append(measure(minio, node, "backup", tmp_path / "folder", name))
             shutil.rmtree(tmp_path / "folder")
             runs["backup to MinIO"].append(measure(minio, node, "backup", f"{ADDRESS}-{name}{run}", name))
-        runs["restore from MinIO"].append(measure(minio, node, "restore", f"{ADDRESS}-{name}0", name, "--as", f"{name}2"))
+        with node.connect() as client:
+            client.drop_database(name)
+        runs["restore from MinIO"].append(measure(minio, node, "restore", f"{ADDRESS}-{name}0"))
         for what, figures in runs.items():
             seconds, peak = results[name, what] = [statistics.median(each) for each in zip(*figures, strict=True)]
             print(f"\n{thousands},000 documents, {what}: {seconds:.1f} s, {peak:.0f} MiB", end="")
