@@ -31,11 +31,21 @@ package struct ThriftyRounds: Hashable, Sendable {
         /// After so many microseconds the spares are asked.
         package var patience: Int64 { min(2 * duration + 1000, 100_000) }
 
+        /// Passes a replica over until it wins again.
+        package mutating func demote(_ id: NodeID) { lastWins[id] = -ThriftyRounds.localBonus - 1 }
+
+        /// Makes the next operation a race if there has been none lately, and returns whether that is so.
+        package mutating func callsForRace(at now: Int64) -> Bool {
+            guard lastWins.values.allSatisfy({ $0 < now - 100_000 }) else { return false }
+            countToRace = 1
+            return true
+        }
+
         package mutating func note(duration latest: Int64) { duration += (min(latest, 100_000) - duration) / 16 }
     }
 
     /// This node needs no messages, so it is passed over only if it has not won for so many microseconds.
-    private static let localBonus: Int64 = 200_000
+    private static let localBonus: Int64 = 1_000_000
     /// One operation in so many commits at all replicas alike, which shows the fastest.
     private static let raceInterval: Int = 32
 

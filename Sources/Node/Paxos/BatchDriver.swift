@@ -24,6 +24,8 @@ final class BatchDriver<Update: PartitionUpdate>: @unchecked Sendable {  // Owne
     /// The updates that have not been tried, and those that must go alone afterwards.
     private var waiting: ArraySlice<Int> = []
     private var alone: [Int] = []
+    /// Whether the values are decided, and the client waits no longer for their second commit.
+    private var missesWriteConcern: Bool = false
 
     private var proposer: BatchProposer = BatchProposer(count: 0)
     private var ballot: Ballot = Ballot(micros: 0, tag: 0)
@@ -47,7 +49,7 @@ final class BatchDriver<Update: PartitionUpdate>: @unchecked Sendable {  // Owne
     static func start(_ indices: ArraySlice<Int>, of source: ShardUpdates<Update>, _ coordinator: Coordinator) -> ArraySlice<Int> {
         let (shard, options): (Shard, UpdateOptions) = (source.shard, source.options)
         guard indices.count >= countMin, case let keyspace = source.updates[0].table.keyspace,
-            shard.trackedKeyspaces[keyspace] == nil
+            shard.trackedKeyspaces[keyspace] == nil, options.queues, coordinator.refusal(shard) == nil
         else { return indices }
         var (drivers, others): ([BatchDriver], [Int]) = ([], [])
         var chains: [ObjectIdentifier: (route: PaxosRoute, chain: (NodeID, NodeID)?)] = [:]
@@ -81,6 +83,9 @@ final class BatchDriver<Update: PartitionUpdate>: @unchecked Sendable {  // Owne
             if place == drivers.count { drivers.append(BatchDriver(source, coordinator, route.view, table, chain)) }
             drivers[place].waiting.append(index)
         }
+        // A batch does not show which replicas are the fastest.
+        let now: Int64 = Int64(coordinator.node.environment.clock.monotonicNanoseconds() / 1000)
+        if let first = drivers.first, shard.paxosStatistics.callsForRace(at: now) { others.append(first.waiting.removeFirst()) }
         for driver in drivers {
             let fits: Bool = driver.waiting.count >= countMin && !source.proxy.expectsLargeRows(in: driver.table, on: shard)
             if fits { driver.startBatch() } else { others += driver.waiting }
@@ -99,8 +104,8 @@ final class BatchDriver<Update: PartitionUpdate>: @unchecked Sendable {  // Owne
         var keys: MutationWriter = MutationWriter()
         while indices.count < PaxosBatch.countMax, let index = waiting.popFirst() {
             let partition: [UInt8] = source.updates[index].partition
-            guard !shard.paxosQueues.isRunning(TablePartition(table.storageID, partition)),
-                let rows = try? source.updates[index].rowKeys()
+            guard let rows = try? source.updates[index].rowKeys(),
+                shard.paxosQueues.enterIfFree(TablePartition(table.storageID, partition))
             else {
                 alone.append(index)
                 continue
@@ -134,7 +139,13 @@ final class BatchDriver<Update: PartitionUpdate>: @unchecked Sendable {  // Owne
         if round == .commit { commitAtSpare() }
         let once: Once<[UInt64]?> = Once { [self] in take($0) }
         let requests: PendingRequests = coordinator.pending[shard.index]
-        let number: UInt64 = requests.add(timeout: timeout) { if case .timeout = $0 { once.call(nil) } }
+        let limit: UInt64 = min(timeout, round == .commit ? source.options.commitTimeout ?? .max : .max)
+        let number: UInt64 = requests.add(timeout: limit) { [self] event in
+            guard case .timeout = event else { return }
+            shard.paxosStatistics.demote(view.local)
+            missesWriteConcern = limit < timeout
+            once.call(nil)
+        }
         let decide: @Sendable (Int) -> Bool = { [self] in self.decide($0) }
         PaxosBatchStep(batch, RequestTerms(epoch: view.epoch), coordinator.replica, decide: round == .prepare ? decide : nil).start
         { [self] result in
@@ -181,14 +192,20 @@ final class BatchDriver<Update: PartitionUpdate>: @unchecked Sendable {  // Owne
         if votes == nil { alone += exchange(&waiting, with: []) }
         let (positions, outcome): ([Int], BatchProposer.Outcome) = proposer.take(votes)
         let ended: [Int] = positions.map { indices[$0] }
+        for position in positions {
+            if let next = shard.paxosQueues.leave(TablePartition(table.storageID, prepares[position].partition)) {
+                shard.executor.execute(next)
+            }
+        }
         if outcome == .untouched {
             alone += ended
         } else if !ended.isEmpty {
             source.batch.finish(ended[...]) { offset in
-                guard outcome == .applied, let decision = decisions[positions[offset]] else {
+                guard outcome == .applied || missesWriteConcern, let decision = decisions[positions[offset]] else {
                     return .failure(source.updates[ended[offset]].failure(.paxos(.unknown(received: 1, required: 2))))
                 }
-                return .success(UpdateResult(isApplied: true, value: decision.value, ballot: ballot))
+                let unconfirmed: ProxyError? = missesWriteConcern ? .paxos(.appliedUnconfirmed(received: 1, required: 2)) : nil
+                return .success(UpdateResult(isApplied: true, value: decision.value, unconfirmed: unconfirmed, ballot: ballot))
             }
         }
         proceed()

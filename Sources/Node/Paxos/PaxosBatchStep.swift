@@ -56,7 +56,9 @@ final class PaxosBatchStep: Sendable {
                 write(mutation, timing, on: shard) { failure in
                     votes.finish(own) { offset in failure.map { .failure($0) } ?? .success(cast[offset]) }
                 }
-                if !rest.isEmpty { run(rest, on: shard, votes) }
+                guard !rest.isEmpty else { return }
+                // Decisions may take long. Other runs follow at once, to share the sync.
+                if decide == nil { run(rest, on: shard, votes) } else { shard.executor.yield { self.run(rest, on: shard, votes) } }
             }
         }
     }

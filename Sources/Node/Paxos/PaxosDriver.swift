@@ -64,11 +64,14 @@ final class PaxosDriver: @unchecked Sendable {  // Owner: the shard's executor.
         dead = route.dead
         let clock: any Clock = coordinator.node.environment.clock
         begun = Int64(clock.monotonicNanoseconds() / 1000)
-        slowAt = begun + owner.paxosStatistics.patience
+        // Large rows take long at any replica, and a spare would only add to the load.
+        let extra: Int64 = Int64(operation.expectedSize / 8)
+        slowAt = begun + min(owner.paxosStatistics.patience + extra, Int64(operation.timeout / 1000))
         deadline = min(begun + Int64(operation.timeout / 1000), Int64(operation.deadline / 1000) + 1)
         let request = PaxosDriver.request(for: operation, over: route, deadline: deadline, clock)
         var settings = PaxosProposer.Settings()
         settings.expectsLargeValues = operation.table.collection != nil || operation.reads.count > 256
+        settings.roundTimeout += extra
         proposer = PaxosProposer(request, seed: coordinator.node.environment.random.next(), settings: settings)
         proposer.silent = coordinator.silentNodes
         let savesSyncs: Bool = operation.decide != nil && coordinator.node.shardMap.shard(of: operation.token) == owner.index
@@ -125,6 +128,11 @@ final class PaxosDriver: @unchecked Sendable {  // Owner: the shard's executor.
             wakeAt = .max
             let wasSilent = proposer.silent
             let actions = proposer.tick(at: moment)
+            if rounds.hasVolatilePromise, proposer.silent.contains(view.local), !wasSilent.contains(view.local) {
+                // The round has waited for the own disk, and the others were never asked.
+                proposer.silent = wasSilent + [view.local]
+                owner.paxosStatistics.demote(view.local)
+            }
             for id in proposer.silent where !wasSilent.contains(id) { coordinator.noteSilent(id) }
             perform(actions)
         }

@@ -24,6 +24,8 @@ package struct PaxosOperation: Sendable {
     var deadline: UInt64 = .max
     /// How many nanoseconds `level` is waited for after the decision; nil for the rest of `timeout`.
     var commitTimeout: UInt64?
+    /// The bytes of this node's copy of the rows, if they may be large.
+    var expectedSize: Int = 0
     /// The tables of those `reads` that are not of `table`.
     var otherTables: [TableSchema] = []
     /// Whether the write is abandoned if the table has gained an index since `table`.

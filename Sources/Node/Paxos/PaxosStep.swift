@@ -136,7 +136,10 @@ final class PaxosStep: @unchecked Sendable {  // Owner: the shard's executor.
         var transition: PaxosTransition = shard.recentProposals.answer(message.request, state: stored, floor: floor)
         if table.collection != nil, shard.store.syncsInGroups {
             if message.isUnawaited { timing = .unhurried }
-            if message.concludes, case .propose(let vote) = message.request, let accepted = transition.state {
+            // A snapshot must be later than any visible write, so a majority's clocks cover a write before it is committed.
+            if message.concludes, case .propose(let vote) = message.request, let accepted = transition.state,
+                time == 0 || node.clock.covers(time)
+            {
                 timing = .hiddenUntilDurable(
                     interim: PaxosStore.mutation(accepted, after: stored, at: key, lifetime: lifetime, now: now, with: [])
                 )

@@ -24,7 +24,12 @@ struct PaxosQueues {
         return true
     }
 
-    func isRunning(_ partition: Partition) -> Bool { waiting[partition] != nil }
+    /// Like `enter`, for a caller that does not wait.
+    mutating func enterIfFree(_ partition: Partition) -> Bool {
+        guard waiting[partition] == nil else { return false }
+        waiting[partition] = []
+        return true
+    }
 
     /// Ends the running update of a partition and returns the next, if any.
     mutating func leave(_ partition: Partition) -> (@Sendable () -> Void)? {
@@ -127,11 +132,15 @@ final class PaxosUpdate<Update: PartitionUpdate>: @unchecked Sendable {  // Owne
             let row = rows.first(where: { $0.table.storageID == update.table.storageID })
         else { return perform(rows) }
         proxy.localSize(of: row, on: shard) { [self] size in
-            if let refusal = proxy.refusal(ofRows: size) { finish(.failure(update.failure(refusal))) } else { perform(rows) }
+            if let refusal = proxy.refusal(ofRows: size) {
+                finish(.failure(update.failure(refusal)))
+            } else {
+                perform(rows, size: size)
+            }
         }
     }
 
-    private func perform(_ rows: [RowKey]) {
+    private func perform(_ rows: [RowKey], size: Int = 0) {
         // Three rounds with a 16 MiB document need longer than those of any CQL statement.
         let timeout = coordinator.options.casTimeout * (update.table.collection == nil ? 1 : 5)
         let now = update.expiryTime ?? clock.secondsSinceEpoch()
@@ -158,6 +167,7 @@ final class PaxosUpdate<Update: PartitionUpdate>: @unchecked Sendable {  // Owne
         }
         operation.otherTables = rows.map(\.table).filter { $0.storageID != update.table.storageID }
         operation.deadline = proxy.deadline
+        operation.expectedSize = size
         operation.commitTimeout = options.commitTimeout
         operation.fencesIndexes = options.fencesIndexes
         operation.isDeletion = update.isDeletion

@@ -40,11 +40,14 @@ extension ShardStore {
     package func renewLog(done: @escaping @Sendable (StorageError?) -> Void) {
         guard pendingReplay == nil else { return done(.file(FileError(operation: .append, path: files.root, reason: .diskFull))) }
         log?.endSegment()
-        flushAll { [self] error in
-            // There may have been nothing to flush.
-            discardLog()
-            guard error == nil, let log else { return done(error) }
-            log.whenRemoved(done)
+        // A write that is hidden until its sync would keep the segment from a new memtable.
+        whenDurable { [self] _ in
+            flushAll { [self] error in
+                // There may have been nothing to flush.
+                discardLog()
+                guard error == nil, let log else { return done(error) }
+                log.whenRemoved(done)
+            }
         }
     }
 
