@@ -40,7 +40,7 @@ final class BulkInsert: Sendable {
         /// The value has a bit for each document that is new.
         func decide(_ lookup: RowLookup, timestamp: Int64) throws(ProxyError) -> UpdateDecision<UInt64> {
             // The node has joined a cluster meanwhile, where each partition needs its own round.
-            guard case .shard(let shard) = lookup else { return .keep(0) }
+            guard case .shard(let shard) = lookup, insert.operation.proxy.isAlone else { return .keep(0) }
             let new: UInt64 = try insert.findNew(among: positions, in: shard.store, isProbe: isProbe)
             return isProbe || new == 0 ? .keep(new) : .write(insert.mutation(of: positions, new, timestamp), new)
         }

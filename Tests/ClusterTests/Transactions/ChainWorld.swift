@@ -52,7 +52,7 @@ struct ChainWorld: ExplorableWorld {
         var machine: PaxosProposer
         let moment: PaxosMoment
         /// They determine the machine's state.
-        var inputs: [AnyHashable] = []
+        var inputs: [Int] = []
 
         init(wall: UInt64) {
             let needs = [Quorum(replicas: nodes, count: 2)]
@@ -72,7 +72,7 @@ struct ChainWorld: ExplorableWorld {
         func hash(into hasher: inout Hasher) { hasher.combine(inputs) }
 
         mutating func receive(_ answer: PaxosAnswer, from replica: Int) -> [PaxosAction] {
-            inputs += [answer, replica]
+            inputs += [answer.hashValue, replica]
             let actions = machine.receive(answer, from: nodes[replica], at: moment)
             guard case .decide(let reads) = actions.last else { return actions }
             return machine.decide(.propose([reads.reduce(0) { max($0, $1.bytes[0]) } + 1, UInt8(moment.wall)]), at: moment)
@@ -83,6 +83,8 @@ struct ChainWorld: ExplorableWorld {
     private static let batchBallot = Ballot(micros: 20, tag: 1)
 
     private let bug: Bug?
+    /// Whether the proposal may go to all replicas while the own one is slow, which makes a much larger world.
+    private let widens: Bool
     private var replicas = Array(repeating: Replica(), count: 3)
     private var flights: [Flight] = []
     /// Proposals that wait for the sync of the own promise.
@@ -93,12 +95,14 @@ struct ChainWorld: ExplorableWorld {
     private var batchValue: [UInt8] = []
     private var rival: Proposer
     private var rivalRequest: PaxosRequest?
+    /// A change of the replicas that the rival reaches counts as a fault.
+    private var rivalTargets: [Int]?
     /// Who has written each count that was ever visible.
     private var seen: [UInt8: UInt8] = [:]
     private(set) var violation: String?
 
-    init(isBatch: Bool, isRivalLater: Bool, bug: Bug? = nil) {
-        (self.bug, rival) = (bug, Proposer(wall: isRivalLater ? 30 : 10))
+    init(isBatch: Bool, isRivalLater: Bool, widens: Bool = false, bug: Bug? = nil) {
+        (self.bug, self.widens, rival) = (bug, widens, Proposer(wall: isRivalLater ? 30 : 10))
         startRival()
         if isBatch {
             batch = BatchProposer(count: 1)
@@ -119,8 +123,10 @@ struct ChainWorld: ExplorableWorld {
         for (index, replica) in replicas.enumerated() where replica.current != replica.durable || !replica.answers.isEmpty {
             steps += [(.sync(index), false), (.crash(index), true)]
         }
-        if chain != nil, !rounds.spares.isEmpty { steps.append((.widen, true)) }
-        if rivalRequest != nil { steps += [(.rival([1, 2]), false), (.rival([0, 2]), false)] }
+        if widens, chain?.machine.hasProposed == true, rounds.hasVolatilePromise, !rounds.spares.isEmpty {
+            steps.append((.widen, true))
+        }
+        if rivalRequest != nil { steps += [[1, 2], [0, 2]].map { (.rival($0), rivalTargets ?? $0 != $0) } }
         return steps
     }
 
@@ -141,6 +147,8 @@ struct ChainWorld: ExplorableWorld {
                 sync(target)
                 for case .send(let next, _) in rival.receive(answer, from: target) { rivalRequest = next }
             }
+            rivalTargets = targets
+            if rivalRequest == nil { (rival.inputs, rivalTargets) = ([], nil) }
         }
     }
 
@@ -212,6 +220,12 @@ struct ChainWorld: ExplorableWorld {
             switch action {
             // Later attempts are plain rounds.
             case .send(.prepare(let ballot, _), _) where ballot.micros != 20: chain = nil
+            // Only the own replica gets a commit: the rival's rounds bring it to the others.
+            case .send(.commit(let vote), let all):
+                send(
+                    .commit(vote),
+                    to: rounds.recipients(of: .commit(vote), among: all) { _ in false }.filter { $0 == Self.nodes[0] }
+                )
             case .send(let request, let all): send(request, to: rounds.recipients(of: request, among: all) { _ in false })
             case .finish(.applied): acknowledge()
             default: break

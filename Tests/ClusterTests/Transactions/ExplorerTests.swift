@@ -52,14 +52,20 @@ import Testing
 
     @Test(arguments: [false, true], [false, true])
     func aChainLosesNoWrite(isBatch: Bool, isRivalLater: Bool) {
-        let explorer = Explorer(ChainWorld(isBatch: isBatch, isRivalLater: isRivalLater), faults: (isBatch ? 2 : 1) + extraFaults)
+        let world = ChainWorld(isBatch: isBatch, isRivalLater: isRivalLater, widens: Effort.isThorough)
+        let explorer = Explorer(world, faults: 1 + extraFaults)
         #expect(explorer.counterexample == nil)
         #expect(explorer.stateCount > 100)
     }
 
     @Test(arguments: ChainWorld.Bug.allCases)
     func aBugOfChainsIsFound(bug: ChainWorld.Bug) {
-        let world = ChainWorld(isBatch: bug == .batchWithoutDigest, isRivalLater: false, bug: bug)
+        let world = ChainWorld(
+            isBatch: bug == .batchWithoutDigest,
+            isRivalLater: false,
+            widens: bug == .proposeBeforePromiseSync,
+            bug: bug
+        )
         #expect(Explorer(world, faults: 2).counterexample != nil)
     }
 
