@@ -126,16 +126,20 @@ final class PaxosDriver: @unchecked Sendable {  // Owner: the shard's executor.
             // An earlier one has taken its place.
             guard !isOver, wakeAt == wake else { return }
             wakeAt = .max
-            let wasSilent = proposer.silent
-            let actions = proposer.tick(at: moment)
-            if rounds.hasVolatilePromise, proposer.silent.contains(view.local), !wasSilent.contains(view.local) {
-                // The round has waited for the own disk, and the others were never asked.
-                proposer.silent = wasSilent + [view.local]
-                owner.paxosStatistics.demote(view.local)
-            }
-            for id in proposer.silent where !wasSilent.contains(id) { coordinator.noteSilent(id) }
-            perform(actions)
+            tick()
         }
+    }
+
+    private func tick() {
+        let wasSilent = proposer.silent
+        let actions = proposer.tick(at: moment)
+        if rounds.hasVolatilePromise, proposer.silent.contains(view.local), !wasSilent.contains(view.local) {
+            // The round has waited for the own disk, and the others were never asked.
+            proposer.silent = wasSilent + [view.local]
+            owner.paxosStatistics.demote(view.local)
+        }
+        for id in proposer.silent where !wasSilent.contains(id) { coordinator.noteSilent(id) }
+        perform(actions)
     }
 
     private func hear(_ event: RequestEvent) {
@@ -143,7 +147,7 @@ final class PaxosDriver: @unchecked Sendable {  // Owner: the shard's executor.
         case .slow:
             slowAt = .max
             askSpares()
-            schedule()
+            if !isOver { tick() }
         case .timeout: hintUnconfirmed()
         case .unreachable(let id):
             guard !isOver else { return }
