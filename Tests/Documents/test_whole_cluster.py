@@ -223,8 +223,9 @@ def test_timeouts_change_and_a_node_that_was_down_catches_up(cluster):
     assert last.setting("read_request_timeout") == ["1m", "file"]
 
 
-def test_a_lone_node_keeps_its_settings_and_refuses_bad_ones(tmp_path):
-    node = Node(tmp_path, compaction_throughput=16)
+def test_a_lone_node_keeps_its_settings_and_refuses_bad_ones(tmp_path, monkeypatch):
+    monkeypatch.setenv("THOLOS_COMPACTION_THROUGHPUT", "16")
+    node = Node(tmp_path)
     try:
         node.start().admin("setclustersetting", "compaction_throughput", "64")
         node.admin("setclustersetting", "log_level", "error")
@@ -238,7 +239,7 @@ def test_a_lone_node_keeps_its_settings_and_refuses_bad_ones(tmp_path):
             ("read_request_timeout", "1ms", 'expected a duration from 10ms to 10m, got "1ms"'),
         ]:
             assert error in run_tool(node, "admin", "setclustersetting", name, value, code=2)
-        assert node.admin("resetclustersetting", "compaction_throughput").split()[-3:] == ["yes", "file", "16"]
+        assert node.admin("resetclustersetting", "compaction_throughput").split()[-3:] == ["yes", "environment", "16"]
         manual = (ROOT / "docs/admin.md").read_text().split("| mutable settings |")[1].split("\n\n")[0]
         settings = json.loads(node.admin("--json", "getsettings"))["settings"]
         assert {each["name"] for each in settings if each["is_mutable"]} == set(re.findall(r"`(\w+)`", manual))

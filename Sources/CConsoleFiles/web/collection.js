@@ -24,7 +24,7 @@ function indexTable(indexes, sizes, nodes) {
   const since = reports.length > 0 && `, at least since ${timestamp(Math.max(...reports.map((report) => report.since)))}`;
   return [
     table(columns, indexes),
-    note(`Uses are the queries that chose the index on ${plural(nodes.length - missing, "node")}`, since, "."),
+    note(`Uses are the queries that chose the index on ${plural(nodes.length - missing, "node")}`, since, ". Sizes are estimates of this node's SSTables."),
     missing > 0 && h("p.warning", `The uses on ${plural(missing, "other node")} are unknown.`),
   ];
 }

@@ -47,7 +47,7 @@ const space = (used, size) => (used == null ? "–" : size ? outOf(bytes(used), 
 const figure = (read) => ({ report }) => (report?.latest ? read(report.latest, report) : "–");
 const columns = [
   ["Node", nodeName],
-  ["Version", (node) => node.report?.version ?? node.version ?? "–"],
+  ["Version", (node) => node.report?.version ?? node.version ?? "–", "wide-only"],
   ["Uptime", (node) => (node.report ? duration(node.report.uptime_seconds) : h(`span.badge.${node.is_up ? "warning" : "critical"}`, node.error)), "nowrap"],
   ["Requests/s", figure((now) => compact(total(now.requests))), "number wide-only"],
   ["CPU", figure((now, { processors }) => outOf(percent(now.cpu_cores / processors), plural(processors, "core"))), "number"],
