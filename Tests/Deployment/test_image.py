@@ -37,8 +37,10 @@ def test_no_port_opens_without_logins_unless_told(new_container):
 
 def test_a_mounted_file_overrides_the_images_defaults(new_container, tmp_path):
     node = new_container("db", {})
-    text = "\ufeffauthenticator: 'AllowAllAuthenticator' # a test\r\nrpc_address: \"127.0.0.1\" \r\nadmin_port : 7781 \r\n"
-    node.mounts["/etc/tholos"] = volume(tmp_path / "etc", {"tholos.yaml": text})
+    node.mounts["/etc/tholos"] = volume(tmp_path / "etc", {"tholos.yaml": "{rpc_address: 127.0.0.1}"})
+    assert "one setting per line" in node.start().output(code=1)
+    text = "\ufeffauthenticator: 'AllowAllAuthenticator' # a test\rrpc_address: \"127.0.0.1\" \r\nadmin_port : 7781 \r\n"
+    volume(tmp_path / "etc", {"tholos.yaml": text})
     node.start().wait_for_line("Ready in")
     assert node.is_healthy()
     with pytest.raises(ConnectionRefusedError):
