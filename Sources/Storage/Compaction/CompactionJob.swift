@@ -118,7 +118,8 @@ final class CompactionJob: @unchecked Sendable {  // Owner: the background step 
         let readers: [SSTableReader] = (left + waiting).map(\.sstable.reader)
         let fileCount: Int = min(plan.sliceCount, size / max(plan.fileSize.lowerBound, 1))
         guard plan.schema.collection == nil else {
-            return DictionaryTrainer.train(forDocumentsIn: readers, of: plan.schema, fileCount: fileCount)
+            let isRequested: Bool = plan.reason == .request
+            return DictionaryTrainer.train(forDocumentsIn: readers, of: plan.schema, fileCount: fileCount, isThorough: isRequested)
         }
         let settings: CompressionSettings = CompressionSettings(plan.schema.options.compression, level: plan.reason.outputLevel)
         return DictionaryTrainer.train(from: readers, settings, fileCount: fileCount)

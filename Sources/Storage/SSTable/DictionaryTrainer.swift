@@ -88,7 +88,14 @@ package struct DictionaryTrainer: ~Copyable {
     /// Trains for a collection, whose blocks otherwise get LZ4; nil unless zstd saves two fifths of their stored size.
     ///
     /// Field names take most of many small documents, and each block repeats them. Elsewhere zstd is not worth its slower reads.
-    static func train(forDocumentsIn readers: [SSTableReader], of table: TableSchema, fileCount: Int) -> TrainedDictionary? {
+    ///
+    /// - Parameter isThorough: whether to save another twentieth, at five times the cost of compressing.
+    static func train(
+        forDocumentsIn readers: [SSTableReader],
+        of table: TableSchema,
+        fileCount: Int,
+        isThorough: Bool
+    ) -> TrainedDictionary? {
         var settings: CompressionSettings = CompressionSettings(table.options.compression, level: nil)
         guard settings.codec == .lz4, ![TableSchema.receiptsName, TableSchema.historyName].contains(table.name),
             let largest = readers.max(by: { $0.statistics.uncompressedCount < $1.statistics.uncompressedCount })
@@ -104,6 +111,7 @@ package struct DictionaryTrainer: ~Copyable {
         // Training takes about ten times as long for a byte as merging does.
         settings.sampleCount = min(total / 32, CompressionSettings.sampleCountDefault)
         settings.dictionaryCount = CompressionSettings.dictionaryCountDefault
+        settings.compressionLevel = isThorough ? 6 : 1
         return train(from: readers, settings, fileCount: fileCount)
     }
 
