@@ -78,3 +78,11 @@ def test_documents_on_disk_are_duplicates_after_a_kill(new_node):
     with node.start().connect() as client:
         assert insert(client.d, documents, is_ordered=False) == (400, [(n, 11000) for n in range(1200) if n % 3 < 2])
         assert list(client.d.c.find().sort("_id")) == documents
+
+
+@pytest.mark.parametrize("prefix", ["", "longer than sixteen bytes "])
+def test_the_highest_id_of_a_file_is_a_duplicate(node, db, prefix):
+    documents = [{"_id": f"{prefix}{number:03}"} for number in range(100)]
+    db.c.insert_many(documents[:50])
+    node.admin("flush", db.name)
+    assert insert(db, documents, is_ordered=False) == (50, [(position, 11000) for position in range(50)])

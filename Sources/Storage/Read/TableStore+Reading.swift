@@ -189,6 +189,7 @@ extension TableStore {
         while next < spans.count, candidateFiles.count < TableStore.candidatesMax {
             let index = next
             next = place(of: row.token, from: index + 1)
+            if let highest = byTimestamp[index].highestRank, highest < PartitionRank(row.partition) { continue }
             let reader = byTimestamp[index].reader
             // All that come now are at most as late.
             if let shadow, shadow.timestamp >= reader.statistics.maxTimestamp { return spans.count }

@@ -74,6 +74,7 @@ package final class SSTableWriter {
     private var firstKey: [UInt8] = []
     private var lastKey = ByteWriter(capacity: 256)
     private var hasEntries = false
+    private(set) var highestRank: PartitionRank = PartitionRank(.empty)
     /// The range deletion that is open after the last entry.
     private var openDeletion: Deletion?
     /// The index entry of the block that is being built, and its key.
@@ -176,6 +177,7 @@ package final class SSTableWriter {
             firstKey = key.array
         }
         statistics.beginPartition(key)
+        highestRank = max(highestRank, PartitionRank(key.prefix(statistics.currentPartitionLength)))
         guard openDeletion == nil else { throw misplaced(key, SSTableWriter.ending) }
         if options.filterFalsePositiveChance < 1 {
             let partition = key.prefix(statistics.currentPartitionLength)

@@ -198,6 +198,7 @@ package final class TableFiles: Sendable {
                 edits.append(.add(file: output.number, table: schema.storageID, range: range))
             }
             result = LiveSSTable(number: output.number, reader: reader)
+            if schema.collection != nil { result?.highestRank = output.writer.highestRank }
         } else {
             output?.writer.abandon()
         }

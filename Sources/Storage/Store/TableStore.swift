@@ -13,6 +13,8 @@ package struct LiveSSTable: Sendable {
     package let ranges: [TokenRange]?
     /// From the first to the last token of its keys; nil without any.
     let tokens: TokenRange?
+    /// Known only for files of documents that this process has written.
+    var highestRank: PartitionRank?
 
     package init(number: UInt64, reader: SSTableReader, ranges: [TokenRange]? = nil) {
         self.number = number
