@@ -54,6 +54,7 @@ final class CommandAdmission: Sendable {
     }
 
     /// Runs a command, unless one of its partitions is over its limit or its breaker is open.
+    @inline(__always)
     func run(_ invocation: Invocation) async throws(DocumentError) -> Document {
         let now: UInt64 = control.clock.monotonicNanoseconds()
         do throws(Refusal) {

@@ -113,6 +113,6 @@ enum WriteCommands {
         if !upserted.isEmpty { reply.append("upserted", .array(upserted)) }
         if !errors.isEmpty { reply.append("writeErrors", .array(errors)) }
         if isUpdate { reply.append("nModified", .integer(total.modified)) }
-        return reply.finish()
+        return reply.finishReply()
     }
 }
