@@ -74,7 +74,18 @@ package struct ByteView {
 
     /// A copy of the bytes.
     @export(implementation)
-    package var array: [UInt8] { [UInt8](buffer) }
+    package var array: [UInt8] { count < 4 << 20 ? [UInt8](buffer) : largeArray }
+
+    /// Faults on small pages would take several times as long as the copy.
+    @usableFromInline
+    var largeArray: [UInt8] {
+        [UInt8](unsafeUninitializedCapacity: count) { target, copied in
+            guard let start = UnsafeMutableRawPointer(target.baseAddress) else { return }
+            LargePage.prefer(start, count: count)
+            start.copyMemory(from: base, byteCount: count)
+            copied = count
+        }
+    }
 
     /// Negative, zero or positive as these bytes sort before, with or after `other` (as `memcmp`,
     /// a prefix before what it is a prefix of).

@@ -92,6 +92,7 @@ package struct ByteWriter: ~Copyable {
             return
         }
         let moved = UnsafeMutableRawPointer.allocate(byteCount: larger, alignment: 16)
+        if n >= 4 << 20 { LargePage.prefer(allocation: moved) }
         moved.copyMemory(from: base, byteCount: count)
         if capacity > 0 { base.deallocate() }
         base = moved

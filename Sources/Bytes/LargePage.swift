@@ -22,6 +22,12 @@ package enum LargePage {
         if first < end { tholos_prefer_large_pages(first * byteCount, (end - first) * byteCount) }
     }
 
+    /// The same for all of a block from malloc. Advice for a part would split its mapping, and `realloc` would have to copy it.
+    static func prefer(allocation: UnsafeMutableRawPointer) {
+        let address: Int = Int(bitPattern: allocation)
+        tholos_prefer_large_pages(address - address % 4096, address % 4096 + malloc_usable_size(allocation))
+    }
+
     /// Has the system move what is in small pages into a large one, which takes some 0.3 ms.
     ///
     /// The memory may have been given back meanwhile: its content is never changed.
