@@ -11,6 +11,9 @@ extension StorageProxy {
     /// How long a close waits for open writes, in nanoseconds.
     static let closeTimeout: UInt64 = 10_000_000_000
 
+    /// How long a caller waits for the close of another, which may have a later deadline.
+    private static let sharingTimeout: UInt64 = 40_000_000
+
     /// A time that is at least the timestamp of every write that anybody can have seen in the keyspace. This node's clock is
     /// durably at it afterwards.
     package func currentTime(in keyspace: String) async throws(ProxyError) -> Int64 {
@@ -28,6 +31,21 @@ extension StorageProxy {
     package func close(_ time: Int64, in keyspace: String) async throws(ProxyError) {
         guard let tracked = TrackedKeyspace(keyspace, in: node.schema) else { throw .tableDropped }
         guard node.transactions.closedTime(of: tracked) < time else { return }
+        // Callers that come during a round share the next. Their later messages and syncs then fall together too.
+        for _ in 0..<(isAlone ? 0 : 2) {
+            guard let shared = await node.transactions.beginClose(time, of: tracked) else {
+                if node.transactions.closedTime(of: tracked) >= time { return }
+                continue
+            }
+            node.shards[0].executor.schedule(after: Self.sharingTimeout) { node.transactions.endClose(shared, of: tracked) }
+            defer { node.transactions.endClose(shared, of: tracked) }
+            return try await close(shared.time, of: tracked)
+        }
+        try await close(time, of: tracked)
+    }
+
+    private func close(_ time: Int64, of tracked: TrackedKeyspace) async throws(ProxyError) {
+        let keyspace: String = tracked.locks.keyspace
         if try await askMajorities(.close(time: time, keyspace: keyspace), in: keyspace) == nil {
             let deadline: UInt64 = node.environment.clock.monotonicNanoseconds() + limit(Self.closeTimeout)
             let error: ProxyError? = await withUnsafeContinuation { continuation in

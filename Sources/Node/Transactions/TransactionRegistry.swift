@@ -11,6 +11,9 @@ final class TransactionRegistry: Sendable {
         var readers: [@Sendable () -> Void] = []
     }
 
+    /// A close that serves all who have asked so far.
+    typealias SharedClose = (time: Int64, number: UInt64)
+
     private struct State {
         var lastNumber: UInt64 = 0
         /// When each running write or group began, on the wall clock.
@@ -19,6 +22,9 @@ final class TransactionRegistry: Sendable {
         var commits: [UInt64: Commit] = [:]
         /// The latest closed time, by the id of a keyspace's `$locks`.
         var closed: [UUID: Int64] = [:]
+        /// The latest time that somebody wants closed, and the close that others wait for.
+        var wanted: [UUID: Int64] = [:]
+        var closes: [UUID: (number: UInt64, waiters: [UnsafeContinuation<SharedClose?, Never>])] = [:]
     }
 
     private let state: Mutex<State> = Mutex(State())
@@ -60,6 +66,29 @@ final class TransactionRegistry: Sendable {
     }
 
     func closedTime(of keyspace: TrackedKeyspace) -> Int64 { state.withLock { $0.closed[keyspace.locks.id] ?? 0 } }
+
+    /// Begins a shared close. If one is running, returns nil after its `endClose`.
+    func beginClose(_ time: Int64, of keyspace: TrackedKeyspace) async -> SharedClose? {
+        let id: UUID = keyspace.locks.id
+        return await withUnsafeContinuation { continuation in
+            let own: SharedClose? = state.withLock { state in
+                let wanted: Int64 = max(state.wanted[id] ?? 0, time)
+                state.wanted[id] = wanted
+                guard state.closes[id]?.waiters.append(continuation) == nil else { return nil }
+                state.lastNumber += 1
+                (state.closes[id], state.wanted[id]) = ((state.lastNumber, []), nil)
+                return (wanted, state.lastNumber)
+            }
+            if let own { continuation.resume(returning: own) }
+        }
+    }
+
+    /// It may be called more than once.
+    func endClose(_ close: SharedClose, of keyspace: TrackedKeyspace) {
+        let id: UUID = keyspace.locks.id
+        let ended = state.withLock { $0.closes[id]?.number == close.number ? $0.closes.removeValue(forKey: id) : nil }
+        for waiter in ended?.waiters ?? [] { waiter.resume(returning: nil) }
+    }
 
     func noteClosed(_ time: Int64, of keyspace: TrackedKeyspace) {
         state.withLock { $0.closed[keyspace.locks.id] = max($0.closed[keyspace.locks.id] ?? 0, time) }
