@@ -126,7 +126,7 @@ struct TransactionCommit {
         let claims: Claims = Claims(collection: buffer.collection, operation: operation)
         var (open, waits): ([(claim: Claim, holder: Claims.Holder)], Int) = (contested, 0)
         while !open.isEmpty {
-            let findings: [[UInt8]: Claims.Finding] = try await claims.find(open.map { ($0.claim, $0.holder.owner) })
+            let findings: [[UInt8]: Claims.Finding] = try await claims.findOwners(of: open)
             if open.contains(where: { findings[$0.holder.owner]?.held[$0.claim] != nil }) { throw taken(in: buffer) }
             open.removeAll { findings[$0.holder.owner]?.version ?? 0 > $0.holder.version }
             guard !open.isEmpty else { return }

@@ -70,6 +70,7 @@ struct Claims {
     /// What a document was found to hold of the claims that were asked about.
     struct Finding {
         let version: Int64
+        let exists: Bool
         /// For each claim that it holds, the values of the term.
         var held: [Claim: Document] = [:]
     }
@@ -141,7 +142,7 @@ struct Claims {
                 holder.map { (index, $0) }
             }
             if contested.isEmpty { break }
-            let findings = try await find(contested.map { (requests[$0].claim, $1.owner) })
+            let findings = try await findOwners(of: contested.map { (requests[$0].claim, $1) })
             open = []
             var pending: [(owner: [UInt8], version: Int64)] = []
             for (index, holder) in contested {
@@ -169,6 +170,24 @@ struct Claims {
         return duplicates
     }
 
+    /// `find` for claims that will be taken if they are stale.
+    ///
+    /// An insert claims at version 0 without a read. An older tombstone stops it only until that is purged, so it is renewed.
+    func findOwners(of contested: [(claim: Claim, holder: Holder)]) async throws(DocumentError) -> [[UInt8]: Finding] {
+        let wanted: [(claim: Claim, owner: [UInt8])] = contested.map { ($0.claim, $0.holder.owner) }
+        let findings: [[UInt8]: Finding] = try await find(wanted)
+        var (renewals, seen): ([RowUpdate<Void>], Set<[UInt8]>) = ([], [])
+        for (_, holder) in contested where holder.version == 0 {
+            guard let finding = findings[holder.owner], !finding.exists, finding.version > 0, finding.version < holder.renewed,
+                seen.insert(holder.owner).inserted
+            else { continue }
+            renewals.append(stopping(holder.owner, at: finding.version))
+        }
+        guard !renewals.isEmpty else { return findings }
+        _ = try await operation.perform(renewals)
+        return try await find(wanted)
+    }
+
     /// Reads documents, each once, and looks for claims among their terms.
     ///
     /// - Returns: the findings by partition key.
@@ -187,7 +206,7 @@ struct Claims {
         for (owner, small) in zip(owners, try await operation.perform(owners.map { reading($0, sizeMax: Self.smallSize) })) {
             guard let row = small == nil ? try await operation.perform(reading(owner, sizeMax: .max)) : small else { continue }
             findings[owner] = try await operation.run { () throws(DocumentError) in
-                var finding: Finding = Finding(version: row.version)
+                var finding: Finding = Finding(version: row.version, exists: row.document != nil)
                 for index in collection.indexes {
                     let terms: Set<[UInt8]> = Set(claims[owner]?.filter { $0.index === index }.map(\.term) ?? [])
                     guard let document = row.document, !terms.isEmpty else { continue }
@@ -215,9 +234,9 @@ struct Claims {
         }
     }
 
-    /// Releases claims that were taken for a new document, if its `_id` has been used and that document lacks their terms.
+    /// Releases claims that were taken for a new document, if its `_id` is in use and that document lacks their terms.
     func releaseUnused(_ claims: [Claim], of owner: [UInt8]) async {
-        guard let finding = try? await find(claims.map { ($0, owner) })[owner], finding.version > 0 else { return }
+        guard let finding = try? await find(claims.map { ($0, owner) })[owner], finding.exists else { return }
         release(claims.filter { finding.held[$0] == nil }.map { Request(claim: $0, owner: owner, version: 0) })
     }
 

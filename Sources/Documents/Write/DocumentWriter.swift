@@ -2,6 +2,7 @@
 
 internal import BSON
 internal import Bytes
+internal import Cluster
 internal import DocumentQuery
 internal import Environment
 internal import Model
@@ -163,7 +164,9 @@ final class DocumentWriter {
         let (isUnique, isInsert) = (!collection.uniqueIndexes.isEmpty, changes[changes.startIndex].isInsert)
         let planted = operation.service.planted
         let needsPlan = updates.count > 1 ? isOrdered || isUnique || !isInsert : isUnique && isInsert
-        let guess: PlannedChange? = needsPlan && updates.count == 1 && !updates[0].needsPlan ? updates[0].planAsNew() : nil
+        // Earlier releases do not renew the tombstone that makes such a claim stale.
+        let mayGuess: Bool = needsPlan && updates.count == 1 && operation.proxy.featureLevel >= .replicationChanges
+        let guess: PlannedChange? = mayGuess && !updates[0].needsPlan ? updates[0].planAsNew() : nil
         if needsPlan && guess == nil || planted.contains(.skipDocumentCondition) {
             try await plan(&updates, isOrdered: isOrdered)
         }

@@ -91,6 +91,8 @@ extension Operation {
     func perform<Value>(_ updates: [RowUpdate<Value>], obeysWriteConcern: Bool = false) async throws(DocumentError) -> [Value] {
         var options: UpdateOptions = obeysWriteConcern ? updateOptions : UpdateOptions()
         options.fencesIndexes = false
+        // A document that is synced must not outlast its claim, which another shard's log may have.
+        options.durable = isDurable
         var values = [Value?](repeating: nil, count: updates.count)
         var open: [[Int]] = updates.indices.compactMap { updates[$0].isOfSession ? nil : [$0] }
         if open.count < updates.count { open.append(updates.indices.filter { updates[$0].isOfSession }) }
