@@ -91,7 +91,10 @@ struct RestoreCommand: ConnectedCommand {
         func forEachBlock(_ verb: String, _ body: (TableSchema, [UInt8]) async throws -> Void) async throws {
             try await input.forEachBlock(of: selection.saved, in: manifest, progress: { progress.value = "\(verb) \($0)" }, body)
         }
-        let id: AdminRequest.Value = .text(manifest.id)
+        // The id marks the tables of an unfinished restore. Another source must not continue it.
+        let source: UInt64 = newName == nil ? 0 : Array(names[0].utf8).withView { Checksum.xxh3($0) }
+        let mark: UUID? = UUID(manifest.id).map { UUID(high: $0.high, low: $0.low ^ source) }
+        let id: AdminRequest.Value = .text(mark?.description ?? manifest.id)
         let identity: [String: AdminRequest.Value] = [
             "id": id, "schema": .encoded { for edit in schema.edits { edit.encode(to: &$0) } },
         ]
@@ -130,7 +133,7 @@ struct RestoreCommand: ConnectedCommand {
     private func restoreRoles(of schema: Schema, _ client: AdminClient, isDryRun: Bool) async throws(AdminError) -> RestoreStep {
         guard !schema.roles.isEmpty else { return RestoreStep() }
         guard names.isEmpty else {
-            return RestoreStep(warnings: ["the backup's users, roles and grants are not restored, because keyspaces are named"])
+            return RestoreStep(warnings: ["the backup's users, roles and grants are not restored, because only a part is named"])
         }
         let roles: AdminRequest.Value = .encoded { for role in schema.roles.all { SchemaEdit.putRole(role).encode(to: &$0) } }
         return try await client.call("restoreroles", ["schema": roles, "dry_run": .flag(isDryRun)])

@@ -29,7 +29,9 @@ package struct RestorePlan {
             if let twin = schema.keyspaceNames.first(where: { $0.lowercased() == saved.name.lowercased() }),
                 saved.tables.values.contains(where: { $0.collection != nil })
             {
-                return conflicts.append("the database \(saved.name) differs from the existing \(twin) only in case; drop that")
+                return conflicts.append(
+                    "the database \(saved.name) differs from the existing \(twin) only in case; choose another name with --as"
+                )
             }
             let replication: [String: String] = cluster.adapted(saved.replication)
             if replication != saved.replication {
