@@ -11,7 +11,7 @@ import Testing
 extension SmallCluster {
     /// Runs a command, and counts the index pages that it asks other nodes for.
     @discardableResult
-    fileprivate func run(_ command: Document, in database: Value, on node: Int = 0) throws -> (ids: [Int64], pageCount: Int) {
+    fileprivate func trace(_ command: Document, in database: Value, on node: Int = 0) throws -> (ids: [Int64], pageCount: Int) {
         var (outcome, pageCount): (RequestOutcome?, Int) = (nil, 0)
         world.network.observer = { if $0[1] == MessageKind.orderedRead.rawValue { pageCount += 1 } }
         let client = SimulatedClient(world)
@@ -33,13 +33,13 @@ extension SmallCluster {
             ["key": ["mail": 1], "name": "mail", "unique": true, "collation": caseless],
             ["key": ["p": 1], "name": "p", "unique": true, "partialFilterExpression": ["b": 1]],
         ]
-        try cluster.run(["createIndexes": "c", "indexes": indexes], in: "two")
+        try cluster.trace(["createIndexes": "c", "indexes": indexes], in: "two")
         let documents: Value = [
             ["_id": 1, "a": 1, "b": 1, "tags": [5], "mail": "A@x", "p": 7], ["_id": 2, "a": 1, "b": 2, "tags": [4, 6], "p": 7],
         ]
-        try cluster.run(["insert": "c", "documents": documents], in: "two")
+        try cluster.trace(["insert": "c", "documents": documents], in: "two")
         func expect(_ filter: Document, _ options: Document = Document(), finds ids: [Int64], scans: Bool) throws {
-            let found = try cluster.run((["find": "c", "filter": .document(filter)] as Document).appending(options), in: "two")
+            let found = try cluster.trace((["find": "c", "filter": .document(filter)] as Document).appending(options), in: "two")
             #expect(found.ids.sorted() == ids && (found.pageCount > 0) == scans, "\(filter.json): \(found)")
         }
         try expect(["tags": ["$gte": 5, "$lte": 5]], finds: [1, 2], scans: true)
@@ -52,24 +52,24 @@ extension SmallCluster {
         try expect(["p": 7, "b": 1], finds: [1], scans: false)
         try expect(["p": 7], finds: [1, 2], scans: true)
         // The refused insert leaves claims without a document.
-        try cluster.run(["insert": "c", "documents": [["_id": 3, "a": 9, "b": 9, "tags": 5, "mail": "c"]]], in: "two")
+        try cluster.trace(["insert": "c", "documents": [["_id": 3, "a": 9, "b": 9, "tags": 5, "mail": "c"]]], in: "two")
         try expect(["a": 9, "b": 9], finds: [], scans: true)
     }
 
     @Test func digestsShowThatAReplicaHasMissedAWrite() throws {
         let cluster = try SmallCluster(seed: 4)
         let network = cluster.world.network
-        try cluster.run(["createIndexes": "c", "indexes": [["key": ["n": 1], "name": "n"]]], in: "k")
-        try cluster.run(["insert": "c", "documents": [["_id": 1, "n": 1, "v": 0]], "writeConcern": ["w": 3]], in: "k")
+        try cluster.trace(["createIndexes": "c", "indexes": [["key": ["n": 1], "name": "n"]]], in: "k")
+        try cluster.trace(["insert": "c", "documents": [["_id": 1, "n": 1, "v": 0]], "writeConcern": ["w": 3]], in: "k")
         cluster.world.run(for: 5 * SimulatedTime.second)
         for (value, hint) in [(1, "n"), (2, ["$natural": 1])] as [(Value, Value)] {
             network.cut(from: 0, to: 2)
-            try cluster.run(["update": "c", "updates": [["q": ["_id": 1], "u": ["$set": ["v": value]]]]], in: "k")
+            try cluster.trace(["update": "c", "updates": [["q": ["_id": 1], "u": ["$set": ["v": value]]]]], in: "k")
             let find: Document = ["find": "c", "filter": ["n": 1, "v": value], "sort": ["v": 1], "hint": hint]
             network.mend(from: 0, to: 2)
             let alone: Document = find.appending(["$readPreference": ["mode": "nearest"]])
-            #expect(try cluster.run(alone, in: "k", on: 2).ids == [])
-            #expect(try cluster.run(find, in: "k", on: 2).ids == [1])
+            #expect(try cluster.trace(alone, in: "k", on: 2).ids == [])
+            #expect(try cluster.trace(find, in: "k", on: 2).ids == [1])
         }
     }
 
