@@ -51,7 +51,7 @@ package final class InternodeNetwork: Network {
     /// The incoming connections that have not greeted yet.
     let handshakes: IdleChannels = IdleChannels()
     private let handler = Mutex<Handler?>(nil)
-    private let unreachableHandler: Mutex<(@Sendable (NodeAddress) -> Void)?> = Mutex(nil)
+    private let unreachableHandler: Mutex<Handler?> = Mutex(nil)
     private let notices: RareNotices
 
     /// In a structure of its own: a bare closure gets another wrapping each time that the lock gives it out.
@@ -142,13 +142,13 @@ package final class InternodeNetwork: Network {
     }
 
     package func onUnreachable(_ handler: @escaping @Sendable (NodeAddress) -> Void) {
-        unreachableHandler.withLock { $0 = handler }
+        unreachableHandler.withLock { $0 = Handler { peer, _ in handler(peer) } }
     }
 
     /// Whether anybody wants to know of peers that cannot be reached.
     var isWatched: Bool { unreachableHandler.withLock { $0 != nil } }
 
-    func noteUnreachable(_ peer: NodeAddress) { unreachableHandler.withLock { $0 }?(peer) }
+    func noteUnreachable(_ peer: NodeAddress) { unreachableHandler.withLock { $0 }?.call(peer, .empty) }
 
     /// What a connection from a loop begins with.
     func hello(from loop: any EventLoop) -> InternodeHello {

@@ -24,9 +24,14 @@ package final class ScanPrograms: Sendable {
     /// Gives nil for a program that it does not understand.
     package typealias Loader = @Sendable (_ program: [UInt8]) -> (any ScanProgram)?
 
-    private let loader: Mutex<Loader?> = Mutex(nil)
+    /// A bare closure in a mutex is wrapped once more at each access, until calling it overflows the stack.
+    private struct Registration {
+        let load: Loader
+    }
 
-    package func register(_ loader: @escaping Loader) { self.loader.withLock { $0 = loader } }
+    private let registration: Mutex<Registration?> = Mutex(nil)
 
-    func load(_ program: [UInt8]) -> (any ScanProgram)? { loader.withLock { $0 }?(program) }
+    package func register(_ loader: @escaping Loader) { registration.withLock { $0 = Registration(load: loader) } }
+
+    func load(_ program: [UInt8]) -> (any ScanProgram)? { registration.withLock { $0 }?.load(program) }
 }
