@@ -95,7 +95,7 @@ final class ExportSource {
             throw .usage("a collection is read through --document-port; pass it")
         }
         // Release 0.1.0 accepts it, so it cannot be refused.
-        if connection == nil, let unused = command.port {
+        if connection == nil, !command.quiet, let unused = command.port {
             ExportRun.say("Warning: --port \(unused) is not used: --documents reads through --document-port only.")
         }
         let port = command.documentPort.map(Int.init) ?? (connection == nil ? address.port : DocumentClient.defaultPort)

@@ -133,7 +133,9 @@ struct RestoreCommand: ConnectedCommand {
     private func restoreRoles(of schema: Schema, _ client: AdminClient, isDryRun: Bool) async throws(AdminError) -> RestoreStep {
         guard !schema.roles.isEmpty else { return RestoreStep() }
         guard names.isEmpty else {
-            return RestoreStep(warnings: ["the backup's users, roles and grants are not restored, because only a part is named"])
+            return RestoreStep(warnings: [
+                "the backup's users, roles and grants are not restored, because keyspaces or tables are named"
+            ])
         }
         let roles: AdminRequest.Value = .encoded { for role in schema.roles.all { SchemaEdit.putRole(role).encode(to: &$0) } }
         return try await client.call("restoreroles", ["schema": roles, "dry_run": .flag(isDryRun)])
