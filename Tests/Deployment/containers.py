@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """Hosts on a bridge, and the image's processes on them, in place of a container engine."""
 
+import contextlib
 import itertools
 import json
 import os
@@ -75,7 +76,9 @@ class Process(subprocess.Popen):
         """Signals the first process of the namespace, and returns its exit code."""
         if self.poll() is None:
             found = subprocess.run(["pgrep", "-P", str(self.pid)], capture_output=True, check=False)
-            os.kill(int(found.stdout or self.pid), number)
+            # Another thread may have stopped it meanwhile.
+            with contextlib.suppress(ProcessLookupError):
+                os.kill(int(found.stdout or self.pid), number)
         return self.wait(300)
 
     def output(self, code=0):

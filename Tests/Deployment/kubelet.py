@@ -23,7 +23,7 @@ class Kubelet(threading.Thread):
         # The names of pods that stay pending.
         self.held = set()
         self.publishes_names = True
-        self.rules = None
+        self.names, self.rules = {}, None
         self.stopping = threading.Event()
         self.start()
 
@@ -69,7 +69,9 @@ class Kubelet(threading.Thread):
             names[f"{name}.default.svc"] = address
             if targets := ", ".join(f"{index}: {point['addresses'][0]}" for index, point in enumerate(ready)):
                 rules += f"ip daddr {address} dnat to numgen inc mod {len(ready)} map {{ {targets} }};"
-        publish(names if self.publishes_names else {})
+        names = names if self.publishes_names else {}
+        publish(names)
+        self.names = names
         if rules != self.rules:
             run("nft", f"flush ruleset; table ip nat {{ chain services {{ type nat hook output priority 0; {rules} }}; }}")
         self.rules = rules

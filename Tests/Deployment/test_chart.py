@@ -78,6 +78,8 @@ def test_all_pods_die_and_return_at_each_others_addresses(release):
         kubelet.held = set()
         time.sleep(10)
         kubelet.publishes_names = True
+        # The nodes may have found each other without names, but clients need them.
+        wait_for(lambda: kubelet.names, "the names")
         assert release.settle() == before
 
 
