@@ -3,7 +3,9 @@
 internal import Bytes
 internal import Environment
 
-/// When a write is synced, visible and acknowledged. All but `prompt` need a store that `syncsInGroups`, and tables without views.
+/// When a write is synced, visible and acknowledged.
+///
+/// All but `prompt` need tables without views. `unhurried` and `hiddenUntilDurable` need a store that `syncsInGroups`.
 package enum WriteTiming: Sendable {
     /// It is visible at once, and acknowledged as `commitlog_sync` says.
     case prompt
