@@ -63,6 +63,8 @@ enum BackupLocation {
     static func open(_ text: String) throws -> any BackupStore {
         let fileSystem: POSIXFileSystem = POSIXFileSystem()
         guard let address = try S3Address(text) else { return LocalBackupStore(path: text, fileSystem: fileSystem) }
+        // Otherwise malloc keeps freed parts for each thread that has handled one.
+        Heap.mapAllocations(from: 1 << 20)
         let settings: S3Settings = try S3Settings(environment: ProcessInfo.processInfo.environment) { path in
             // A service often inherits a home folder that it may not enter.
             (try? fileSystem.kind(path)) == nil ? nil : try SmallFile(path: path, fileSystem: fileSystem).read()
