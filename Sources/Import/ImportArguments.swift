@@ -45,6 +45,12 @@ package struct ImportCommand: AsyncParsableCommand {
     @Flag(help: "Skip fields that have no column in the table.")
     package var ignoreUnknown = false
 
+    @Flag(help: "With --documents: drop the collection and its indexes first.")
+    package var drop: Bool = false
+
+    @Option(help: "With --documents: reject a document that is already stored, replace it, or set its fields. (default: insert)")
+    package var mode: ImportOptions.Mode?
+
     @OptionGroup(title: SecurityArguments.title) var security: SecurityArguments
 
     @OptionGroup(title: "Reading options") package var reading: ReadArguments
@@ -155,8 +161,10 @@ package struct ImportCommand: AsyncParsableCommand {
         guard documents else {
             if reading.format == .bson { throw .usage("--format bson needs --documents") }
             guard documentPort == nil else { throw .usage("--document-port needs --documents") }
+            guard !drop, mode == nil else { throw .usage("--drop and --mode need --documents") }
             return
         }
+        (options.drop, options.mode) = (drop, mode ?? .insert)
         guard key == nil, !ignoreUnknown else { throw .usage("--key and --ignore-unknown are for tables, not for --documents") }
         // Otherwise the documents would go to whatever listens on the default port.
         guard port == 9042 || documentPort != nil else { throw .usage("--port is the CQL port; --documents needs --document-port") }
@@ -170,3 +178,5 @@ package struct ImportCommand: AsyncParsableCommand {
         }
     }
 }
+
+extension ImportOptions.Mode: ExpressibleByArgument {}

@@ -13,6 +13,11 @@ package struct ImportOptions: Equatable, Sendable {
         case cassandra
     }
 
+    /// What happens to a document that is already stored.
+    package enum Mode: String, Sendable, CaseIterable {
+        case insert, upsert, merge
+    }
+
     /// An argument of `--type`.
     package struct ChosenType: Equatable, Sendable {
         let name: String
@@ -24,6 +29,9 @@ package struct ImportOptions: Equatable, Sendable {
     package var isDocuments = false
     /// For documents: the CSV fields whose types are not to be inferred.
     package var fieldTypes: [ChosenType] = []
+    /// Whether the collection is dropped first, unless the import is resumed.
+    package var drop: Bool = false
+    package var mode: Mode = .insert
     /// The files in order; "-" is standard input.
     package var files: [String]
     /// The format of all files; nil tells each file's by its name and content.
