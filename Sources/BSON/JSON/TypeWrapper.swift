@@ -77,6 +77,7 @@ struct TypeWrapper {
 
     private func date(_ value: Value) -> Value? {
         if case .int64(let milliseconds) = value { return .date(milliseconds) }
+        if case .int32(let milliseconds) = value { return .date(Int64(milliseconds)) }
         // Digits alone could be a year, a day or milliseconds.
         guard let text = value.asString, Int64(text) == nil else { return nil }
         return TimestampText.parse(Array(text.utf8)[...]).map(Value.date)
