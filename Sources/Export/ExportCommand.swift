@@ -36,6 +36,8 @@ package struct ExportCommand: AsyncParsableCommand {
     enum FormatName: String, CaseIterable, ExpressibleByArgument {
         case csv, tsv, ndjson, json
         case extendedJSON = "extended-json"
+
+        var isJSON: Bool { self != .csv && self != .tsv }
     }
 
     @Argument(help: ArgumentHelp("The table or collection.", valueName: "keyspace.table"))
@@ -136,13 +138,8 @@ package struct ExportCommand: AsyncParsableCommand {
     /// Nil for standard output.
     var path: String? { (output ?? (isStatement ? first : second)).flatMap { $0 == "-" ? nil : $0 } }
 
-    /// The parts of the file's name that follow dots.
-    private var endings: [Substring] { Array(FilePath.name(of: path ?? "").lowercased().split(separator: ".").dropFirst()) }
-
     /// The format that the file's name selects.
-    var namedFormat: FormatName? {
-        endings.suffix(2).compactMap { $0 == "jsonl" ? .ndjson : FormatName(rawValue: String($0)) }.last
-    }
+    var namedFormat: FormatName? { NamedFormat(path: path ?? "").format }
 
     var columnNames: [String] { (columns?.split(separator: ",") ?? []).map { $0.split(separator: " ").joined(separator: " ") } }
 
@@ -172,14 +169,22 @@ package struct ExportCommand: AsyncParsableCommand {
         )
     }
 
+    /// - Throws: if the file's name says another format or compression than it would get.
     func chosenCompression() throws(ExportError) -> Compression {
-        if let compression { return compression }
-        switch endings.last {
-        case "gz", "gzip": return .gzip
-        case "zst", "zstd": return .zstd
-        case "xz", "bz2", "zip", "lz4": throw .usage("cannot write \(path ?? ""): the compressed formats are .gz and .zst")
-        default: return .none
+        let named = NamedFormat(path: path ?? "")
+        if let ending = named.foreignEnding {
+            throw .usage(
+                "cannot write \(path ?? "") as .\(ending): the formats are .csv, .tsv, .ndjson and .json, and the compressed formats "
+                    + "are .gz and .zst"
+            )
         }
+        func conflict(_ option: String) -> ExportError { .usage("\(option) contradicts the name \(path ?? ""); change one of them") }
+        if let format, let promised = named.format, format != promised, !format.isJSON || !promised.isJSON {
+            throw conflict("--format \(format.rawValue)")
+        }
+        if named.format == .tsv, let delimiter, !["\t", "\\t", "tab"].contains(delimiter) { throw conflict("--delimiter") }
+        if let compression, compression != named.compression ?? compression { throw conflict("--compression \(compression)") }
+        return compression ?? named.compression ?? .none
     }
 
     func style(isCollection: Bool) throws(ExportError) -> ExportStyle {

@@ -1,0 +1,33 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Environment
+
+/// The format and the compression that the name of a file promises.
+struct NamedFormat {
+    let format: ExportCommand.FormatName?
+    /// Nil if the name leaves it open.
+    let compression: Compression?
+    /// The ending, if it is that of a format that cannot be written.
+    let foreignEnding: Substring?
+
+    private static let formats: [Substring: ExportCommand.FormatName] = [
+        "csv": .csv, "tsv": .tsv, "tab": .tsv, "json": .json, "ejson": .json, "extended-json": .json, "ndjson": .ndjson,
+        "jsonl": .ndjson, "jsonlines": .ndjson, "ldjson": .ndjson,
+    ]
+    private static let compressions: [Substring: Compression] = ["gz": .gzip, "gzip": .gzip, "zst": .zstd, "zstd": .zstd]
+    private static let foreignEndings: [Substring] = """
+        parquet parq pq orc avro arrow arrows feather ipc bson archive msgpack cbor pb h5 hdf5 nc npy npz pkl pickle rds rdata mat \
+        dta sav sas7bdat xls xlsx xlsm xlsb ods dbf mdb accdb db sqlite sqlite3 duckdb sql cql xml html htm md yaml yml toml pdf \
+        doc docx rtf geojson gpkg kml shp xz lzma lz lz4 lzo bz2 bzip2 br snappy sz zip 7z rar tar tgz tbz2 txz
+        """.split(separator: " ")
+
+    init(path: String) {
+        var endings = FilePath.name(of: path).lowercased().split(separator: ".").dropFirst()
+        // One more ending may follow, as in orders.csv.tmp.
+        format = endings.suffix(2).compactMap { Self.formats[$0] }.last
+        let packed = endings.last.flatMap { Self.compressions[$0] }
+        if packed != nil { endings.removeLast() }
+        compression = packed ?? (endings.last.flatMap { Self.formats[$0] } == nil ? nil : Compression.none)
+        foreignEnding = endings.last.flatMap { Self.foreignEndings.contains($0) ? $0 : nil }
+    }
+}
