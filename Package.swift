@@ -416,7 +416,8 @@ let package = Package(
             name: "Import",
             dependencies: [
                 "Assembly", "BSON", "Bytes", "CArchive", "CQL", "CQLProtocol", "CZlib", "CassandraSSTable", "Client",
-                "ClientOptions", "Environment", "Model", "MongoProtocol", "Node", "Storage", "TextFormat", "ToolSupport",
+                "ClientOptions", "Environment", "Model", "MongoProtocol", "Node", "ShellLanguage", "Storage", "TextFormat",
+                "ToolSupport",
                 .product(name: "ArgumentParser", package: "swift-argument-parser"),
             ],
             swiftSettings: settings

@@ -75,7 +75,8 @@ struct FieldMapping {
     ///
     /// - Throws: `ImportError.usage` for a field that the table lacks (unless told to leave such out),
     ///   for two fields of one column, and when a key column has no field.
-    func targets(_ header: [String], file: String, ignoreUnknown: Bool) throws(ImportError) -> [Target] {
+    func targets(of input: InputFile, ignoreUnknown: Bool) throws(ImportError) -> [Target] {
+        let (header, file) = (input.header ?? [], input.path)
         var fieldOf: [Target: String] = [:]
         var targets: [Target] = []
         for field in header {
@@ -91,7 +92,7 @@ struct FieldMapping {
                 guard let other = fieldOf.updateValue(field, forKey: target) else { break }
                 throw .usage(
                     "\(file): the fields \"\(other)\" and \"\(field)\" both name the column \(table.columns[index].name); "
-                        + (other == field ? "rename the fields with --columns" : "--map FIELD=COLUMN moves one, --map FIELD=- drops it")
+                        + (other == field ? input.renamingAdvice : "--map FIELD=COLUMN moves one, --map FIELD=- drops it")
                 )
             }
             targets.append(target)

@@ -59,7 +59,7 @@ final class FileImport {
             position.read += 1
             if let reason = convert(outcome, into: batch) {
                 position.rejected += 1
-                try ledger.reject(reader.record, isCut: reader.isRecordCut, file: position.file, line: reader.recordLine, reason: reason)
+                try ledger.reject(reader.record, isCut: reader.isRecordCut, at: position, line: reader.recordLine, reason: reason)
                 if position.rejected > options.maxRejects {
                     progress = .tooManyRejects
                     break

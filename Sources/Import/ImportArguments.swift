@@ -51,6 +51,9 @@ package struct ImportCommand: AsyncParsableCommand {
     @Option(help: "With --documents: reject a document that is already stored, replace it, or set its fields. (default: insert)")
     package var mode: ImportOptions.Mode?
 
+    @Option(help: ArgumentHelp("The fields that identify a document for --mode upsert or merge. (default: _id)", valueName: "a,b,…"))
+    package var upsertFields: String?
+
     @OptionGroup(title: SecurityArguments.title) var security: SecurityArguments
 
     @OptionGroup(title: "Reading options") package var reading: ReadArguments
@@ -94,7 +97,7 @@ package struct ImportCommand: AsyncParsableCommand {
     package var batchRows: Int = 512
 
     @Option(help: "Batches written concurrently.")
-    package var inFlight: Int = 8
+    package var inFlight: Int = ImportOptions.defaultBatchesInFlight
 
     @Argument(help: ArgumentHelp("The table, or with --documents the collection.", valueName: "keyspace.table"))
     package var table: String
@@ -119,6 +122,9 @@ package struct ImportCommand: AsyncParsableCommand {
         guard !files.isEmpty else { throw .usage("name the files to import; - is standard input") }
         guard embedded == nil || host == nil else {
             throw .usage("--embedded and --host exclude each other")
+        }
+        guard embedded == nil || (port == 9042 && documentPort == nil) else {
+            throw .usage("--port and --document-port are for a node, not for --embedded")
         }
         guard (1...65_535).contains(port) else { throw .usage("--port: expected 1 to 65535, got \(port)") }
         var options = ImportOptions(table: name, files: files)
@@ -161,10 +167,17 @@ package struct ImportCommand: AsyncParsableCommand {
         guard documents else {
             if reading.format == .bson { throw .usage("--format bson needs --documents") }
             guard documentPort == nil else { throw .usage("--document-port needs --documents") }
-            guard !drop, mode == nil else { throw .usage("--drop and --mode need --documents") }
+            guard !drop, mode == nil, upsertFields == nil else { throw .usage("--drop, --mode and --upsert-fields need --documents") }
             return
         }
-        (options.drop, options.mode) = (drop, mode ?? .insert)
+        (options.drop, options.mode) = (drop, mode ?? (upsertFields == nil ? .insert : .upsert))
+        if let upsertFields {
+            guard mode != .insert else { throw .usage("--upsert-fields needs --mode upsert or --mode merge") }
+            options.upsertFields = upsertFields.split(separator: ",", omittingEmptySubsequences: false).map { String($0).trimmed }
+            guard options.upsertFields.allSatisfy({ !$0.isEmpty && !$0.hasPrefix("$") }) else {
+                throw .usage("--upsert-fields: expected field names with commas between them, got \"\(upsertFields)\"")
+            }
+        }
         guard key == nil, !ignoreUnknown else { throw .usage("--key and --ignore-unknown are for tables, not for --documents") }
         // Otherwise the documents would go to whatever listens on the default port.
         guard port == 9042 || documentPort != nil else { throw .usage("--port is the CQL port; --documents needs --document-port") }

@@ -19,8 +19,8 @@ extension ImportCommand {
 
             Timestamps have millisecond precision, also in keys. Those without a time zone are UTC.
 
-            With --documents the records become documents of a collection. It also reads Extended JSON \
-            and mongodump's .bson files. A document whose _id is taken is rejected.
+            With --documents the records become documents of a collection. It also reads Extended JSON, the shell's syntax, \
+            mongoimport's typed headers and mongodump's .bson files. A document whose _id is taken is rejected; see --mode.
 
             With --format cassandra the files are folders of Cassandra's SSTables, such as snapshots. They are verified, \
             then loaded into an existing table with their timestamps, TTLs, tombstones and counters.

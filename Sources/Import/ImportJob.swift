@@ -58,6 +58,7 @@ package struct ImportJob: Sendable {
             throw .usage("there is no database to write to")
         }
         let files = try await openFiles()
+        try checkOptions(against: files)
         // A dry run has a reject file of its own.
         let isLocked = !options.dryRun && !RejectFile.isDevice(options.rejects)
         let lock = isLocked ? try ImportLock(of: options.rejects, fileSystem: environment.fileSystem) : nil
@@ -70,6 +71,15 @@ package struct ImportJob: Sendable {
         let table: ImportTable
         if let existing { table = existing } else { table = try await newTable(files, format: format) }
         let columns = try importedColumns(table, files)
+        if existing != nil, position.read == 0, let number = files[0].rowNumber, number.value == 1 {
+            output.line(
+                "warning: the row numbers start at 1 again, and overwrite stored rows with the same key; "
+                    + "--row-number \(number.name)=FIRST starts elsewhere"
+            )
+        }
+        if let option = options.values.timeOption, options.detects, !columns.contains(where: { ValueConverter($0.type).hasTimes }) {
+            output.line("warning: \(option) has no effect, because no field goes into a timestamp, date or time column")
+        }
         if let time = options.writes.timestamp, (1_000_000_000..<10_000_000_000_000).contains(time) {
             output.line("warning: --timestamp counts microseconds, so \(time) is in 1970 and any stored value wins over these rows")
         }
@@ -114,6 +124,13 @@ package struct ImportJob: Sendable {
                     + (found.map { "its column \(name) is \($0.withArticle)" } ?? "has no column \(name)")
             )
         }
+        if let key = options.key {
+            let names = mapping.column(key) != nil ? [key] : try KeyClause(key).columns
+            let actual = table.keyColumns.map(\.name)
+            if names.map({ mapping.column($0).map { table.columns[$0].name } ?? $0 }) != actual {
+                throw .usage("--key is for a table that --create makes, but \(table.name) exists with the key \(FieldName.list(actual))")
+            }
+        }
         noteUnusedReplication()
     }
 
@@ -127,6 +144,11 @@ package struct ImportJob: Sendable {
         let file = files[0]
         let sample = try Sample(try file.records(environment, again: true), header: file.header, format: format, count: options.sampleRecords)
         if file.header == nil, sample.recordCount == 0 { throw .usage("\(file.path) has no JSON object to propose a table from") }
+        if file.header == nil, files.count == 1, sample.isComplete,
+            let field = Set(options.values.fieldColumns.keys).subtracting(sample.columns.map(\.name)).min()
+        {
+            throw .usage("--map names \"\(field)\", which is no field of \(file.path)")
+        }
         let proposal = try TableProposal(sample, options: options)
         // Fields that have no column of their own are refused before there is a table.
         _ = try importedColumns(proposal.table, files)
@@ -179,7 +201,7 @@ package struct ImportJob: Sendable {
             if let field = unused.min(), files.count == 1 {
                 throw .usage("--map names \"\(field)\", which is no field of \(file.path); its fields are " + FieldName.list(header))
             }
-            present.formUnion(try mapping.targets(header, file: file.path, ignoreUnknown: options.ignoreUnknown))
+            present.formUnion(try mapping.targets(of: file, ignoreUnknown: options.ignoreUnknown))
         }
         if files.contains(where: { $0.header == nil }) { return table.columns }
         return table.columns.indices.filter { present.contains(.column($0)) }.map { table.columns[$0] }

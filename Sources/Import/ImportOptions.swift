@@ -27,11 +27,16 @@ package struct ImportOptions: Equatable, Sendable {
     package var table: TableName
     /// Whether `table` names a database and a collection, which the records go into as documents.
     package var isDocuments = false
-    /// For documents: the CSV fields whose types are not to be inferred.
+    /// For documents: the fields whose types are not to be inferred.
     package var fieldTypes: [ChosenType] = []
     /// Whether the collection is dropped first, unless the import is resumed.
     package var drop: Bool = false
     package var mode: Mode = .insert
+    /// The dotted paths that identify a stored document, unless `mode` is `insert`.
+    var upsertFields: [String] = ["_id"]
+    /// The dotted path of the array whose elements are the records of a JSON file.
+    var arrayPath: String?
+    var rowNumber: RowNumber?
     /// The files in order; "-" is standard input.
     package var files: [String]
     /// The format of all files; nil tells each file's by its name and content.
@@ -84,7 +89,8 @@ package struct ImportOptions: Equatable, Sendable {
     /// How many rows are written at a time; fewer that are large.
     package var batchRows = 512
     /// How many batches are being written at the same time.
-    package var batchesInFlight = 8
+    package var batchesInFlight: Int = ImportOptions.defaultBatchesInFlight
+    static let defaultBatchesInFlight: Int = 8
     /// How many records a proposal looks at.
     package var sampleRecords = 100_000
     /// Whether to suppress the progress line.
@@ -123,8 +129,10 @@ package struct ImportOptions: Equatable, Sendable {
             delimiter.map(String.init) ?? "", quote.map(String.init) ?? "",
             nulls?.joined(separator: "|") ?? "default", ignoreUnknown ? "ignore-unknown" : "",
         ]
-        let later = [
+        let later: [String?] = [
             escape.map { "escape=\($0)" }, trims.map { "trim=\($0)" }, encoding.map { "encoding=\($0)" }, skipLines.map { "skip=\($0)" },
+            drop ? "drop" : nil, mode == .insert ? nil : "\(mode)=\(upsertFields)", arrayPath.map { "array=\($0)" },
+            rowNumber.map { "row-number=\($0.name)=\($0.value)" },
         ]
         let types = fieldTypes.map { "\($0.name)=\($0.type)" }
         return (parts + types + later.compactMap { $0 } + values.fingerprint + writes.fingerprint).joined(separator: ";").replacing("\n", with: " ")

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 package import Bytes
+internal import Environment
 internal import Model
 internal import ToolSupport
 
@@ -38,7 +39,8 @@ package enum ImportFuzz {
     }
 
     private static func readDocuments(_ bytes: [UInt8], isArray: Bool) throws(ImportError) {
-        let json = try JSONDocumentReader(JSONSplitter(BytesSource(bytes), isArray: isArray, offset: 0, line: 1))
+        let syntax = ShellSyntax(clock: ManualClock(), random: SeededRandom(seed: 1))
+        let json = try JSONDocumentReader(JSONSplitter(BytesSource(bytes), isArray: isArray, offset: 0, line: 1), syntax: syntax)
         for reader: any DocumentReader in [json, try BSONDumpReader(BytesSource(bytes), offset: 0, line: 1)] {
             var count = 0
             while try reader.next() != nil {

@@ -32,8 +32,8 @@ final class RowMapper {
         let byName = Dictionary(zip(columns.map(\.name), 0...)) { first, _ in first }
         places = table.columns.map { byName[$0.name] }
         fieldCount = file.header?.count
-        guard let header = file.header else { return }
-        for (slot, target) in try mapping.targets(header, file: path, ignoreUnknown: ignoresUnknown).enumerated() {
+        guard file.header != nil else { return }
+        for (slot, target) in try mapping.targets(of: file, ignoreUnknown: ignoresUnknown).enumerated() {
             assign(slot, to: target)
         }
     }

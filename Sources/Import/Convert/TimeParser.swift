@@ -50,15 +50,6 @@ struct TimeParser {
         return parser.finish(&result) ? result : nil
     }
 
-    /// Days since 1970-01-01 of a text `YYYY-MM-DD`.
-    static func date(_ view: ByteView) -> Int? { view.count == 10 ? dateTime(view).flatMap { $0.isISO ? $0.days : nil } : nil }
-
-    /// Milliseconds since 1970 of a date and time in ISO 8601, which is in UTC unless it names a zone.
-    static func timestamp(_ view: ByteView) -> Int64? {
-        guard let value = dateTime(view), value.isISO, let days = value.days, let time = value.time else { return nil }
-        return Int64(days * 86_400_000 + time / 1_000_000 - (value.offset ?? 0) * 1000)
-    }
-
     /// Nanoseconds since midnight of `H:MM[:SS[.fff]][ AM]`.
     static func timeOfDay(_ view: ByteView) -> Int? {
         var parser = TimeParser(view)

@@ -62,6 +62,8 @@ final class ValueConverter: Sendable {
         hasDecimalComma = format.hasDecimalComma
     }
 
+    var hasTimes: Bool { path == .timestamp || path == .date || path == .time || parts.contains(where: \.hasTimes) }
+
     /// Appends the value. If the field is invalid, it may leave bytes behind.
     func convert(_ field: ByteView, kind: FieldKind, into data: inout ByteWriter) -> Conversion {
         switch path {
@@ -88,7 +90,7 @@ final class ValueConverter: Sendable {
 
     /// Why a field is invalid, as words that follow the column's name.
     func reason(_ field: ByteView, _ problem: Conversion.Problem) -> String {
-        if isText { return "\(field.quoted) is not " + (path == .ascii ? "ASCII" : "UTF-8; pass the file's --encoding") }
+        if isText { return "\(field.quoted) is not " + (path == .ascii ? "ASCII" : "UTF-8; " + RejectFile.encodingAdvice) }
         if isComposite, let inner = CompositeReader.invalidElement(in: field, self) { return "in \(field.quoted), " + inner }
         let advice = Self.nullWords.contains(field.trimmed.text().lowercased()) ? "; if it means null, name it with --null" : ""
         return "\(field.quoted) is not \(type.withArticle): \(problem.explanation(type, format))" + advice

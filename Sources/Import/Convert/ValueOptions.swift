@@ -62,6 +62,11 @@ package struct ValueOptions: Equatable, Sendable {
         return single.compactMap { $0 } + types + fieldColumns.map { "map=\($0)=\($1)" }.sorted() + dateFormats + booleans
     }
 
+    /// One of the given options that only dates and times obey.
+    var timeOption: String? {
+        !dateFormats.isEmpty ? "--date-format" : timeUnit != nil ? "--time-unit" : timeZone != nil ? "--time-zone" : nil
+    }
+
     /// The arguments of `--type`, taken apart.
     ///
     /// - Parameter userTypes: the user-defined types that they may name.
@@ -81,7 +86,7 @@ package struct ValueOptions: Equatable, Sendable {
 package struct ValueArguments: ParsableArguments {
     @Option(
         name: .customLong("map"),
-        help: ArgumentHelp("Write a field into a column of another name; - drops it. May be repeated.", valueName: "field=column")
+        help: ArgumentHelp("Give a field another name or column; - drops it. May be repeated.", valueName: "field=column")
     )
     package var maps: [String] = []
 
@@ -108,9 +113,6 @@ package struct ValueArguments: ParsableArguments {
 
     /// Adds these arguments to `options`, in which all others are set.
     func apply(to options: inout ImportOptions) throws(ImportError) {
-        if options.isDocuments, !maps.isEmpty || !dateFormats.isEmpty || timeUnit != nil || timeZone != nil {
-            throw .usage("--map, --date-format, --time-unit and --time-zone are for tables, not for --documents")
-        }
         for text in maps {
             guard let sign = text.lastIndex(of: "="), text.last != "=" else {
                 throw .usage("--map: expected FIELD=COLUMN, got \"\(text)\"")

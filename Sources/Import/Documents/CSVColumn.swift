@@ -22,13 +22,19 @@ struct NullValues {
 ///
 /// It has one type, inferred from the first rows: with 01234 in the column, 90210 is a string too.
 struct CSVColumn {
+    /// The name in the file, without a type.
     let name: String
+    /// The dotted path in the documents; nil if the column is left out.
+    let path: String?
     let isUnnamed: Bool
     /// For a reject file: the type that the column had in the first import.
     var inherited: FieldType?
     private let chosen: FieldType?
-    /// The argument of `--decimal`.
-    private let decimal: UInt8?
+    private let format: ValueFormat
+    /// Whether the header gives the type, for mongoimport: an empty field is then an empty string.
+    private let isTyped: Bool
+    /// It is made for the first value, when the sample has settled the type.
+    private(set) var converter: FieldConverter?
     /// The type of the first sampled value that is no string.
     private var candidate: FieldType?
     /// The first sampled value that is not of that type.
@@ -36,35 +42,53 @@ struct CSVColumn {
     /// The first sampled value that `--decimal` would make a number.
     private var numberWithComma: (line: Int, text: String)?
     private var hasDefaultNull = false
+    /// "Nan" and "INF" are numbers only among numbers.
+    private var hasNonFinite: Bool = false
     /// The first line behind the sample whose value did not fit, and was stored as a string.
     private var misfitLine: Int?
 
-    init(_ name: String, index: Int, chosen: FieldType?, decimal: UInt8?) {
-        self.decimal = decimal
-        self.name = name.isEmpty ? "field\(index + 1)" : name
-        self.chosen = chosen
-        isUnnamed = name.isEmpty
+    init(_ text: String, index: Int, options: ImportOptions, format: ValueFormat) throws(ImportError) {
+        let typed = TypedName(text)
+        let name = text.isEmpty ? "field\(index + 1)" : typed?.name ?? text
+        let target = options.values.fieldColumns[name]
+        self.name = name
+        path = target == "-" || (name == "-" && options.columns != nil) ? nil : target ?? name
+        chosen = options.fieldTypes.last { options.field(named: $0.name) == name }?.type ?? typed?.type
+        (isUnnamed, isTyped) = (text.isEmpty, typed?.type != nil)
+        guard let patterns = typed?.dateFormats, !patterns.isEmpty else {
+            self.format = format
+            return
+        }
+        var own = options
+        own.values.dateFormats.insert(contentsOf: patterns, at: 0)
+        guard let format = try? ValueFormat(own) else {
+            throw .usage("the field \(ExtendedJSON.quoted(text)) has no layout of a date, such as date(2006-01-02 15:04:05)")
+        }
+        self.format = format
     }
 
     /// A column of nothing but `NA` may be Namibia's.
     ///
     /// One without values may still get numbers.
-    var type: FieldType { chosen ?? inherited ?? (exception != nil ? .string : candidate ?? (hasDefaultNull ? .string : .number)) }
-    var hasValues: Bool { candidate != nil || exception != nil }
+    var type: FieldType {
+        if let type = chosen ?? inherited { return type }
+        return exception != nil || (hasNonFinite && candidate != .number) ? .string : candidate ?? (hasDefaultNull ? .string : .number)
+    }
+    var hasValues: Bool { candidate != nil || exception != nil || hasNonFinite }
     var hasDefaultNulls: Bool { hasDefaultNull && type != .string }
 
     mutating func sample(_ field: ByteView, line: Int, nulls: NullValues) {
         guard !field.isEmpty, candidate == nil || exception == nil else { return }
-        if decimal == nil, numberWithComma == nil, field.count < 32, field.firstIndex(of: UInt8(ascii: ",")) != nil,
+        if format.decimal == nil, numberWithComma == nil, field.count < 32, field.firstIndex(of: UInt8(ascii: ",")) != nil,
             DecimalText.isNumber(field, decimal: ",") || DecimalText.isNumber(field, decimal: ".")
         {
             numberWithComma = (line, String(decoding: field.buffer, as: UTF8.self))
         }
         if nulls.contains(field) {
             hasDefaultNull = !nulls.areChosen
-        } else if let found = FieldType.inferred.first(where: { value(of: field, as: $0, isChosen: false) != nil }),
-            found == candidate ?? found
-        {
+        } else if FieldParser.nonFinite(field.trimmed) != nil {
+            hasNonFinite = true
+        } else if let found = inferredType(of: field), found == candidate ?? found {
             candidate = found
         } else if exception == nil {
             exception = (line, ExtendedJSON.excerpt(.string(String(decoding: field.buffer, as: UTF8.self))))
@@ -75,26 +99,21 @@ struct CSVColumn {
     mutating func value(of field: ByteView, isQuoted: Bool, line: Int, nulls: NullValues) throws(DocumentError) -> Value {
         let type = type
         // "" is the empty text, unless the column holds values of another type.
-        if field.isEmpty { return isQuoted && (type == .string || !hasValues && chosen == nil) ? .string("") : .null }
+        if field.isEmpty { return (isQuoted || isTyped) && (type == .string || !hasValues && chosen == nil) ? .string("") : .null }
         if nulls.contains(field), type != .string || nulls.areChosen { return .null }
-        let isChosen = chosen != nil || !FieldType.inferred.contains(type)
-        if let value = value(of: field, as: type, isChosen: isChosen) { return value }
-        let text = Value.string(String(decoding: field.buffer, as: UTF8.self))
-        guard chosen == nil else {
-            throw DocumentError(
-                .typeMismatch,
-                "\(quotedName): expected a value of type \(type.rawValue), got \(ExtendedJSON.excerpt(text))"
-            )
-        }
+        if type == .string { return .string(String(decoding: field.buffer, as: UTF8.self)) }
+        let converter = converter ?? FieldConverter(name, type: type, format: format)
+        self.converter = converter
+        guard chosen == nil else { return try converter.chosen(field, line: line) }
+        if let value = converter.inferred(field, line: line) { return value }
         misfitLine = misfitLine ?? line
-        return text
+        return .string(String(decoding: field.buffer, as: UTF8.self))
     }
 
-    private func value(of field: ByteView, as type: FieldType, isChosen: Bool) -> Value? {
-        guard let decimal, [.number, .int, .long, .double, .decimal].contains(type) else {
-            return type.value(of: field, isChosen: isChosen)
-        }
-        return DecimalText.normalized(field, decimal: decimal)?.withView { type.value(of: $0, isChosen: isChosen) }
+    private func inferredType(of field: ByteView) -> FieldType? {
+        // Unless the user has said how dates are written, a date is a string.
+        if !format.patterns.isEmpty, TimeConverter(format: format).recognize(field.trimmed) != nil { return .date }
+        return FieldType.inferred.first { $0.value(of: field, isChosen: false, decimal: format.decimal) != nil }
     }
 
     private var quotedName: String { ExtendedJSON.quoted(name) }

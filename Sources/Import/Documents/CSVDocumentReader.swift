@@ -15,28 +15,23 @@ final class CSVDocumentReader: DocumentReader {
     }
 
     private let reader: RecordReader
-    private let path: String
     private let nulls: NullValues
     private var columns: [CSVColumn]
     private var members: [Member] = []
 
-    private static let sampleSizeMax = 4 << 20
+    static let sampleSizeMax = 4 << 20
 
     /// - Parameter infersTypes: false if only the header is to be checked.
     init(_ file: InputFile, _ job: ImportJob, position: ImportPosition, infersTypes: Bool) throws(ImportError) {
         let options = job.options
         let sample = try file.records(job.environment, again: true)
         let header = file.header ?? []
-        path = file.path
         nulls = NullValues(options.nulls)
-        columns = header.enumerated().map { index, name in
-            CSVColumn(
-                name,
-                index: index,
-                chosen: options.fieldTypes.last { $0.name == name }?.type,
-                decimal: options.values.decimal
-            )
+        let format = try ValueFormat(options)
+        columns = try header.indices.map { (index) throws(ImportError) in
+            try CSVColumn(header[index], index: index, options: options, format: format)
         }
+        try Self.checkNames(of: columns, in: file, options)
         if file.documentTypes.count == columns.count {
             for index in columns.indices { columns[index].inherited = file.documentTypes[index] }
         }
@@ -52,17 +47,38 @@ final class CSVDocumentReader: DocumentReader {
             throw .usage("\(file.path): several columns have no name in the first row; skip the lines above the header with --skip")
         }
         reader = try file.records(job.environment, at: position)
-        for (index, column) in columns.enumerated() where options.columns == nil || column.name != "-" {
-            let path = column.name.split(separator: ".", omittingEmptySubsequences: false).map(String.init)
+        for (index, column) in columns.enumerated() {
+            guard let name = column.path else { continue }
+            let path = name.split(separator: ".", omittingEmptySubsequences: false).map(String.init)
             // "No." and "a..b" are no paths.
             let isPath = !path.contains("") && path.count < Document.depthMax
-            guard Self.add(isPath ? path[...] : [column.name], column: index, to: &members) else {
-                throw .usage("\(file.path): the field \(ExtendedJSON.quoted(column.name)) repeats or overlaps another one")
+            guard Self.add(isPath ? path[...] : [name], column: index, to: &members) else {
+                throw .usage("\(file.path): the field \(ExtendedJSON.quoted(name)) repeats or overlaps another one; \(file.renamingAdvice)")
             }
         }
-        if let unknown = options.fieldTypes.first(where: { !header.contains($0.name) }) {
-            throw .usage("--type: \(file.path) has no field \(ExtendedJSON.quoted(unknown.name))")
+    }
+
+    /// Refuses unknown types in the header, and options that name a field which it lacks.
+    private static func checkNames(of columns: [CSVColumn], in file: InputFile, _ options: ImportOptions) throws(ImportError) {
+        let header = file.header ?? []
+        if header.contains(where: { TypedName($0) != nil }),
+            let odd = header.first(where: { TypedName.parts($0) != nil && TypedName($0) == nil })
+        {
+            throw .usage(
+                "\(file.path): the field \(ExtendedJSON.quoted(odd)) has an unknown type; there are auto(), string(), int32(), int64(), "
+                    + "double(), decimal(), boolean(), binary(base64), binary(hex), date(…), date_go(…), date_ms(…) and date_oracle(…)"
+            )
         }
+        func require(_ wanted: [String], among names: [String], _ option: String) throws(ImportError) {
+            guard let name = wanted.first(where: { !names.contains($0) }) else { return }
+            throw .usage("\(option): \(file.path) has no field \(ExtendedJSON.quoted(name)); its fields are " + FieldName.list(names))
+        }
+        try require(options.values.fieldColumns.keys.sorted(), among: columns.map(\.name), "--map")
+        try require(options.fieldTypes.map { options.field(named: $0.name) }, among: columns.map(\.name), "--type")
+        guard options.mode != .insert else { return }
+        let paths = columns.compactMap(\.path)
+        let keys = options.upsertFields.filter { key in !paths.contains { $0.hasPrefix(key + ".") } }
+        try require(keys, among: paths, "--mode \(options.mode) finds documents by --upsert-fields")
     }
 
     /// False if the path is taken.
@@ -80,11 +96,14 @@ final class CSVDocumentReader: DocumentReader {
     var types: [FieldType] { columns.map(\.type) }
     var consumed: Int { reader.source.consumed }
 
+    /// For a pipe, whose reader is opened before the records of earlier files are counted.
+    func advanceRowNumber(by count: Int) { reader.rowNumber?.value += count }
+
     /// The columns by type, and what is surprising about them, as indented lines.
     var typeSummary: String {
-        let used = columns.filter { $0.name != "-" && ($0.hasValues || !$0.isUnnamed) }
+        let used = columns.filter { $0.path != nil && ($0.hasValues || !$0.isUnnamed) }
         var lines: [String] = FieldType.allCases.compactMap { type in
-            let names = used.filter { $0.type == type }.map { ExtendedJSON.quoted($0.name).dropFirst().dropLast() }
+            let names = used.filter { $0.type == type }.map { ExtendedJSON.quoted($0.path ?? "").dropFirst().dropLast() }
             return names.isEmpty ? nil : "\(type.rawValue): \(names.joined(separator: ", "))"
         }
         if used.contains(where: \.hasDefaultNulls) { lines.append("NA is stored as null, except in strings; --null changes that") }
@@ -94,7 +113,9 @@ final class CSVDocumentReader: DocumentReader {
     /// A sentence for each column that has got values of two types.
     var warnings: [String] { columns.compactMap { $0.misfitNote(file: reader.source.name) } }
 
-    func takeRemarks(isAtEnd: Bool) -> [String] { reader.takeRemarks(path: path, isAtEnd: isAtEnd) }
+    func takeRemarks(path: String, isAtEnd: Bool) -> [String] {
+        columns.flatMap { $0.converter?.takeWarnings(path: path) ?? [] } + reader.takeRemarks(path: path, isAtEnd: isAtEnd)
+    }
 
     func next() throws(ImportError) -> DocumentRecord? {
         let content: Result<Document, DocumentError>
@@ -104,7 +125,7 @@ final class CSVDocumentReader: DocumentReader {
         case .record where reader.fields.pointee.count != columns.count:
             content = .rejected("the record has \(reader.fields.pointee.count) fields instead of \(columns.count)")
         case .record where reader.record.firstInvalidUTF8Index != nil:
-            content = .rejected("the record is not UTF-8 text; name the encoding, such as --encoding windows-1252")
+            content = .rejected("the record is not UTF-8 text; " + RejectFile.encodingAdvice)
         case .record:
             content = Result { () throws(DocumentError) in
                 var builder = DocumentBuilder(capacity: 512)
@@ -125,7 +146,7 @@ final class CSVDocumentReader: DocumentReader {
             }
             let field = reader.fields.pointee.view(index)
             // A row without an id gets a new one, and spreadsheets leave empty columns behind the last one.
-            if field.isEmpty, columns[index].isUnnamed || columns[index].name == "_id" { continue }
+            if field.isEmpty, columns[index].isUnnamed || columns[index].path == "_id" { continue }
             let isQuoted = reader.fields.pointee.kind(index) == .quotedEmpty
             builder.append(
                 member.name,

@@ -17,7 +17,7 @@ struct CollectionWriter: Sendable {
     private static let documentErrors: Set<ErrorCode> = [
         .badValue, .typeMismatch, .overflow, .invalidBSON, .dollarPrefixedFieldName, .invalidIdField, .notSingleValueField,
         .invalidDBRef, .emptyFieldName, .dottedFieldName, .documentValidationFailure, .cannotIndexParallelArrays, .objectTooLarge,
-        .duplicateKey, .keyTooLong, 16746, 16755,
+        .duplicateKey, .keyTooLong, .immutableField, .pathNotViable, .conflictingUpdateOperators, 16746, 16755, 17419,
     ]
 
     /// What tells the collection from an earlier one of its name; nil if it does not exist.
@@ -27,6 +27,8 @@ struct CollectionWriter: Sendable {
     }
 
     func create() async throws(ImportError) { _ = try await run(["create": .string(name.table)], allowing: .namespaceExists) }
+
+    func drop() async throws(ImportError) { _ = try await run(["drop": .string(name.table)], allowing: .namespaceNotFound) }
 
     func close() async throws(ImportError) {
         do { try await endpoint.close() } catch { throw failure(error.message) }
@@ -63,6 +65,46 @@ struct CollectionWriter: Sendable {
         return isNew
     }
 
+    /// The filter for the stored document with the same values of `fields`; nil if the document has none of them.
+    static func filter(for document: Document, fields: [String]) -> Document? {
+        let values: [Value] = fields.map { path in
+            path.split(separator: ".").reduce(Value.document(document)) { $0.asDocument?[String($1)] ?? .null }
+        }
+        // Null would match any document that lacks the fields. Without $eq, a value could be an operator or a pattern.
+        return values.allSatisfy(\.isNullish) ? nil : Document(zip(fields, values.map { ["$eq": $0] as Value }))
+    }
+
+    /// Replaces the stored documents with the same values of `fields`, or sets their top-level fields, and inserts the others.
+    ///
+    /// The writes are ordered, so the last record with a key wins and a batch can be repeated. A document without those fields
+    /// must have an `_id`.
+    func upsert(_ records: inout [DocumentRecord], fields: [String], merges: Bool) async throws(ImportError) {
+        var pending: ArraySlice<(index: Int, update: Document)> = []
+        for index in records.indices {
+            guard case .success(let document) = records[index].content else { continue }
+            if let name = document.first?.name, name.hasPrefix("$") {
+                records[index].reject("the field name \(ExtendedJSON.quoted(name)) would be read as an update operator")
+                continue
+            }
+            let filter = Self.filter(for: document, fields: fields) ?? ["_id": ["$eq": document["_id"] ?? .null]]
+            let change: Value = merges ? ["$set": .document(document)] : .document(document)
+            pending.append((index, ["q": .document(filter), "u": change, "upsert": true]))
+        }
+        let command: Document = [
+            "update": .string(name.table), "bypassEmptyTsReplacement": true, "writeConcern": ["w": "majority", "j": true],
+            "$db": .string(name.keyspace),
+        ]
+        while !pending.isEmpty {
+            let failures = ServerFailure.ofWrites(in: try await run(command, updates: pending.map(\.update)))
+            guard let failure = failures.first(where: { $0.index == nil }) ?? failures.first else { return }
+            guard let index = failure.index, (0..<pending.count).contains(index), Self.documentErrors.contains(failure.code) else {
+                throw self.failure(failure.description)
+            }
+            pending = pending.dropFirst(index)
+            records[pending.removeFirst().index].reject(failure.description)
+        }
+    }
+
     /// The bytes of the documents with these ids.
     private func find(_ ids: [Value]) async throws(ImportError) -> Set<[UInt8]> {
         var found: Set<[UInt8]> = []
@@ -78,11 +120,15 @@ struct CollectionWriter: Sendable {
     private func run(
         _ command: Document,
         documents: [Document] = [],
+        updates: [Document] = [],
         allowing: ErrorCode? = nil
     ) async throws(ImportError) -> Document {
         let reply: Document
         do {
-            reply = try await endpoint.run(command, in: name.keyspace, documents: documents)
+            reply =
+                updates.isEmpty
+                ? try await endpoint.run(command, in: name.keyspace, documents: documents)
+                : try await endpoint.run(CommandRequest(body: command, sequences: [("updates", updates)]))
         } catch {
             throw error.isSecurityFailure ? .failure(error.message) : failure(error.message)
         }

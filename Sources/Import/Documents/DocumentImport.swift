@@ -33,6 +33,11 @@ final class DocumentImport {
     /// The id of record 0.
     private let firstID: ObjectID
     private var mayBeStored: Bool
+    private let rules: FieldRules
+    private var hasMadeIDs: Bool = false
+    private var hasMissedKey: Bool = false
+    /// Whether a remark has named an option, which invites a second import.
+    private var hasAdvised: Bool
     private var inFlight: Task<Result<Batch, ImportError>, Never>?
 
     private static let batchSizeMax = 4 << 20
@@ -44,17 +49,23 @@ final class DocumentImport {
             files,
             into: identity.map { ImportTable(name: job.options.table, columns: [], identity: $0) }
         )
-        // A bad header in any file is refused before the first write.
-        var pipes: [Int: any DocumentReader] = [:]
-        for (index, file) in files.enumerated() {
-            let reader = try reader(of: file, job, at: ImportPosition(), infersTypes: file.isPipe)
-            if file.isPipe { pipes[index] = reader }
+        let isResumed = start != ImportPosition()
+        let pipes = try check(files, job, isResumed: isResumed)
+        if job.options.batchesInFlight > 1, job.options.batchesInFlight != ImportOptions.defaultBatchesInFlight {
+            job.output.line("warning: --in-flight is for tables; documents are written one batch at a time, to keep their order")
         }
+        if job.options.drop, !isResumed, identity != nil {
+            // A wrong --rejects is refused while the documents are still there.
+            _ = try ImportLedger(job, files: files, identity: identity, from: start)
+            try await writer?.drop()
+            job.output.line("dropped the collection \(job.options.table)")
+            identity = nil
+        }
+        let isNew = identity == nil
         if identity == nil {
             try await writer?.create()
             identity = try await writer?.identity()
         }
-        let isResumed = start != ImportPosition()
         if !isResumed { start.lastTimestamp = job.environment.clock.microsecondsSinceEpoch() }
         let run = try DocumentImport(job, files: files, writer: writer, identity: identity, from: start, isResumed: isResumed)
         do throws(ImportError) {
@@ -65,6 +76,15 @@ final class DocumentImport {
         } catch {
             try? await run.settle()
             throw run.ledger.stopped(error, at: run.done)
+        }
+        if !isResumed, files.allSatisfy({ $0.header == nil && !$0.isRejectFile }), run.done.written > 0 {
+            for (path, option) in run.rules.unused.sorted(by: <) {
+                run.say("warning: \(option): no document has the field \(ExtendedJSON.quoted(path))")
+            }
+        }
+        if writer != nil, run.hasMadeIDs, run.hasAdvised, run.done.written > 0, !job.options.drop {
+            let remedy = isNew ? "add --drop" : "first delete its documents"
+            run.say("to repeat this import with other options, \(remedy); otherwise those without _id are stored twice")
         }
         return try run.ledger.finish(at: run.done, from: start)
     }
@@ -83,6 +103,8 @@ final class DocumentImport {
         ledger = try ImportLedger(job, files: files, identity: identity, from: start)
         done = start
         mayBeStored = isResumed
+        rules = try FieldRules(job)
+        hasAdvised = files.contains { $0.undecodedLine == nil && $0.notes.contains { $0.contains("--") } }
         // 20 bits of microseconds order the ids of successive imports; the rest sets those of simultaneous ones apart.
         let salt = files.reduce(0) { SplitMix64.mixed($0 ^ ($1.identity?.checksum ?? job.environment.random.next())) }
         let (seconds, microseconds) = UInt64(clamping: start.lastTimestamp).quotientAndRemainder(dividingBy: 1_000_000)
@@ -93,13 +115,25 @@ final class DocumentImport {
         of file: InputFile,
         _ job: ImportJob,
         at position: ImportPosition,
-        infersTypes: Bool = true
+        infersTypes: Bool = true,
+        again: Bool = false
     ) throws(ImportError) -> any DocumentReader {
         guard file.format != .csv, file.format != .tsv else {
             return try CSVDocumentReader(file, job, position: position, infersTypes: infersTypes)
         }
-        guard file.format == .bson else { return JSONDocumentReader(try file.jsonRecords(job.environment, at: position)) }
-        return try BSONDumpReader(try file.open(job.environment), offset: position.offset, line: position.line)
+        guard file.format == .bson else {
+            return JSONDocumentReader(
+                try file.jsonRecords(job.environment, again: again, at: position),
+                syntax: ShellSyntax(clock: job.environment.clock, random: job.environment.random),
+                typedFields: job.options.fieldTypes.map { job.options.field(named: $0.name) }
+            )
+        }
+        return try BSONDumpReader(try file.open(job.environment, again: again), offset: position.offset, line: position.line)
+    }
+
+    private func say(_ remark: String) {
+        if remark.contains("--") { hasAdvised = true }
+        ledger.say(remark)
     }
 
     /// A pipe can be opened only once, so its reader is the one that checked the header.
@@ -112,18 +146,20 @@ final class DocumentImport {
             let reader = if let opened = pipes[index] { opened } else { try Self.reader(of: files[index], job, at: position) }
             if position.offset > 0 { ledger.beginRates(consumed: reader.consumed) }
             let csv = reader as? CSVDocumentReader
+            if pipes[index] != nil { csv?.advanceRowNumber(by: position.read) }
             if let csv { ledger.setDocumentTypes(csv.types, file: index) }
             if let types = csv?.typeSummary, types != shownTypes {
-                ledger.say("fields of \(files[index].path):\n\(types)")
+                say("fields of \(files[index].path):\n\(types)")
                 shownTypes = types
             }
-            defer { for warning in csv?.warnings ?? [] { ledger.say(warning) } }
+            defer { for warning in csv?.warnings ?? [] { say(warning) } }
             var isAtEnd = false
             while !isAtEnd {
                 if job.interruption.isRequested { throw .interrupted("stopped") }
                 var records: [DocumentRecord] = []
                 isAtEnd = try read(reader, into: &records, &position)
-                csv?.takeRemarks(isAtEnd: isAtEnd).forEach(ledger.say)
+                let path = files[index].path
+                (reader.takeRemarks(path: path, isAtEnd: isAtEnd) + rules.takeWarnings(path: path)).forEach(say)
                 if writer != nil { await limiter.wait(for: records.count) }
                 try await settle()
                 write(Batch(records: records, end: position, consumed: reader.consumed))
@@ -140,10 +176,14 @@ final class DocumentImport {
         _ position: inout ImportPosition
     ) throws(ImportError) -> Bool {
         var size = 0
+        let file = files[position.file]
         defer { (position.offset, position.line) = (reader.offset, reader.line) }
         while records.count < job.options.batchRows, size < Self.batchSizeMax {
             guard var record = try reader.next() else { return true }
-            complete(&record, number: position.read)
+            var number = file.rowNumber
+            number?.value += position.read
+            if file.header == nil { rules.apply(to: &record, number: number) }
+            complete(&record, number: position.read, isMatched: hasUpsertFields(record, in: file))
             position.read += 1
             size += max(record.text?.count ?? 0, (try? record.content.get().size) ?? 0)
             records.append(record)
@@ -151,16 +191,31 @@ final class DocumentImport {
         return false
     }
 
+    /// Warns of the first document that lacks them.
+    private func hasUpsertFields(_ record: DocumentRecord, in file: InputFile) -> Bool {
+        guard job.options.mode != .insert, case .success(let document) = record.content else { return false }
+        let fields = job.options.upsertFields
+        guard CollectionWriter.filter(for: document, fields: fields) == nil else { return true }
+        if !hasMissedKey {
+            say("warning: \(file.path):\(record.line): documents without \(FieldName.list(fields)) are added; see --upsert-fields")
+        }
+        hasMissedKey = true
+        return false
+    }
+
     /// Makes the document what will be stored: with its `_id`, or a new one, as the first field.
-    private func complete(_ record: inout DocumentRecord, number: Int) {
+    ///
+    /// One that `isMatched` by other fields gets no id, since a stored document keeps its own.
+    private func complete(_ record: inout DocumentRecord, number: Int, isMatched: Bool) {
         guard case .success(var document) = record.content else { return }
         let id = document.field("_id")
-        if id == nil || id?.bytes.base != document.first?.bytes.base {
+        if id == nil ? !isMatched : id?.bytes.base != document.first?.bytes.base {
             var builder = DocumentBuilder(capacity: document.size + 17)
             if let id {
                 builder.append(id)
                 for field in document where field.bytes.base != id.bytes.base { builder.append(field) }
             } else {
+                hasMadeIDs = true
                 builder.append("_id", .objectID(ObjectID(seconds: firstID.seconds, rest: firstID.rest &+ UInt64(number))))
                 builder.append(contentsOf: document)
             }
@@ -176,10 +231,14 @@ final class DocumentImport {
     }
 
     private func write(_ batch: Batch) {
-        inFlight = Task { [writer, mayBeStored] in
+        inFlight = Task { [writer, mayBeStored, mode = job.options.mode, fields = job.options.upsertFields] in
             var batch = batch
             do throws(ImportError) {
-                batch.isNew = try await writer?.insert(&batch.records, mayBeStored: mayBeStored) ?? true
+                if mode == .insert {
+                    batch.isNew = try await writer?.insert(&batch.records, mayBeStored: mayBeStored) ?? true
+                } else {
+                    try await writer?.upsert(&batch.records, fields: fields, merges: mode == .merge)
+                }
                 return .success(batch)
             } catch {
                 return .failure(error)
@@ -195,14 +254,16 @@ final class DocumentImport {
         if batch.isNew { mayBeStored = false }
         var end = batch.end
         (end.written, end.rejected) = (done.written, done.rejected)
+        end.read -= batch.records.count
         for record in batch.records {
+            end.read += 1
             guard case .failure(let error) = record.content else {
                 end.written += 1
                 continue
             }
             end.rejected += 1
             try (record.text ?? []).withView { (text) throws(ImportError) in
-                try ledger.reject(text, isCut: record.isCut, file: end.file, line: record.line, reason: error.message)
+                try ledger.reject(text, isCut: record.isCut, at: end, line: record.line, reason: error.message)
             }
         }
         end.rejectBytes = ledger.rejects?.size ?? done.rejectBytes

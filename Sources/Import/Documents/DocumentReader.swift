@@ -14,10 +14,12 @@ struct DocumentRecord: Sendable {
     var content: Result<Document, DocumentError>
     /// Whether `text` is only the beginning of the record.
     var isCut = false
+    /// The document of a BSON dump, if options have changed `content`.
+    var original: Document?
 
     mutating func reject(_ reason: String) {
         if text == nil, case .success(let document) = content {
-            text = Array(ExtendedJSON.text(.document(document), .canonical).utf8)
+            text = Array(ExtendedJSON.text(.document(original ?? document), .canonical).utf8)
         }
         content = .rejected(reason)
     }
@@ -39,6 +41,13 @@ protocol DocumentReader: AnyObject {
 
     /// Nil at the end of the file.
     func next() throws(ImportError) -> DocumentRecord?
+
+    /// Warnings about the records since the last call and, at the end of the file, what was skipped.
+    func takeRemarks(path: String, isAtEnd: Bool) -> [String]
+}
+
+extension DocumentReader {
+    func takeRemarks(path: String, isAtEnd: Bool) -> [String] { [] }
 }
 
 /// Reads BSON documents that follow each other, as mongodump writes a collection.

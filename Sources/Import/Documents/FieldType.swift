@@ -3,31 +3,39 @@
 internal import BSON
 internal import Bytes
 import Glibc
+internal import Model
 
-/// The type that the text of a CSV field is stored as.
+/// The type that the text of a field is stored as.
 package enum FieldType: String, CaseIterable, Sendable {
     /// The smallest of int, long, double and decimal that keeps every digit.
     case number
     case string, int, long, double, decimal, bool, date
     case objectID = "objectId"
+    /// Binary data in these encodings.
+    case base64, hex
 
     /// The types that a column is tried as, unless `--type` names one.
     static let inferred: [FieldType] = [.number, .bool, .objectID]
 
-    /// Nil if the text is no such value.
+    var isNumeric: Bool { self == .number || self == .int || self == .long || self == .double || self == .decimal }
+
+    /// Nil if the text is no such value, and for the types that `FieldConverter` reads as a table's column does.
     ///
-    /// - Parameter isChosen: whether the user named the type. If not, only text that stands for nothing else is converted.
-    func value(of field: ByteView, isChosen: Bool) -> Value? {
+    /// Unless the type `isChosen` by the user, only text that stands for nothing else is converted. `decimal` is that of `--decimal`.
+    func value(of field: ByteView, isChosen: Bool, decimal: UInt8?) -> Value? {
+        let field = self == .string ? field : field.trimmed
+        if let decimal, isNumeric {
+            return DecimalText.normalized(field, decimal: decimal)?.withView { value(of: $0, isChosen: isChosen, decimal: nil) }
+        }
         let text = String(decoding: field.buffer, as: UTF8.self)
         switch self {
         case .string: return .string(text)
-        case .number: return Self.number(text)
-        case .int: return Int32(text).map(Value.int32)
-        case .long: return Int64(text).map(Value.int64)
-        case .double: return Double(text).flatMap { $0.isFinite || !text.contains(where: \.isNumber) ? .double($0) : nil }
+        case .number: return Self.number(text) ?? FieldParser.nonFinite(field).map(Value.double)
+        case .int, .long, .double, .date: return nil
         case .decimal: return Decimal128(text).map(Value.decimal)
-        case .bool: return Bool(isChosen ? ["0": "false", "1": "true"][text] ?? text.lowercased() : text).map(Value.bool)
-        case .date: return (TimeParser.timestamp(field) ?? TimeParser.date(field).map { Int64($0) * 86_400_000 }).map(Value.date)
+        case .bool: return FieldParser.boolean(field).map(Value.bool)
+        case .base64: return Base64.decode(text).map { .binary(subtype: 0, $0) }
+        case .hex: return (try? CQLType.blob.parse(utf8: ArraySlice("0x\(text.trimmingPrefix("0x"))".utf8))).map { .binary(subtype: 0, $0) }
         case .objectID:
             // As mongoexport writes it.
             let isWrapped = text.hasPrefix("ObjectId(") && text.hasSuffix(")")

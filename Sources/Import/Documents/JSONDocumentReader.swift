@@ -3,11 +3,21 @@
 internal import BSON
 internal import Bytes
 
-/// Reads the records of a JSON file as Extended JSON.
+/// Reads the records of a JSON file as Extended JSON, or in the syntax of MongoDB's shell.
 final class JSONDocumentReader: DocumentReader {
     private let splitter: JSONSplitter
+    private let syntax: ShellSyntax
+    /// The names of the fields whose rounding needs no warning: they had one, or `--type` converts them.
+    private var settledNames: Set<String>
+    private var warnings: [(line: Int, text: String)] = []
+    /// Names may be data, so that each is a new one.
+    private var warningsLeft: Int = 20
 
-    init(_ splitter: JSONSplitter) { self.splitter = splitter }
+    init(_ splitter: JSONSplitter, syntax: ShellSyntax, typedFields: [String] = []) {
+        self.splitter = splitter
+        self.syntax = syntax
+        settledNames = Set(typedFields.compactMap { $0.split(separator: ".").last.map(String.init) })
+    }
 
     var offset: Int { splitter.offset }
     var line: Int { splitter.line }
@@ -16,9 +26,60 @@ final class JSONDocumentReader: DocumentReader {
     func next() throws(ImportError) -> DocumentRecord? {
         guard let record = try splitter.next() else { return nil }
         if let flaw = record.flaw { return DocumentRecord(line: record.line, text: record.text.array, content: .rejected(flaw)) }
-        let content = Result { () throws(DocumentError) in try ExtendedJSON.parse(record.text) }.flatMap { value in
+        let content = Result { () throws(DocumentError) in try parse(record.text) }.flatMap { value in
             value.asDocument.map { .success($0) } ?? .rejected("expected a JSON object, got a value of type \(value.type.name)")
         }
+        if case .success = content, Self.mayBeRounded(record.text) { watchRounding(record) }
         return DocumentRecord(line: record.line, text: record.text.array, content: content)
+    }
+
+    func takeRemarks(path: String, isAtEnd: Bool) -> [String] {
+        defer { warnings.removeAll() }
+        return warnings.map { "warning: \(path):\($0.line): \($0.text)" }
+    }
+
+    private func parse(_ text: ByteView) throws(DocumentError) -> Value {
+        do {
+            return try ExtendedJSON.parse(text)
+        } catch let strict {
+            guard text.firstInvalidUTF8Index == nil else { throw strict }
+            do {
+                return try syntax.parse(text)
+            } catch {
+                // Of two messages with one reason, the first has the position.
+                throw strict.message.hasSuffix(error.message.drop { $0 != ":" }) ? strict : error
+            }
+        }
+    }
+
+    /// Whether a text has a number of 19 characters, or seconds with four decimals. Few records need a closer look.
+    private static func mayBeRounded(_ text: ByteView) -> Bool {
+        var run = 0
+        for (at, byte) in text.buffer.enumerated() {
+            run = byte &- 0x2E <= 11 ? run + 1 : 0
+            if run == 19 || (run == 7 && at > 7 && text[at - 4] == 0x2E && text[at - 7] == 0x3A && text[at - 8] != 0x22) { return true }
+        }
+        return false
+    }
+
+    /// Warns of numbers with more digits than a double has, and of dates with more than milliseconds.
+    private func watchRounding(_ record: JSONSplitter.Record) {
+        var (name, previous, beforePrevious) = (ByteView.empty, ByteView.empty, ByteView.empty)
+        for token in JSONTokens(record.text) where warningsLeft > 0 {
+            let content = JSONTokens.isQuote(token[0]) && token.count > 1 ? token[1..<token.count - 1] : token
+            defer { (beforePrevious, previous) = (previous, content) }
+            if token.isText(":"), !previous.isText("$date") { name = previous }
+            guard token.count > 18 else { continue }
+            var text: String?
+            if beforePrevious.isText("$date") || (previous.isText("(") && beforePrevious.text().hasSuffix("Date")) {
+                guard let time = TimeParser.dateTime(content)?.time, time % 1_000_000 != 0 else { continue }
+                text = "\(content.quoted): \(Conversion.Caution.subMillisecond.explanation)"
+            } else if FieldParser.integer(token) == nil, FieldParser.significantDigits(token) > 17 {
+                text = FieldParser.double(token).map { "\(token.text()) is rounded to \($0); --type FIELD=decimal keeps 34 digits" }
+            }
+            guard let text, settledNames.insert(name.text()).inserted else { continue }
+            warnings.append((record.line, "field \(name.quoted): \(text)"))
+            warningsLeft -= 1
+        }
     }
 }

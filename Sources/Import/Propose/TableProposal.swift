@@ -38,6 +38,7 @@ struct TableProposal {
         guard !fields.isEmpty else { throw .usage("the input has no records, so no table can be proposed for it") }
         let names = FieldName.columns(for: fields.map { sample.columns[$0].name }, renames: renames)
         columns = zip(names, fields).map { Column(name: $0, type: sample.columns[$1].type, field: $1) }
+        for index in columns.indices where sample.columns[fields[index]].name == options.rowNumber?.name { columns[index].type = .bigint }
         let mapping = try FieldMapping(table, renames: renames)
         for (column, type) in try options.values.chosenTypes() {
             guard let index = mapping.column(column) else {
@@ -45,7 +46,7 @@ struct TableProposal {
             }
             (columns[index].type, columns[index].isChosen) = (type, true)
         }
-        guard let text = options.key else { return }
+        guard let text = options.key ?? options.rowNumber?.name else { return }
         // A field's name with spaces needs no second pair of quotes.
         let clause = all.contains(text) ? KeyClause(partition: [text], clustering: []) : try KeyClause(text)
         let resolve = { (column: String) throws(ImportError) -> Int in
@@ -88,9 +89,15 @@ struct TableProposal {
     }
 
     /// A text as one word of a command line.
-    private static func argument(_ text: String) -> String {
+    static func argument(_ text: String) -> String {
         let isSafe = text.allSatisfy { $0.isLetter || $0.isNumber || $0 == "_" || $0 == "=" }
         return isSafe ? text : "'" + text.replacing("'", with: "'\\''") + "'"
+    }
+
+    private var rowNumberOption: String {
+        var name = "row_number"
+        while columns.contains(where: { $0.name == name }) { name = "new_" + name }
+        return "--row-number " + name
     }
 
     private var keyRemarks: [String] {
@@ -99,7 +106,10 @@ struct TableProposal {
             let keyNames = Set(key.columns)
             let duplicates = sample.duplicateCount(columns.filter { keyNames.contains($0.name) }.map(\.field))
             guard duplicates > 0 else { return [] }
-            return ["-- \(duplicates.grouped) of \(count.grouped) sampled records have the key of an earlier one and would overwrite it"]
+            return [
+                "-- \(duplicates.grouped) of \(count.grouped) sampled records have the key of an earlier one and would overwrite it",
+                "-- \(rowNumberOption) adds a column that can make a key unique",
+            ]
         }
         let candidates = columns.filter { sample.nullCount($0.field, as: $0.type) == 0 && $0.type != .double && $0.type != .boolean }
         guard count > 1 else {
@@ -114,7 +124,9 @@ struct TableProposal {
             let rows = max(1, count / max(found.partitionCount, 1))
             return "--   --key \(Self.argument(key.cql))  (about \(rows.grouped) sampled \(rows == 1 ? "row" : "rows") per partition)"
         }
-        guard !lines.isEmpty else { return ["-- no combination of up to 4 columns is unique in the sample; pass --key"] }
+        guard !lines.isEmpty else {
+            return ["-- no combination of up to 4 columns is unique in the sample; pass --key, or \(rowNumberOption) to add a key"]
+        }
         return ["-- keys that are unique in the \(count.grouped) sampled records:"] + lines
     }
 

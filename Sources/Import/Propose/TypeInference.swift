@@ -44,6 +44,10 @@ struct TypeInference {
         (.boolean, [.boolean]), (.timestamp, [.timestamp]), (.date, [.date]), (.uuid, [.uuid]), (.blob, [.blob]),
     ].map { ($0, $1.reduce(0) { $0 | $1.bit }) }
     private static let decimalForms: Int = [Form.int, .bigint, .wideInteger, .double, .decimal].reduce(0) { $0 | $1.bit }
+    private static let collectionTypes: [ValueConverter] = [
+        "list<frozen<map<text, text>>>", "list<frozen<list<text>>>", "list<text>", "map<text, frozen<map<text, text>>>",
+        "map<text, frozen<list<text>>>", "map<text, text>",
+    ].compactMap { CQLType(parsing: $0, types: [:]).map { ValueConverter($0) } }
 
     private let format: ValueFormat
     /// A bit for each form that was seen, how often it was, and its first value.
@@ -53,6 +57,8 @@ struct TypeInference {
     /// The first value that its type would write in another way.
     private var respelled: Example?
     private var mayHaveThousands: Bool = false
+    /// The collection types that take every value so far.
+    private var collections: [ValueConverter] = TypeInference.collectionTypes
     /// How many values there were, nulls apart.
     private(set) var valueCount: Int = 0
 
@@ -71,6 +77,12 @@ struct TypeInference {
             // Unless the user has said how dates are written, a string is text.
             let isDate = !format.patterns.isEmpty && (look.form == .date || look.form == .timestamp)
             if isString, !isDate { look = Look(form: look.form.type == .text ? .other : .quoted) }
+        }
+        if !collections.isEmpty {
+            collections.removeAll { converter in
+                var data = ByteWriter()
+                return look.form != .composite || converter.convert(field, kind: kind, into: &data) != .exact
+            }
         }
         if seen & look.form.bit == 0 { examples.append((look.form, Example(text: field.prefix(min(field.count, 200)).array, line: line))) }
         if look.isRespelled, respelled == nil { respelled = Example(text: field.prefix(min(field.count, 200)).array, line: line) }
@@ -146,6 +158,9 @@ struct TypeInference {
         return Look(form: .double, value: key, isRespelled: hasExponent ? !field.buffer.elementsEqual(value.description.utf8) : isPadded)
     }
 
+    /// Whether a number with a fraction or an exponent is written in another way as a double.
+    static func isRespelled(_ field: ByteView) -> Bool { fraction(field)?.isRespelled == true }
+
     /// Whether digits are a code rather than a number: with leading zeros or a plus sign, which a number would lose.
     private static func isCode(_ field: ByteView) -> Bool {
         guard field.count > 1 else { return false }
@@ -186,7 +201,9 @@ struct TypeInference {
         case .quoted:
             let type = odd.text.withView { classify($0.trimmed, usesDecimal: true).form.type }
             return "text, because \(value) is a JSON string; \(option("\(type)")) converts it"
-        case .composite: return "text, because \(value) is JSON; a type such as \(option("list<text>")) converts it"
+        case .composite:
+            let advice = collections.last.map { "a type such as \(option("\($0.type)")) converts it" }
+            return "text, because \(value) is JSON; " + (advice ?? "no list or map holds all values, but --documents keeps their structure")
         default:
             guard fitting > 0, fitting * 2 >= valueCount || nearest.forms & examples[0].form.bit != 0 else { return nil }
             let isReadable = odd.text.withView { text in

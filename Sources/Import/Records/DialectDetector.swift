@@ -16,6 +16,8 @@ struct DialectDetector {
         /// The names of the fields, if the file turns out to have no header.
         var columns: [String]?
         var notes: [String] = []
+        /// Why the header cannot be found without the user.
+        var doubt: String?
     }
 
     private struct Row {
@@ -29,6 +31,14 @@ struct DialectDetector {
         let isPadded: Bool?
 
         var isComment: Bool { fields[0].hasPrefix("#") || fields[0].hasPrefix("// ") || fields[0].hasPrefix("-- ") }
+        var isLabel: Bool { fields[0].hasSuffix(":") && filledCount <= 2 }
+        /// Whether its numbers are years or dates in order, which may well be the names of columns.
+        var hasPeriods: Bool {
+            let numbers = fields.filter(DialectDetector.isNumber)
+            let areYears = numbers.allSatisfy { (1800...2200).contains(Int($0.prefix(while: \.isNumber)) ?? 0) }
+            return !numbers.isEmpty && areYears && !DialectDetector.isNumber(fields[0])
+                && (numbers == numbers.sorted() || numbers == numbers.sorted(by: >))
+        }
         var hasNumber: Bool { fields.contains(where: DialectDetector.isNumber) }
     }
 
@@ -37,6 +47,24 @@ struct DialectDetector {
         let delimiter: UInt8
         let rows: [Row]
         var header: Int = 0
+
+        func records(below index: Int) -> [Row] { rows[(index + 1)...].filter { $0.filledCount > 0 && !$0.isComment } }
+
+        /// Whether a row differs from those below it as a header does: it has a word above numbers, or years above other values.
+        func standsOut(_ index: Int) -> Bool {
+            let (row, records) = (rows[index], records(below: index))
+            if row.hasPeriods, !records.isEmpty, !records.contains(where: \.hasPeriods) { return true }
+            return row.fields.indices.contains { column in
+                let name = row.fields[column]
+                guard !["", "na", "null", "nan", "none"].contains(DialectDetector.plain(name)), !DialectDetector.isNumber(name)
+                else { return false }
+                let values = records.compactMap { column < $0.fields.count && !$0.fields[column].isEmpty ? $0.fields[column] : nil }
+                // Codes such as A1 count as numbers below a name without digits.
+                let isWord = !name.contains(where: \.isNumber)
+                let count = values.count { isWord ? $0.contains(where: \.isNumber) : DialectDetector.isNumber($0) }
+                return count * 3 > values.count * 2
+            }
+        }
     }
 
     private let head: [UInt8]
@@ -73,7 +101,18 @@ struct DialectDetector {
             let all = table.keyColumns.map(\.name) + table.columns.filter { !$0.role.isKey }.map(\.name).sorted()
             if readings.contains(where: { $0.rows[0].fields.count == all.count }) { (columns, layout.columns) = (all, all) }
         }
-        let reading = columns.map { byCount(readings, $0.count) } ?? named ?? byShape(readings)
+        var reading = columns.map { byCount(readings, $0.count) } ?? named ?? byShape(readings)
+        if columns == nil, named == nil, let index = commentedHeader(reading) {
+            let (comment, next) = (reading.rows[index], reading.rows[reading.header])
+            let isProse = comment.isPadded == true && comment.fields.contains { $0.dropFirst(2).contains(" ") }
+            if index + 1 < reading.header || (!next.hasNumber && (isProse || comment.width == 1)) {
+                let (first, second) = (firstLine + comment.line - 1, firstLine + next.line - 1)
+                layout.doubt =
+                    "line \(first) may be the header or a comment; pass --skip \(first - 1) if it is the header, "
+                    + "or --skip \(second - 1) if line \(second) is"
+            }
+            reading.header = index
+        }
         let header = reading.rows[reading.header]
         let records = reading.rows[(reading.header + (columns == nil ? 1 : 0))...].filter { $0.filledCount > 0 && !$0.isComment }
         layout.dialect.delimiter = reading.delimiter
@@ -87,10 +126,8 @@ struct DialectDetector {
         }
         if let all = layout.columns {
             layout.notes.append("no header row, so the fields are \(all.joined(separator: ", ")) (--columns overrides it)")
-        } else if columns == nil, named == nil, Self.isNumber(header.fields[0]) {
-            layout.notes.append(
-                "warning: the header row begins with a number; if the file has none, name its fields with --columns"
-            )
+        } else if named == nil, let warning = warning(about: reading, among: readings, line: firstLine + header.line - 1) {
+            layout.notes.append("warning: " + warning)
         }
         var cleanup = Self.cleanup(
             header: columns == nil ? header : nil,
@@ -105,6 +142,38 @@ struct DialectDetector {
             layout.notes.append("a space follows every delimiter, so spaces around fields are dropped (--no-trim keeps them)")
         }
         return layout
+    }
+
+    /// A skipped comment that fits as the header, if the row that was taken for it may as well be a record.
+    private func commentedHeader(_ reading: Reading) -> Int? {
+        let header = reading.rows[reading.header]
+        guard !header.isComment, !reading.standsOut(reading.header) else { return nil }
+        return reading.rows[..<reading.header].lastIndex { row in
+            let words = row.fields[0].split(separator: " ").count { $0.contains(where: \.isLetter) }
+            return row.isComment && row.filledCount == header.fields.count && !row.hasNumber && (row.width > 1 || words == 1)
+        }
+    }
+
+    /// Signs that the first row that is read is not what it is taken for.
+    private func warning(about reading: Reading, among readings: [Reading], line: Int) -> String? {
+        let first = reading.rows[reading.header]
+        if let columns = options.columns {
+            let matches = zip(columns, first.fields).count { Self.plain($0) == Self.plain($1) && $0 != "-" }
+            guard columns != first.fields, matches * 2 >= columns.count || (!first.hasNumber && reading.standsOut(reading.header))
+            else { return nil }
+            return "line \(line) is read as data; if it is a header, pass --skip \(line)"
+        }
+        if Self.isNumber(first.fields[0]) || (first.hasNumber && !reading.standsOut(reading.header)) {
+            let place = Self.isNumber(first.fields[0]) ? "begins with" : "has"
+            return "the header row \(place) a number; if the file has none, name its fields with --columns"
+        }
+        for other in first.fields.count == 1 ? readings : [reading] where options.skipLines == nil {
+            let rows = other.rows.filter { $0.line > first.line }
+            guard rows.count > 1, rows.count(where: { $0.width > first.fields.count }) * 2 > rows.count else { continue }
+            return "line \(line) is read as the header, although \(Self.name(of: other.delimiter)) splits most rows into more fields; "
+                + "if it is a title, give --skip the number of lines above the header"
+        }
+        return nil
     }
 
     private func read(delimiter: UInt8) -> Reading {
@@ -172,7 +241,8 @@ struct DialectDetector {
                 // A record may hold a column's name as a value; the rows above it are then no titles.
                 let isSure = count > 1 && count == row.filledCount
                 let areTitles = reading.rows[..<index].allSatisfy {
-                    $0.isComment || $0.filledCount == 0 || $0.filledCount < count || (isSure && matchCount($0) == 0)
+                    $0.isComment || $0.filledCount == 0 || $0.filledCount < count
+                        || (isSure && matchCount($0) == 0 && !Self.isNumber($0.fields[0]))
                 }
                 guard areTitles else { continue }
                 reading.header = index
@@ -204,7 +274,7 @@ struct DialectDetector {
             reading.header = header(of: reading, width: rows.filter { $0.fields.count == count }.map(\.width).max() ?? 1)
             let header = reading.rows[reading.header]
             guard header.fields.count > 1 else { continue }
-            let records = reading.rows[(reading.header + 1)...].filter { $0.filledCount > 0 && !$0.isComment }
+            let records = reading.records(below: reading.header)
             let fitting = records.count { $0.width <= header.fields.count && $0.fields.count >= max(header.width, 2) }
             let percent = records.isEmpty ? 100 : fitting * 100 / records.count
             // Names and values often hold commas and bars, and rarely tabs or semicolons.
@@ -231,20 +301,35 @@ struct DialectDetector {
             }
             first = first ?? index
             let isNarrow = row.filledCount == 1 ? width > (row.width == 1 ? 1 : 2) : row.filledCount * 2 <= width
-            let isLabel = row.fields[0].hasSuffix(":") && row.filledCount <= 2 && width > 1
-            if isNarrow || isLabel { continue }
+            if isNarrow || (row.isLabel && width > 1) { continue }
             guard let first, first < index else { return index }
-            // One column of "Smith, John" below "name" has no title.
-            let title = rows[first].fields[0]
-            let isTitle =
-                rows[first].fields.count > 1 || row.line > rows[index - 1].line + 1 || index > first + 1
-                || title.count(where: { $0 == " " }) > 1 || title.contains { $0 == ":" || $0.isNumber }
-                || rows[(index + 1)...].prefix(3).allSatisfy(\.hasNumber) && index + 1 < rows.count
-            let isDistinct = Set(row.fields.prefix(row.width)).count == row.width
-            return isTitle && isDistinct && !Self.isNumber(row.fields[0]) && row.fields.count(where: Self.isNumber) * 2 < width
-                ? index : first
+            return areTitles(first..<index, reading, width: width) ? index : first
         }
         return first ?? 0
+    }
+
+    /// Whether narrow rows are titles above a header, and not a header and records above wider records.
+    private func areTitles(_ range: Range<Int>, _ reading: Reading, width: Int) -> Bool {
+        let (header, last) = (reading.rows[range.upperBound], reading.rows[range.upperBound - 1])
+        let titles = reading.rows[range].filter { $0.filledCount > 0 && !$0.isComment }
+        let tabular = titles.filter { $0.filledCount > 1 && !$0.isLabel && ($0.isPadded != true || header.isPadded == true) }
+        let standsOut = reading.standsOut(range.upperBound)
+        let isApart = header.line > last.line + 1 || last.filledCount == 0
+        guard Set(header.fields.prefix(header.width)).count == header.width, !Self.isNumber(header.fields[0]),
+            header.fields.count(where: Self.isNumber) * 2 < width || (header.hasPeriods && standsOut),
+            !tabular.contains(where: { Self.isNumber($0.fields[0]) })
+        else { return false }
+        // A narrow table has a header that stands out itself.
+        if tabular.count > 2, !isApart, Reading(delimiter: reading.delimiter, rows: tabular).standsOut(0) { return false }
+        if standsOut { return tabular.isEmpty || isApart || !header.hasNumber }
+        guard !header.hasNumber, tabular.count <= (isApart ? 1 : 0) else { return false }
+        guard let title = titles.first, title.fields.count == 1 else { return true }
+        // One column of "Smith, John" below "name" has no title.
+        let spaces = title.fields[0].count { $0 == " " }
+        let isProse = spaces > 1 || title.fields[0].contains { $0 == ":" || ($0.isNumber && spaces > 0) }
+        if isApart { return isProse || spaces > 0 || titles.count == 1 }
+        let records = reading.records(below: range.upperBound)
+        return isProse && header.isPadded != true && records.dropLast().allSatisfy { $0.fields.count > 1 }
     }
 
     /// Empty fields at the ends of rows are dropped only if the header or nearly all rows have them: in a single row they may be
@@ -289,15 +374,20 @@ extension DialectDetector {
         return line[5...].allSatisfy { $0 == line[4] } ? line[4] : nil
     }
 
+    /// The first bytes of the first two tokens of JSON.
+    private static func start(_ head: [UInt8]) -> String {
+        Array(text(head)).withView { String(decoding: JSONTokens($0).prefix(2).map { $0[0] }, as: UTF8.self) }
+    }
+
     /// The format of a file whose name does not tell it.
     static func format(_ head: [UInt8]) -> ImportOptions.Format {
-        let start = String(decoding: text(head).lazy.filter { $0 > 0x20 }.prefix(2), as: UTF8.self)
+        let start = start(head)
         return start.hasPrefix("{") || start == "[{" || start == "[]" ? .ndjson : .csv
     }
 
     /// How the objects of a JSON file follow each other.
     static func framing(_ head: [UInt8]) -> RecordReader.Dialect.Framing {
-        if text(head).first(where: { $0 > 0x20 }) == UInt8(ascii: "[") { return .array }
+        if start(head).hasPrefix("[") { return .array }
         guard let splitter = try? JSONSplitter(BytesSource(head), isArray: false, offset: 0, line: 1) else { return .lines }
         var lastLine = 0
         for _ in 0..<rowCountMax {

@@ -54,6 +54,13 @@ package struct FieldList: ~Copyable {
         count += 1
     }
 
+    /// Makes the last field the first.
+    mutating func rotate() {
+        let last = fields[count - 1]
+        (fields + 1).update(from: fields, count: count - 1)
+        fields[0] = last
+    }
+
     /// Drops the fields from `count` on.
     mutating func truncate(to count: Int) { self.count = min(self.count, count) }
 

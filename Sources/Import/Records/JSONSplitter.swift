@@ -6,6 +6,7 @@ internal import TextFormat
 
 /// Finds the JSON values that follow each other, on one line or several, or that are the elements of a top-level array.
 ///
+/// It knows the comments, quotes and regular expressions of MongoDB's shell.
 /// It only finds where each ends; the caller parses it. A record without an end is rejected up to the next line that
 /// begins with `{` and is not indented further, so a line that was cut off costs no other record.
 final class JSONSplitter {
@@ -65,6 +66,11 @@ final class JSONSplitter {
     /// Moves to the next record; false at the end of the file.
     private func skipSeparators() throws(ImportError) -> Bool {
         while try window.has(1) {
+            if window.bytes[0] == UInt8(ascii: "/"), let comment = try comment(at: 0) {
+                window.consume(comment.size)
+                line += comment.lines
+                continue
+            }
             switch Unicode.Scalar(window.bytes[0]) {
             case "\n": (line, indent, isAtLineStart) = (line + 1, 0, true)
             case " ", "\t": if isAtLineStart { indent += 1 }
@@ -80,19 +86,31 @@ final class JSONSplitter {
         return false
     }
 
+    /// The size of the comment at an index of the window, and the line ends in it; nil if there is none, or it has no end.
+    private func comment(at index: Int) throws(ImportError) -> (size: Int, lines: Int)? {
+        var hasMore = try window.has(index + 2)
+        while true {
+            let rest = window.bytes.dropFirst(index)
+            if let size = JSONTokens.commentSize(rest) { return size == 0 ? nil : (size, rest.prefix(size).buffer.count { $0 == 0x0A }) }
+            guard hasMore else { return rest[1] == UInt8(ascii: "/") ? (rest.count, 0) : nil }
+            guard rest.count < Self.keptSizeMax else { return nil }
+            hasMore = try window.has(window.bytes.count + 1)
+        }
+    }
+
     /// The size of the value at the start of the window, and the line ends in it; nil if it has no end.
     private func measure() throws(ImportError) -> (size: Int, lines: Int)? {
         let isScalar = !"{[".utf8.contains(window.bytes[0])
         var (index, depth, lines, isInString, isEscaped) = (0, 0, 0, false, false)
-        var last: Unicode.Scalar = ","
+        var (last, quote): (Unicode.Scalar, Unicode.Scalar) = (",", "\"")
         while index <= Self.textSizeMax, try window.has(index + 1) {
-            let bytes = window.bytes
+            var bytes = window.bytes
             while index < bytes.count {
                 let byte = Unicode.Scalar(bytes[index])
                 index += 1
                 if isInString {
                     if byte == "\n" { return nil }
-                    isInString = isEscaped || byte != "\""
+                    isInString = isEscaped || byte != quote
                     isEscaped = !isEscaped && byte == "\\"
                     continue
                 }
@@ -106,10 +124,17 @@ final class JSONSplitter {
                 case "\n":
                     lines += 1
                     continue
-                case "\"": isInString = true
+                case "\"": (isInString, quote) = (true, byte)
+                case "/":
+                    let comment = try comment(at: index - 1)
+                    bytes = window.bytes
+                    guard let comment else { fallthrough }
+                    (index, lines) = (index + comment.size - 1, lines + comment.lines)
+                    continue
+                case "'", "`": if ",:[{(+".unicodeScalars.contains(last) { (isInString, quote) = (true, byte) }
                 case "{", "[":
                     // No value can begin here: this is the next record.
-                    guard last == "," || last == ":" || last == "[" else { return nil }
+                    guard last == "," || last == ":" || last == "[" || last == "(" else { return nil }
                     depth += 1
                 case "}", "]":
                     depth -= 1

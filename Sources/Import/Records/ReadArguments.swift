@@ -63,10 +63,23 @@ package struct ReadArguments: ParsableArguments {
     )
     var nulls: [String] = []
 
+    @Option(help: ArgumentHelp("JSON: the records are the elements of this array, such as features or data.items.", valueName: "path"))
+    var array: String?
+
+    @Option(
+        help: ArgumentHelp(
+            "Add a field that numbers the records, from 1 or from FIRST. It is the default key of --create.",
+            valueName: "name[=first]"
+        )
+    )
+    var rowNumber: String?
+
     package init() {}
 
     func apply(to options: inout ImportOptions) throws(ImportError) {
         options.format = format
+        options.arrayPath = array
+        if let rowNumber { options.rowNumber = try RowNumber(rowNumber) }
         options.values.dialect = dialect
         options.columns = columns.map { $0.split(separator: ",", omittingEmptySubsequences: false).map { String($0).trimmed } }
         options.delimiter = try Self.byte(delimiter, "--delimiter")

@@ -29,6 +29,8 @@ package final class RecordReader {
     package private(set) var recordLine = 1
     /// The line that comes next.
     package private(set) var line = 1
+    /// The field to add to the next record.
+    var rowNumber: RowNumber?
 
     private let dialect: Dialect
     private let tokenizer: CSVTokenizer
@@ -125,6 +127,32 @@ package final class RecordReader {
 
     /// Reads the next record; empty lines are passed over.
     package func next() throws(ImportError) -> Outcome {
+        let outcome = try read()
+        guard let number = rowNumber else { return outcome }
+        rowNumber?.value += 1
+        return outcome == .record ? add(number) : outcome
+    }
+
+    private func add(_ number: RowNumber) -> Outcome {
+        let start = fields.pointee.bytes.count
+        fields.pointee.bytes.append(utf8: String(number.value))
+        guard dialect.format == .ndjson else {
+            if let count = dialect.cleanup?.fieldCount, fields.pointee.count != count {
+                return .malformed("the record has \(fields.pointee.count) fields instead of \(count)")
+            }
+            fields.pointee.endField(from: start, isQuoted: false)
+            fields.pointee.rotate()
+            return .record
+        }
+        scratch.removeAll()
+        scratch.append(utf8: number.name)
+        let slot = slot(max(names.count - 1, 0))
+        guard fields.pointee.kind(slot) == .absent else { return .malformed(number.conflict) }
+        fields.pointee.set(slot, kind: .literal, from: start)
+        return .record
+    }
+
+    private func read() throws(ImportError) -> Outcome {
         recordStart = position
         recordLine = line
         keptSize = nil

@@ -36,7 +36,9 @@ extension ImportJob {
             throw .failure("\(error)")
         }
         guard let bytes else { return ImportPosition() }
-        let advice = "remove it, or start over with --fresh"
+        let advice =
+            "remove it, or start over with --fresh"
+            + (options.isDocuments && !options.drop ? "; first delete the documents that it wrote, if they had no _id" : "")
         guard let state = ImportState(String(decoding: bytes, as: UTF8.self)) else {
             throw .usage("\(options.state) is damaged or not an import state; \(advice)")
         }

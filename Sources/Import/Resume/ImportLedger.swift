@@ -76,14 +76,19 @@ final class ImportLedger {
     /// Keeps the types of a CSV file's columns with its rejected documents.
     func setDocumentTypes(_ types: [FieldType], file: Int) { layout = (file, RejectLayout(files[file], types: types)) }
 
-    /// Counts a rejected record of the file with the given index, and keeps it.
+    /// Counts and keeps a rejected record: the last one that `position` counts as read.
     ///
     /// - Parameter isCut: whether `record` is only the beginning of one.
-    func reject(_ record: ByteView, isCut: Bool, file: Int, line: Int, reason: String) throws(ImportError) {
+    func reject(_ record: ByteView, isCut: Bool, at position: ImportPosition, line: Int, reason: String) throws(ImportError) {
+        let file = position.file
         reasons.add(reason, path: files[file].path, line: line)
         let value = (layout?.file == file ? layout?.value : nil) ?? RejectLayout(files[file])
         layout = (file, value)
-        try rejects?.add(source: files[file].path, line: line, reason: reason, record: record, layout: isCut ? .truncated : value)
+        let delimiter = files[file].header == nil ? nil : files[file].dialect.delimiter
+        let text = files[file].rowNumber?.added(to: record, index: position.read - 1, delimiter: delimiter) ?? record.array
+        try text.withView { (text) throws(ImportError) in
+            try rejects?.add(source: files[file].path, line: line, reason: reason, record: text, layout: isCut ? .truncated : value)
+        }
     }
 
     // MARK: State
@@ -173,7 +178,8 @@ final class ImportLedger {
         if done.rejected > 0, rejects != nil {
             job.output.line("rejected records, with reasons: \(rejectsPath)")
             if !job.options.dryRun {
-                job.output.line("to load them, correct its record column and import it with the same options")
+                let exception = job.options.drop ? ", but without --drop" : ""
+                job.output.line("to load them, correct its record column and import it with the same options" + exception)
             }
         }
         return ImportJob.Summary(read: done.read, written: done.written, rejected: done.rejected)

@@ -6,6 +6,8 @@ internal import Environment
 /// The records that were not written, as CSV: file, line, reason, the record as it was, and how to read it again.
 final class RejectFile {
     static let columns = ["file", "line", "reason", "record", "header", "format"]
+    /// The other records are written by then, and a second import of their file might store them twice.
+    static let encodingAdvice: String = "import the reject file with its encoding, such as --encoding windows-1252"
     private static let header = Array((columns.joined(separator: ",") + "\n").utf8)
 
     private let path: String

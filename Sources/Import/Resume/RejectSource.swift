@@ -50,7 +50,7 @@ extension RejectLayout {
         if dialect.format == .ndjson { return (dialect, nil) }
         let tokenizer = CSVTokenizer(dialect)
         guard words.first == "csv", Array(header.utf8).withView(tokenizer.feed) == .record else { return nil }
-        let names = options.columns ?? tokenizer.fields.pointee.texts
+        let names = options.columns.map { (options.rowNumber.map { [$0.name] } ?? []) + $0 } ?? tokenizer.fields.pointee.texts
         dialect.cleanup = RecordReader.Dialect.Cleanup(fieldCount: names.count)
         for word in words.dropFirst() {
             let key = word.prefix { $0 != "=" }
@@ -123,6 +123,9 @@ final class RejectSource: ByteSource {
             if layout == .truncated { throw .usage("\(place) holds only the beginning of a record; delete that row") }
             guard let (dialect, header) = layout.parsed(job.options) else {
                 throw .usage("\(place): the header or format column was changed; correct only the record column")
+            }
+            if let name = job.options.rowNumber?.name, header?.contains(name) == false {
+                throw .usage("\(place): --row-number: the import that rejected this record did not number it as \(name)")
             }
             guard seen.count <= (bytes.identity == nil ? 1 : layoutCountMax) else {
                 throw .usage("\(place): too many different headers; a pipe may have one, and a file \(layoutCountMax)")

@@ -46,7 +46,7 @@ struct RejectSummary {
 
     private static func advice(for reason: String) -> String {
         if reason.contains("not UTF-8"), !reason.contains("--encoding") {
-            return "; name the encoding, such as --encoding windows-1252"
+            return "; " + RejectFile.encodingAdvice
         }
         guard reason.contains(" fields instead of ") else { return "" }
         let counts = reason.split(separator: " ").compactMap { Int($0) }

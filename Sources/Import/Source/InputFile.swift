@@ -15,6 +15,12 @@ struct InputFile {
     private(set) var isRejectFile = false
     /// For a reject file: the types that its columns had in the documents of the first import.
     private(set) var documentTypes: [FieldType] = []
+    /// The field that is added to each record; in `header` it is the first.
+    private(set) var rowNumber: RowNumber?
+    /// The first of the examined lines that is not UTF-8, if no encoding is known.
+    private(set) var undecodedLine: Int?
+    /// Whether the file has nothing but blanks.
+    private(set) var isBlank: Bool = false
     /// Where the first record begins.
     private var start = (offset: 0, line: 1)
     private var skipRecords = 0
@@ -25,6 +31,11 @@ struct InputFile {
     var identity: FileIdentity? { bytes.identity }
     /// A pipe is read once, and cannot be resumed.
     var isPipe: Bool { identity == nil }
+
+    /// `--columns` alone would read the header as a record.
+    var renamingAdvice: String {
+        "rename the fields with --columns" + (start.line > 1 ? " and skip the header with --skip \(start.line - 1)" : "")
+    }
 
     /// Records of a reject file, whose dialect and header are known.
     init(rejected bytes: InputBytes, dialect: RecordReader.Dialect, header: [String]?, types: [FieldType]) {
@@ -41,6 +52,7 @@ struct InputFile {
         let (options, environment) = (job.options, job.environment)
         self.bytes = bytes
         skipRecords = options.skipRecords
+        rowNumber = options.rowNumber
         let named = options.format ?? Self.format(ending: Self.ending(of: bytes.path))
         dialect = RecordReader.Dialect(format: .bson)
         if named == .bson || (options.isDocuments && options.format == nil && Self.isDump(head, named: named)) {
@@ -48,6 +60,7 @@ struct InputFile {
             return
         }
         var head = try decode(head, job)
+        if options.detects, let advice = Packing.unsupported(text: head) { throw .usage("\(path) is \(advice)") }
         let lineEnd = DialectDetector.lineEnd(head)
         let declared = options.detects ? DialectDetector.declaredDelimiter(head) : nil
         dialect = RecordReader.Dialect(format: .csv)
@@ -59,12 +72,16 @@ struct InputFile {
             start = (reader.offset, reader.line)
             head = try self.bytes.head(environment, at: start.offset)
         }
+        isBlank = head.allSatisfy { $0 <= 0x20 }
         // A collection may be empty, so an empty input is no CSV file that lacks its header.
-        let format = named ?? (options.isDocuments && head.allSatisfy { $0 <= 0x20 } ? .ndjson : DialectDetector.format(head))
+        let format = named ?? (options.isDocuments && isBlank ? .ndjson : DialectDetector.format(head))
         dialect = RecordReader.Dialect(format: format == .json ? .ndjson : format, delimiter: options.delimiter ?? declared)
         dialect.lineEnd = lineEnd
+        if let undecodedLine, !options.isDocuments || dialect.format == .ndjson {
+            notes.append("warning: line \(undecodedLine) is not UTF-8, and such records are rejected; \(RejectFile.encodingAdvice)")
+        }
         guard dialect.format != .ndjson else {
-            dialect.framing = DialectDetector.framing(head)
+            try findJSONRecords(head, job)
             return
         }
         dialect.apply(options)
@@ -77,12 +94,29 @@ struct InputFile {
             }
             let detector = DialectDetector(head, dialect: dialect, options: options, table: table, isDeclared: declared != nil)
             let layout = detector.layout(firstLine: skipped + 1)
+            if let doubt = layout.doubt { throw .usage("\(path): \(doubt)") }
             dialect = layout.dialect
             notes += layout.notes
             skipped += layout.titleLines
             if let columns = layout.columns { (header, hasHeader) = (columns, false) }
         }
         try readHeader(after: skipped, hasHeader: hasHeader, job)
+        guard let rowNumber else { return }
+        guard header?.contains(rowNumber.name) != true else { throw .usage("\(path): \(rowNumber.conflict)") }
+        header?.insert(rowNumber.name, at: 0)
+    }
+
+    private mutating func findJSONRecords(_ head: [UInt8], _ job: ImportJob) throws(ImportError) {
+        guard let array = job.options.arrayPath else {
+            dialect.framing = DialectDetector.framing(head)
+            guard let array = ArrayScanner.likelyRecords(in: head) else { return }
+            let option = "--array " + TableProposal.argument(array)
+            return notes.append("the outer object is read as one record; \(option) reads each element of that array as one")
+        }
+        bytes = bytes.converted { [start] (source) throws(ImportError) in try ArraySource(source, path: array, offset: start.offset) }
+        (start.offset, dialect.framing) = (0, .array)
+        // A wrong path is refused before anything is written.
+        _ = try bytes.head(job.environment)
     }
 
     /// Converts the file to UTF-8 and returns its new head.
@@ -99,8 +133,7 @@ struct InputFile {
                 encoding = "WINDOWS-1252"
                 notes.append("not UTF-8, so read as Windows-1252; --encoding names another")
             } else {
-                let line = head[..<invalid].count { $0 == 0x0A } + 1
-                notes.append("warning: line \(line) is not UTF-8; name the file's encoding, such as --encoding windows-1252")
+                undecodedLine = head[..<invalid].count { $0 == 0x0A } + 1
             }
         } else if invalid == nil, !encoding.hasPrefix("UTF"), head.contains(where: { $0 >= 0x80 }) {
             notes.append("warning: the file is valid UTF-8, so --encoding \(encoding.lowercased()) probably garbles it")
@@ -150,20 +183,22 @@ struct InputFile {
         at position: ImportPosition = ImportPosition()
     ) throws(ImportError) -> RecordReader {
         let source = try open(environment, again: again)
-        guard position.offset <= start.offset else {
-            return try RecordReader(source, dialect: dialect, offset: position.offset, line: position.line, isResumed: true)
-        }
-        let reader = try RecordReader(source, dialect: dialect, offset: start.offset, line: start.line)
-        var left = skipRecords
+        let isResumed = position.offset > start.offset
+        let (offset, line) = isResumed ? (position.offset, position.line) : start
+        let reader = try RecordReader(source, dialect: dialect, offset: offset, line: line, isResumed: isResumed)
+        reader.rowNumber = rowNumber
+        reader.rowNumber?.value += position.read
+        var left = isResumed ? 0 : skipRecords
         while left > 0, try reader.next() != .end { left -= 1 }
         return reader
     }
 
     /// A splitter of a JSON file at `position`.
-    func jsonRecords(_ environment: Environment, at position: ImportPosition) throws(ImportError) -> JSONSplitter {
+    func jsonRecords(_ environment: Environment, again: Bool, at position: ImportPosition) throws(ImportError) -> JSONSplitter {
         let isResumed = position.offset > start.offset
         let (offset, line) = isResumed ? (position.offset, position.line) : start
-        return try JSONSplitter(try open(environment), isArray: dialect.framing == .array, offset: offset, line: line, isResumed: isResumed)
+        let source = try open(environment, again: again)
+        return try JSONSplitter(source, isArray: dialect.framing == .array, offset: offset, line: line, isResumed: isResumed)
     }
 
     /// The ending of a file's name in lower case, without those of compression.
@@ -173,7 +208,7 @@ struct InputFile {
 
     private static func format(ending: Substring) -> ImportOptions.Format? {
         switch ending {
-        case "json", "ndjson", "jsonl": .ndjson
+        case "json", "ndjson", "jsonl", "geojson": .ndjson
         case "tsv", "tab": .tsv
         case "csv": .csv
         case "bson": .bson

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import Bytes
+
 /// A compression or archive format that the import reads.
 enum Packing: Equatable {
     case gzip, zstd, xz, bzip2, zip
@@ -38,7 +40,34 @@ enum Packing: Equatable {
             ([0x04, 0x22, 0x4D, 0x18], "LZ4 data; unpack it first"),
             (Array("PAR1\u{15}".utf8), "a Parquet file; convert it to CSV or JSON first"),
             ([0xD0, 0xCF, 0x11, 0xE0], "a spreadsheet or office document; save it as CSV (UTF-8) first"),
+            (Array("Obj\u{1}".utf8), "an Avro file" + conversionAdvice),
+            (Array("ARROW1\0".utf8), "an Arrow file" + conversionAdvice),
+            (Array("FEA1\0".utf8), "a Feather file" + conversionAdvice),
+            (Array("SQLite format 3\0".utf8), "a SQLite database" + conversionAdvice),
+            (Array("PGDMP\u{1}".utf8), "a PostgreSQL dump" + conversionAdvice),
+            ([0x89] + "HDF".utf8, "an HDF5 file" + conversionAdvice),
+            ([0x93] + "NUMPY".utf8, "a NumPy file" + conversionAdvice),
+            (Array("%PDF-".utf8), "a PDF file, which is binary" + conversionAdvice),
         ]
         return formats.first { head.starts(with: $0.magic) }?.advice
+    }
+
+    private static let conversionAdvice: String = "; convert it to CSV or JSON first"
+
+    /// The same for a file that has no known signature, and has been decoded as text.
+    static func unsupported(text head: [UInt8]) -> String? {
+        let start = String(decoding: head.prefix(32), as: UTF8.self).trimmingPrefix("\u{FEFF}").lowercased()
+        if ["<?xml ", "<!doctype ", "<html"].contains(where: start.hasPrefix) { return "an XML or HTML file" + conversionAdvice }
+        func isControl(_ byte: UInt8) -> Bool { byte < 0x09 || (0x0E..<0x1A).contains(byte) }
+        let sample = Array(head.prefix(4096))
+        let firstLine = sample.prefix { $0 != 0x0A && $0 != 0x0D }
+        // Text may have one control character as its delimiter, or some in a damaged row.
+        let kinds = Set(sample.filter(isControl))
+        guard kinds.count > 3 || (kinds.contains(0) || !sample.withView(FieldParser.isUTF8)) && firstLine.contains(where: isControl),
+            kinds != [1], sample.count(where: isControl) * 50 > sample.count
+        else { return nil }
+        if sample.starts(with: "ORC".utf8) { return "an ORC file" + conversionAdvice }
+        let isHeader = firstLine.allSatisfy { $0 < 0x7F && !isControl($0) } && firstLine.contains(where: ",;|\t".utf8.contains)
+        return isHeader ? nil : "a binary file" + conversionAdvice
     }
 }

@@ -1,0 +1,201 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The options and guards of `tholos import`: each file gives the right data, or a message whose advice does."""
+
+import json
+import math
+import random
+import re
+import shlex
+from datetime import datetime
+
+import bson
+import pytest
+from bson import DBRef, Decimal128, Int64, ObjectId, Regex, Timestamp
+from nodes import BINARY
+
+ID = "65a1f0c2e4b0a1b2c3d4e5f6"
+AT = datetime.fromisoformat("2024-03-05T10:15")
+DAY = datetime.fromisoformat("2024-03-05")
+PARTS = [{"id": "A", "name": "bolt"}, {"id": "B", "name": "nut"}]
+FEATURES = '{"type": "x\\"[", "crs": {"features": [{}]},\n"features": [{"n": 1, "features": [0]},\n{"n": "]"}], "bbox": [1]}'
+
+
+@pytest.fixture
+def load(remote_tools, node):
+    """Imports a content, or else the reject file, into the collection `c` or the table `t`, and returns the output."""
+
+    tables = set()
+
+    def run(content, arguments="", code=0, table=False):
+        target = f"{remote_tools.database}.{'t' if table else 'c'}"
+        if content is not None:
+            (remote_tools.folder / "in").write_bytes(content if isinstance(content, bytes) else content.encode())
+        into_table = [BINARY, "import", "--host", "127.0.0.1", "--port", str(node.cql_port), "--create", target]
+        tables.update([target] if table else [])
+        command = into_table if table else remote_tools.load_command()
+        done = remote_tools.run([*command, *shlex.split(arguments), "in" if content else f"{target}.rejects.csv"], code=code)
+        return done.stdout + done.stderr
+
+    yield run
+    for target in tables:
+        remote_tools.shell("-e", f"DROP TABLE {target}")
+
+
+def stored(db):
+    return list(db.c.find({}, {"_id": 0}).sort("_id"))
+
+
+def rows(tools):
+    output = tools.shell("--format", "csv", "-e", f'SELECT * FROM "{tools.database}".t').stdout
+    return sorted(output.splitlines()[1:])
+
+
+# The content, the arguments, the documents and a pattern for the output.
+LOADED = {
+    "one column": ("tag\nplain\nred;blue\ngreen;gold\n", "", [{"tag": t} for t in ["plain", "red;blue", "green;gold"]], "';'"),
+    "one column with numbers": ("tag1\na|1|x\nb|2|y\n", "", [{"tag1": "a|1|x"}, {"tag1": "b|2|y"}], ""),
+    "header after a hash": ("# id,name\nA,bolt\nB,nut\n", "--map '# id=id'", PARTS, ""),
+    "title above text": ("List of parts\nid,name\nA,bolt\nB,nut\n", "", PARTS, "skipped line 1"),
+    "title above years": ("GDP\nland,2019,2020\nChad,1,2\n", "", [{"land": "Chad", "2019": 1, "2020": 2}], "skipped line 1"),
+    "respelled numbers": (
+        "version,part,price,paid\n1.10,12E3,1.200,TRUE\n",
+        "",
+        [{"version": 1.1, "part": 12000.0, "price": 1.2, "paid": True}],
+        '"1.10" becomes 1.1; --type version=string.*"12E3" becomes.*--decimal ,.*add --drop',
+    ),
+    "microseconds": ("at\n2024-03-05 10:15:00.000456\n", "--type at=date", [{"at": AT}], "further digits are dropped"),
+    "dates": (
+        "id,at,s,x\n1,03/05/2024 11:15,1709633700,y\n",
+        "--date-format %m/%d/%Y --time-zone +01:00 --time-unit s --type t.s=date --map id=_id --map s=t.s --map x=-",
+        [{"at": AT, "t": {"s": AT}}],
+        "date: at, t.s",
+    ),
+    "typed header": (
+        "a.n.int64(),z.string(),d.date(02.01.2006),m.date_ms(M/d/yyyy H:mm),o.date_oracle(dd-Mon-yyyy),b.binary(hex),v.auto()\n"
+        "1,90210,05.03.2024,3/5/2024 10:15,05-Mar-2024,cafe,2\n",
+        "",
+        [{"a": {"n": Int64(1)}, "z": "90210", "d": DAY, "m": AT, "o": DAY, "b": b"\xca\xfe", "v": 2}],
+        "",
+    ),
+    "options for JSON": (
+        '{"id": 1, "at": "2024-03-05T10:15:00Z", "a": [{"p": 1.10, "q": "?"}], "u": {"x": 1, "y": 2}}',
+        "--type at=date --type a.p=decimal --null ? --map id=_id --map a.q=a.r --map u.x=x --map u.y=-",
+        [{"at": AT, "a": [{"p": Decimal128("1.10"), "r": None}], "u": {}, "x": 1}],
+        "",
+    ),
+    "options for BSON": (bson.encode({"n": "7"}), "--type n=long --row-number r=5", [{"r": 5, "n": Int64(7)}], ""),
+    "rounded JSON": (
+        '{"n": 12345678901234567891, "at": {"$date": "2024-03-05T10:15:00.0004Z"}, "z": {"$date": 0}}',
+        "",
+        [{"n": 12345678901234567891.0, "at": AT, "z": datetime.fromisoformat("1970-01-01")}],
+        '"n": 12345678901234567891 is rounded.*"at".*digits are dropped',
+    ),
+    "NaN": ('{"v": [NaN, -Infinity, 1.0, {"$numberLong": "1"}]}', "", [{"v": [math.nan, -math.inf, 1.0, Int64(1)]}], ""),
+    "shell syntax": (
+        f'/* 1 */\n{{"o": ObjectId("{ID}"), "at": ISODate("2024-03-05T10:15:00Z"), "n": NumberLong(7)}}\n\n/* 2 */\n'
+        "{ // it's }\n s: 'a\"}' +\n 'b', r: /'[{]/i, t: Timestamp({ t: 1, i: 2 }), d: DBRef('c', 1), }\n// end",
+        "",
+        [
+            {"o": ObjectId(ID), "at": AT, "n": Int64(7)},
+            {"s": 'a"}b', "r": Regex("'[{]", "i"), "t": Timestamp(1, 2), "d": DBRef("c", 1)},
+        ],
+        "",
+    ),
+    "one object": (FEATURES, "", [json.loads(FEATURES)], "--array features"),
+    "arrays of two objects": (FEATURES * 2, "--array features", json.loads(FEATURES)["features"] * 2, ""),
+}
+
+
+@pytest.mark.parametrize("case", LOADED)
+def test_a_file_gives_its_documents(load, db, case):
+    content, arguments, documents, pattern = LOADED[case]
+    output = load(content, arguments)
+    assert bson.encode({"all": stored(db)}) == bson.encode({"all": documents}), stored(db)
+    assert re.search(pattern, output, re.DOTALL), output
+
+
+def test_a_refused_import_neither_drops_nor_writes(load, db):
+    db.c.insert_one({"kept": True})
+    for content, arguments, message in [
+        (b"name\nAnn\nZo\xeb\n", "", "--encoding windows-1252"),
+        ("# part id, part name\nA,bolt\n", "", "--skip 0 if it is the header"),
+        ("a.int32(),b.money()\n1,2\n", "", "unknown type"),
+        ("a\n1\n", "--time-zone +01:00", "--time-zone has no effect"),
+        ("a\n1\n", "--mode merge", 'no field "_id"'),
+        ("a\n1\n", "--array a", "--array is for JSON"),
+        ('{"a": 1}', "--type b=int", 'no document has the field "b"'),
+        ('{"a": 1}', "--columns a", "--columns is for CSV"),
+        (FEATURES, "--array items", "there are bbox, crs.features, features"),
+        (b"Obj\x01\x02\x16avro.schema", "", "is an Avro file"),
+        (random.Random(1).randbytes(500), "", "is a binary file"),
+    ]:
+        assert message in load(content, f"--drop {arguments}", code=2)
+    assert stored(db) == [{"kept": True}]
+
+
+def test_rows_that_get_wider_are_rejected(load, db):
+    assert "rejected 4" in load("id,name\nA,bolt\nB,nut\n" + "".join(f"{c},nail,zinc,m4,box\n" for c in "CDEF"), code=1)
+    assert stored(db) == PARTS
+
+
+def test_broken_json_is_not_taken_for_a_script(load, db):
+    values = ["2024-12-25", "1 2", "1 + 2", r'"C:\dir"', "[1,,]", "ObjectId()", "word"]
+    assert "written 1 + rejected 8" in load("".join(f'{{"v": {v}}}\n' for v in values) + '/* open\n{"v": 1}', code=1)
+
+
+def test_random_strings_survive_shell_syntax_and_arrays(load, db):
+    generator = random.Random(1)
+    documents = [{"s": "".join(generator.choices("'\"`/*\\{}[](),:+ \né", k=8))} for _ in range(200)]
+    for content, arguments in [(repr(documents), ""), (json.dumps({"x": documents, "a": {"b": documents}}), "--array a.b")]:
+        load(content, f"--drop {arguments}")
+        assert stored(db) == documents
+
+
+def test_modes_replace_and_merge(load, db):
+    db.c.insert_many([{"_id": 1, "sku": "a", "old": 1}, {"_id": 2, "sku": "b", "old": 1}, {"_id": 3}])
+    load('{"_id": 1, "n": 0}\n{"_id": [1]}\n{"_id": 1, "sku": "a", "n": 1}\n{"_id": 4, "n": 4}', "--mode upsert", code=1)
+    assert "without sku are added" in load("sku,n\nb,2\n,5\n", "--mode merge --upsert-fields sku")
+    load('{"sku": "a", "m": 1}\n{"_id": 9, "sku": "b"}\n{"$unset": {"old": 1}, "sku": "b"}', "--upsert-fields sku", code=1)
+    assert stored(db) == [{"sku": "a", "m": 1}, {"sku": "b", "old": 1, "n": 2}, {}, {"n": 4}, {"sku": None, "n": 5}]
+
+
+def test_neither_resuming_nor_the_reject_file_drops_again(load, db):
+    db.c.insert_one({"old": 1})
+    content, arguments = '{"a": [{"n": 1},\n{"n": 2.5},\n{"n": 3}]}', "--array a --row-number _id --batch-rows 1"
+    assert "in:2:" in load(content, f"{arguments} --type n=int --drop --max-rejects 0", code=3)
+    assert "but without --drop" in load(content, f"{arguments} --type n=int --drop", code=1)
+    load(None, f"{arguments} --drop", code=2)
+    load(None, arguments)
+    assert list(db.c.find().sort("_id")) == [{"_id": 1, "n": 1}, {"_id": 2, "n": 2.5}, {"_id": 3, "n": 3}]
+
+
+@pytest.mark.parametrize("content", [b"v\na\n\xeb\na\n", b'{"v": "a"}\n{"v": "\xeb"}\n{"v": "a"}'])
+def test_rows_keep_their_numbers_when_resumed_or_rejected(load, remote_tools, content):
+    assert "--row-number" in load(content, code=2, table=True)
+    load(content, "--row-number n --max-rejects 0", code=3, table=True)
+    load(content, "--row-number n", code=1, table=True)
+    load(None, "--row-number n --encoding windows-1252", table=True)
+    assert rows(remote_tools) == ["1,a", "2,ë", "3,a"]
+
+
+def test_the_advice_for_a_repeated_name_skips_the_header(load, remote_tools):
+    content = "# people\nname,city,city\nAnn,Leeds,York\n"
+    assert "--skip 2" in load(content, "--key name", code=2, table=True)
+    load(content, "--key name --columns name,city,city2 --skip 2", table=True)
+    assert rows(remote_tools) == ["Ann,Leeds,York"]
+    assert "exists with the key name" in load("name,city\nBo,Hull\n", "--key city", code=2, table=True)
+
+
+def test_the_advised_types_take_nested_values(load):
+    content = '{"id": 1, "user": {"name": "Ann", "age": 3}, "tags": ["a"], "items": [{"n": 1}], "x": [1]}\n{"id": 2, "x": {"a": 1}}'
+    advice = re.findall("--type '[^']*'", load(content, code=2, table=True))
+    assert len(advice) == 3 and "user=map<" in advice[0]
+    assert "written 2" in load(content, " ".join(["--key id", *advice]), table=True)
+
+
+def test_an_export_has_the_format_of_its_name(remote_tools, db):
+    db.c.insert_one({})
+    command = [BINARY, "export", *remote_tools.import_place, "--documents", f"{db.name}.c"]
+    for arguments in ["out.parquet", "out.XLSX.gz", "out.csv --format json", "out.csv.gz --compression zstd"]:
+        assert arguments.split()[0] in remote_tools.run(command + arguments.split(), code=2).stderr
+    assert not list(remote_tools.folder.glob("out*"))
