@@ -24,6 +24,8 @@ package enum AllocatorSettings {
         guard getenv(variable) == nil, getenv(marker) == nil,
             let program = try? FileManager.default.destinationOfSymbolicLink(atPath: "/proc/self/exe")
         else { return }
+        // If the dynamic loader was run as a command, the path is the loader's, and its options are lost.
+        guard !URL(fileURLWithPath: program).lastPathComponent.hasPrefix("ld-") else { return }
         setenv(marker, "1", 1)
         setenv(variable, settings, 1)
         // By its own path, since the process is named after it. If this fails, the node runs with the defaults.

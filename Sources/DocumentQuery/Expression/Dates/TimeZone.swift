@@ -32,7 +32,8 @@ extension TimeZone {
         guard !name.utf8.prefix(64).contains("//".utf8), let rules = TimeZoneNames.shared.rules(named: name) else {
             throw DocumentError(
                 40485,
-                "unknown time zone \(name.excerpt); use a name such as Europe/Oslo or an offset such as +01:00"
+                "unknown time zone \(name.excerpt); use a name such as Europe/Oslo or an offset such as +01:00. "
+                    + "Old names such as US/Eastern may need the package tzdata-legacy on the node"
             )
         }
         self.rules = rules
