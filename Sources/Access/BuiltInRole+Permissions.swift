@@ -11,12 +11,13 @@ extension BuiltInRole {
         let isAny = database == "admin" && name.hasSuffix(Self.anySuffix)
         guard let kind = Kind(rawValue: isAny ? String(name.dropLast(Self.anySuffix.count)) : name) else { return nil }
         if isAny, kind == .dbOwner { return nil }
-        self.init(kind, database: isAny ? nil : database)
+        if kind.isClusterWide, isAny || database != "admin" { return nil }
+        self.init(kind, database: isAny || kind.isClusterWide ? nil : database)
     }
 
     /// MongoDB's `{role, db}` for it.
     package var documentName: (role: String, database: String) {
-        database.map { (kind.rawValue, $0) } ?? (kind.rawValue + Self.anySuffix, "admin")
+        database.map { (kind.rawValue, $0) } ?? (kind.rawValue + (kind.isClusterWide ? "" : Self.anySuffix), "admin")
     }
 
     /// The permissions on its databases, which their collections inherit.
@@ -27,6 +28,7 @@ extension BuiltInRole {
         case .dbAdmin: [.create, .alter, .drop]
         case .userAdmin: .authorize
         case .dbOwner: [.select, .modify, .create, .alter, .drop, .authorize]
+        case .clusterMonitor, .clusterAdmin, .backup, .restore: []
         }
     }
 

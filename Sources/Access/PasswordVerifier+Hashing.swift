@@ -11,8 +11,7 @@ extension PasswordVerifier {
     package static let iterationRange: ClosedRange<Int> = 4096...2_000_000
     /// In UTF-8 bytes.
     package static let passwordLengthMax: Int = 1024
-    /// libmongoc accepts no other length.
-    private static let saltSize: Int = 28
+    private static let saltSize: Int = SCRAMMechanism.sha256.saltSize
     private static let scheme: String = "SCRAM-SHA-256"
     /// Up to about a second of hashing; Cassandra's default is 10.
     private static let bcryptCosts: ClosedRange<Int> = 4...14
@@ -55,11 +54,11 @@ extension PasswordVerifier {
     package static func problem(withPassword password: String) -> String? {
         if password.utf8.count > passwordLengthMax { return "The password is longer than the limit of \(passwordLengthMax) bytes" }
         if password.utf8.contains(0) { return "The password can't contain a NUL character" }
-        return (Crypto.saslPrepared(password) ?? password).isEmpty ? "The password can't be empty" : nil
+        return (Crypto.saslPrepared(password) ?? password).isEmpty ? "The password can't be empty" : Crypto.problem
     }
 
     /// Whether MongoDB's drivers can send the password: they refuse what SASLprep prohibits.
-    package static func passesSASLprep(_ password: String) -> Bool { Crypto.saslPrepared(password) != nil }
+    package static func passesSASLprep(_ password: String) -> Bool { Crypto.saslPrepared(password, isStored: true) != nil }
 
     /// The form of RFC 5803, which PostgreSQL also uses: `SCRAM-SHA-256$iterations:salt$storedKey:serverKey`.
     ///
@@ -85,25 +84,28 @@ extension PasswordVerifier {
             return
         }
         guard parts.map(\.count) == [1, 2, 2], parts[0][0] == Self.scheme,
-            let iterations = Int(parts[1][0]), Self.iterationRange.contains(iterations),
-            let salt = Crypto.bytes(base64: parts[1][1].utf8), (8...64).contains(salt.count),
-            let storedKey = Crypto.bytes(base64: parts[2][0].utf8), storedKey.count == Crypto.digestSize,
-            let serverKey = Crypto.bytes(base64: parts[2][1].utf8), serverKey.count == Crypto.digestSize
+            let iterations = Int(parts[1][0]),
+            let keys = SCRAMCredential(.sha256, iterations: iterations, base64: ([parts[1][1]] + parts[2]).map { String($0) })
         else { return nil }
-        self.init(iterations: iterations, salt: salt, storedKey: storedKey, serverKey: serverKey)
+        self.init(keys)
     }
 }
 
 /// The keys that RFC 5802 derives from a password.
 struct SCRAMKeys {
     let clientKey: [UInt8]
-    let verifier: PasswordVerifier
+    let credential: SCRAMCredential
+
+    var verifier: PasswordVerifier { PasswordVerifier(credential) }
 
     /// A password that SASLprep prohibits is hashed as it is, as in PostgreSQL, because CQL allows any text.
-    init(password: String, salt: [UInt8], iterations: Int) {
-        let salted = Crypto.pbkdf2(Array((Crypto.saslPrepared(password) ?? password).utf8), salt: salt, iterations: iterations)
-        clientKey = Crypto.hmac(key: salted, Array("Client Key".utf8))
-        let serverKey = Crypto.hmac(key: salted, Array("Server Key".utf8))
-        verifier = PasswordVerifier(iterations: iterations, salt: salt, storedKey: Crypto.sha256(clientKey), serverKey: serverKey)
+    init(password: String, salt: [UInt8], iterations: Int, _ mechanism: SCRAMMechanism = .sha256) {
+        let prepared: [UInt8] = Array((Crypto.saslPrepared(password) ?? password).utf8)
+        let salted = Crypto.pbkdf2(prepared, salt: salt, iterations: iterations, mechanism)
+        clientKey = Crypto.hmac(key: salted, Array("Client Key".utf8), mechanism)
+        let (storedKey, serverKey) = (
+            Crypto.hash(clientKey, mechanism), Crypto.hmac(key: salted, Array("Server Key".utf8), mechanism)
+        )
+        credential = SCRAMCredential(iterations: iterations, salt: salt, storedKey: storedKey, serverKey: serverKey)
     }
 }

@@ -25,11 +25,14 @@ package final class Privileges: Sendable {
     package let isSuperuser: Bool
     /// False for an anonymous client, and for a role that was dropped or lost LOGIN after it logged in.
     package let isLoggedIn: Bool
+    /// Those of all its roles.
+    let actionGrants: [ActionGrant]
     private let hasEveryPermission: Bool
 
     package init(_ principal: Principal, in schema: Schema) {
         self.principal = principal
         roles = principal.role(in: schema).flatMap { $0.canLogin ? schema.roles.inherited(by: $0) : nil } ?? []
+        actionGrants = roles.flatMap(\.allActionGrants)
         isLoggedIn = principal == .unrestricted || !roles.isEmpty
         isSuperuser = principal == .unrestricted || roles.contains(where: \.isSuperuser)
         hasEveryPermission = isSuperuser || isLoggedIn && principal.login?.checksPermissions == false
@@ -74,6 +77,7 @@ package final class Privileges: Sendable {
     package func hasAnyPermission(in keyspace: String) -> Bool {
         !permissions(on: .allTables(keyspace: keyspace)).isEmpty
             || roles.contains { $0.grants.keys.contains { $0.keyspace == keyspace } }
+            || actionGrants.contains { $0.collection(in: keyspace) != nil }
     }
 
     /// Whether a built-in role lets it manage the users of a database: `userAdmin`, `userAdminAnyDatabase`, `dbOwner` or `root`.

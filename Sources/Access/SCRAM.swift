@@ -3,7 +3,7 @@
 internal import Bytes
 package import Model
 
-// SCRAM-SHA-256 (RFC 5802 and RFC 7677), without channel binding.
+// SCRAM (RFC 5802 and RFC 7677), without channel binding.
 
 package enum SCRAMError: Error, Equatable, Sendable {
     /// A message breaks the protocol. The text quotes nothing of it.
@@ -18,12 +18,14 @@ package enum SCRAMError: Error, Equatable, Sendable {
 package struct SCRAMServer: Sendable {
     /// The name that the client claims.
     package let user: String
+    package let mechanism: SCRAMMechanism
     private let header: [UInt8]
     private let clientFirstBare: [UInt8]
     private let clientNonce: [UInt8]
-    private var challenged: (verifier: PasswordVerifier, nonce: [UInt8], serverFirst: [UInt8])?
+    private var challenged: (verifier: SCRAMCredential, nonce: [UInt8], serverFirst: [UInt8])?
 
-    package init(clientFirst: [UInt8]) throws(SCRAMError) {
+    package init(clientFirst: [UInt8], mechanism: SCRAMMechanism = .sha256) throws(SCRAMError) {
+        self.mechanism = mechanism
         let fields = try SCRAMMessage(clientFirst).fields
         guard fields.count >= 4 else { throw .malformed("the first SCRAM message needs a header, a user name and a nonce") }
         guard ["n", "y"].contains(where: { $0.utf8.elementsEqual(fields[0]) }) else {
@@ -42,8 +44,8 @@ package struct SCRAMServer: Sendable {
 
     /// Returns the server-first message.
     ///
-    /// For an unknown user, pass `PasswordVerifier.decoy`.
-    package mutating func challenge(_ verifier: PasswordVerifier, random: () -> UInt64) -> [UInt8] {
+    /// For an unknown user, pass a decoy.
+    package mutating func challenge(_ verifier: SCRAMCredential, random: () -> UInt64) -> [UInt8] {
         let nonce = clientNonce + SCRAMMessage.nonce(random).utf8
         let message = Array("r=".utf8) + nonce + ",s=\(Base64.encode(verifier.salt)),i=\(verifier.iterations)".utf8
         challenged = (verifier, nonce, message)
@@ -58,13 +60,13 @@ package struct SCRAMServer: Sendable {
             throw .malformed("the final SCRAM message belongs to another exchange")
         }
         let encoded = try message.value("p", at: message.fields.count - 1)
-        guard let proof = Crypto.bytes(base64: encoded), proof.count == Crypto.digestSize else {
-            throw .malformed("the SCRAM proof must be 32 bytes in Base64")
+        guard let proof = Crypto.bytes(base64: encoded), proof.count == mechanism.digestSize else {
+            throw .malformed("the SCRAM proof must be \(mechanism.digestSize) bytes in Base64")
         }
         let signed = SCRAMMessage.signed(clientFirstBare, serverFirst, Array(clientFinal.dropLast(encoded.count + 3)))
-        let clientKey = zip(proof, Crypto.hmac(key: verifier.storedKey, signed)).map { $0 ^ $1 }
-        guard Crypto.areEqual(Crypto.sha256(clientKey), verifier.storedKey) else { throw .wrongProof }
-        return Array("v=\(Base64.encode(Crypto.hmac(key: verifier.serverKey, signed)))".utf8)
+        let clientKey = zip(proof, Crypto.hmac(key: verifier.storedKey, signed, mechanism)).map { $0 ^ $1 }
+        guard Crypto.areEqual(Crypto.hash(clientKey, mechanism), verifier.storedKey) else { throw .wrongProof }
+        return Array("v=\(Base64.encode(Crypto.hmac(key: verifier.serverKey, signed, mechanism)))".utf8)
     }
 
     private static func unescaped(_ name: [UInt8]) throws(SCRAMError) -> String {

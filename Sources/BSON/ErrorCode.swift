@@ -109,6 +109,7 @@ package struct ErrorCode: Hashable, Sendable, ExpressibleByIntegerLiteral {
         237: "CursorKilled", 238: "NotImplemented", 241: "ConversionFailure", 251: "NoSuchTransaction",
         262: "ExceededTimeLimit", 276: "IndexBuildAborted", 291: "NoQueryExecutionPlans",
         292: "QueryExceededMemoryLimitNoDiskUseAllowed", 322: "APIVersionError", 323: "APIStrictError",
+        133: "FailedToSatisfyReadPreference", 278: "UnsatisfiableCommitQuorum",
         352: "UnsupportedOpQueryCommand", 365: "TemporarilyUnavailable", 10334: "BSONObjectTooLarge", 11000: "DuplicateKey",
         11601: "Interrupted", 13297: "DatabaseDifferCase", 14031: "OutOfDiskSpace", 17280: "KeyTooLong",
         40413: "IDLDuplicateField", 40414: "IDLFailedToParse", 40415: "IDLUnknownField",

@@ -59,11 +59,12 @@ int32_t collator_key(const struct UCollator *collator, const uint16_t *text, int
     return ucol_getSortKey(collator, text, length, key, room);
 }
 
-int32_t sasl_prepare(const uint16_t *text, int32_t length, uint16_t *prepared, int32_t room) {
+int32_t sasl_prepare(const uint16_t *text, int32_t length, uint16_t *prepared, int32_t room, int isStored) {
     UErrorCode status = U_ZERO_ERROR;
     UStringPrepProfile *profile = usprep_openByType(USPREP_RFC4013_SASLPREP, &status);
     if (U_FAILURE(status)) return -1;
-    int32_t count = usprep_prepare(profile, text, length, prepared, room, USPREP_ALLOW_UNASSIGNED, NULL, &status);
+    int32_t options = isStored ? USPREP_DEFAULT : USPREP_ALLOW_UNASSIGNED;
+    int32_t count = usprep_prepare(profile, text, length, prepared, room, options, NULL, &status);
     usprep_close(profile);
     return U_FAILURE(status) ? -1 : count;
 }

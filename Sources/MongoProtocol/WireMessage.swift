@@ -12,7 +12,9 @@ package struct WireMessage: Sendable {
     package private(set) var content: Result<CommandRequest, DocumentError>
 
     /// The commands that MongoDB still answers as OP_QUERY.
-    private static let handshakes: Set = ["hello", "isMaster", "ismaster", "buildInfo", "buildinfo"]
+    private static let handshakes: Set = [
+        "hello", "isMaster", "ismaster", "buildInfo", "buildinfo", "saslStart", "saslContinue", "authenticate",
+    ]
     /// More than any command has.
     ///
     /// It bounds the work of looking for duplicate names.

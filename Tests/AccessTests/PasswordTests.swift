@@ -25,7 +25,7 @@ private enum Example {
         var client = SCRAMClient(user: "a=b,c", password: password, random: random.next)
         var server = try SCRAMServer(clientFirst: client.clientFirst)
         #expect(server.user == "a=b,c")
-        let final = try client.respond(to: server.challenge(verifier, random: random.next))
+        let final = try client.respond(to: server.challenge(verifier.sha256, random: random.next))
         try client.verify(serverFinal: try server.finish(clientFinal: final))
     }
 
@@ -69,11 +69,11 @@ private enum Example {
         let stored = verifier("pencil")
         var client = SCRAMClient(user: "user", password: "pencil", random: random.next)
         var server = try SCRAMServer(clientFirst: client.clientFirst)
-        let final = try client.respond(to: server.challenge(stored, random: random.next))
+        let final = try client.respond(to: server.challenge(stored.sha256, random: random.next))
         for _ in 0..<1000 {
             #expect(throws: SCRAMError.self) { try server.finish(clientFinal: damaged(final)) }
             guard var other = try? SCRAMServer(clientFirst: damaged(client.clientFirst)) else { continue }
-            _ = other.challenge(stored, random: random.next)
+            _ = other.challenge(stored.sha256, random: random.next)
             #expect(throws: SCRAMError.self) { try other.finish(clientFinal: final) }
         }
     }

@@ -110,6 +110,27 @@ import Testing
         for count in fixture.indices { #expect(throws: MalformedBytes.self) { try decoded([Array(fixture.prefix(count))]) } }
     }
 
+    @Test func formatTwoReadsAndIsWrittenAsItWas() throws {
+        let head: [UInt8] = [7, 2] + [UInt8](repeating: 0, count: 15) + [9, 1, 0x72, 0x46]
+        let keys: [UInt8] = [0x80, 0x20, 1, 0xA, 1, 0xB, 1, 0xC, 0x81, 0x20, 1, 0xD, 1, 0xE, 1, 0xF]
+        let builtIn: [UInt8] = [1, 6] + Array("backup".utf8) + [0]
+        let privileges: [UInt8] = [2, 1, 1, 0x61, 0, 2, 1, 0x62, 1, 0x63, 1, 1, 0x6B, 0]
+        let fixture: [UInt8] = [head, keys, [0, 0], builtIn, privileges].flatMap { $0 }
+        let expected = role("r", id: 9) {
+            $0.verifier = PasswordVerifier(iterations: 4096, salt: [0xA], storedKey: [0xB], serverKey: [0xC])
+            $0.verifier?.sha1 = SCRAMCredential(iterations: 4097, salt: [0xD], storedKey: [0xE], serverKey: [0xF])
+            $0.builtInRoles = [BuiltInRole(.backup, database: nil)]
+            $0.actionGrants = [
+                ActionGrant(["a"], on: .cluster), ActionGrant(["c", "b"], on: .collections(database: "k", name: "")),
+            ]
+        }
+        var writer = ByteWriter()
+        SchemaEdit.putRole(expected).encode(to: &writer)
+        #expect(writer.array == fixture)
+        #expect(try decoded([fixture]) == [expected])
+        for count in fixture.indices { #expect(throws: MalformedBytes.self) { try decoded([Array(fixture.prefix(count))]) } }
+    }
+
     private func decoded(_ edits: [[UInt8]]) throws -> [RoleSchema] {
         let read = try edits.map { bytes in
             try bytes.withView { (view) throws(MalformedBytes) in

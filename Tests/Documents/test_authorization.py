@@ -141,6 +141,7 @@ def test_every_command_is_refused_without_a_login_or_a_permission(node, client, 
         special = {
             "bulkWrite": {"bulkWrite": 1, "nsInfo": [{"ns": db.c.full_name}], "ops": [{"insert": 0, "document": {}}]},
             "dataSize": {"dataSize": db.c.full_name},
+            "splitVector": {"splitVector": db.c.full_name},
             "explain": {"explain": {"find": "c"}},
             "getMore": {"getMore": Int64(cursor), "collection": "c"},
             "killCursors": {"killCursors": "c", "cursors": [Int64(cursor)]},
@@ -178,7 +179,7 @@ def test_the_login_exchange(node, db, user):
         start = {"saslStart": 1, "mechanism": "SCRAM-SHA-256", "payload": b"n,,n=nobody,r=a", "db": db.name}
         hello = wire.send("admin", {"hello": 1, "saslSupportedMechs": "x.nobody", "speculativeAuthenticate": start})
         assert (hello["saslSupportedMechs"], hello["speculativeAuthenticate"]["done"]) == (["SCRAM-SHA-256"], False)
-        old = wire.send(db.name, start | {"mechanism": "SCRAM-SHA-1"})
+        old = wire.send(db.name, start | {"mechanism": "PLAIN"})
         assert old["code"] == 334 and "SCRAM-SHA-256" in old["errmsg"]
         assert wire.send(db.name, start | {"payload": b"\xff"})["code"] == 18
         wrong = wire.send(db.name, wire.prove(db.name, user.name, "wrong"))
@@ -231,6 +232,80 @@ def test_built_in_roles(db, user):
     assert (code(own, "drop", "c"), code(own, "dropDatabase")) == (0, 13)
 
 
+def test_cluster_wide_roles(db, user):
+    commands = {
+        "find": {"find": "c"},
+        "insert": {"insert": "c", "documents": [{}]},
+        "delete": {"delete": "c", "deletes": [{"q": {}, "limit": 1}]},
+        "sizes": {"aggregate": "c", "pipeline": [{"$collStats": {"storageStats": {}, "latencyStats": {}}}], "cursor": {}},
+        "status": {"serverStatus": 1},
+    }
+    of_admin = {"kill": {"killOp": 1, "op": 0}, "merge": {"_mergeAuthzCollections": 1, "tempUsersCollection": "a.b", "db": ""}}
+    db.c.insert_one({})
+    own = user()
+    for role, names in {
+        "clusterMonitor": {"sizes", "status"},
+        "clusterAdmin": {"sizes", "status", "kill"},
+        "backup": {"find", "sizes", "status"},
+        "restore": {"insert", "merge"},
+    }.items():
+        db.command("updateUser", user.name, roles=[{"role": role, "db": "admin"}])
+        codes = {name: code(own.client.admin if name in of_admin else own, each) for name, each in (commands | of_admin).items()}
+        assert codes == {name: 0 if name in names else 13 for name in codes}, role
+        assert code(own.client.system_auth, "find", "roles") == 13
+    restorer, manager = user.name, user({"role": "userAdminAnyDatabase", "db": "admin"})
+    assert code(manager, "grantRolesToUser", user.name, roles=[{"role": "restore", "db": "admin"}]) == 13
+    assert code(manager, "updateUser", restorer, pwd="p") == 13
+
+
+def test_a_custom_role_permits_its_actions_only(db, user):
+    commands = [
+        ({"find"}, {"find": "c"}),
+        ({"insert"}, {"insert": "c", "documents": [{}]}),
+        ({"update"}, {"update": "c", "updates": [{"q": {}, "u": {}}]}),
+        ({"update", "insert"}, {"update": "c", "updates": [{"q": {}, "u": {}, "upsert": True}]}),
+        ({"remove"}, {"delete": "c", "deletes": [{"q": {}, "limit": 1}]}),
+        ({"find", "update"}, {"findAndModify": "c", "update": {}}),
+        ({"find", "remove"}, {"findAndModify": "c", "remove": True}),
+        ({"find", "changeStream"}, {"aggregate": "c", "pipeline": [{"$changeStream": {}}], "cursor": {}}),
+        ({"createIndex"}, {"createIndexes": "c", "indexes": [{"key": {"a": 1}, "name": "a"}]}),
+        ({"dropIndex"}, {"dropIndexes": "c", "index": "*"}),
+        ({"collMod"}, {"collMod": "c"}),
+    ]
+    db.command("createRole", "inner", privileges=[], roles=[])
+    db.command("createRole", "outer", privileges=[], roles=["inner"])
+    assert code(db, "updateRole", "inner", roles=["outer"]) == 5
+    own = user("outer")
+    for actions in (["insert"], ["find", "update"], ["insert", "update"], ["createIndex", "find", "remove"]):
+        privileges = [{"resource": {"db": db.name, "collection": "c"}, "actions": actions}]
+        db.command("updateRole", "inner", privileges=privileges)
+        db.c.drop()
+        assert [code(own, each) for _, each in commands] == [0 if needed <= set(actions) else 13 for needed, _ in commands]
+        bulk = code(own.client.admin, "bulkWrite", ops=[{"delete": 0, "filter": {}}], nsInfo=[{"ns": db.c.full_name}])
+        assert (bulk, code(own, "find", "other")) == (0 if "remove" in actions else 13, 13)
+    assert db.command("rolesInfo", "outer", showPrivileges=True)["roles"][0]["inheritedPrivileges"] == privileges
+    assert code(user("dbOwner"), "grantRolesToUser", user.name, roles=["outer"]) == 13
+    db.command("dropRole", "inner")
+    assert code(own, "find", "c") == 13
+
+
+def test_scram_sha_1_is_for_users_who_were_given_it(node, db):
+    def logins(password):
+        codes = []
+        for mechanism in ("SCRAM-SHA-1", "SCRAM-SHA-256", "DEFAULT"):
+            with node.connect(username="old", password=password, authSource=db.name, authMechanism=mechanism) as connected:
+                codes.append(code(connected[db.name], "find", "c"))
+        return codes
+
+    db.command("createUser", "old", pwd="p", roles=["read"], mechanisms=["SCRAM-SHA-1"])
+    assert logins("p") == [0, 18, 0]
+    db.command("updateUser", "old", pwd="q")
+    assert logins("q") == [0, 0, 0]
+    db.command("updateUser", "old", mechanisms=["SCRAM-SHA-256"])
+    assert logins("q") == [18, 0, 0]
+    assert code(db, "updateUser", "old", mechanisms=["SCRAM-SHA-1"]) == 2
+
+
 def test_user_commands_and_their_errors(node, db):
     db.command("createUser", "ada", pwd="ﬁrst", roles=["read"], customData={"team": 1})
     db.command("grantRolesToUser", "ada", roles=["dbAdmin", "read", {"role": "read", "db": "x"}])
@@ -246,7 +321,8 @@ def test_user_commands_and_their_errors(node, db):
         (51003, new | {"createUser": "ada"}),
         (31, new | {"roles": ["root"]}),
         (2, new | {"pwd": ""}),
-        (2, new | {"mechanisms": ["SCRAM-SHA-1"]}),
+        (2, new | {"mechanisms": ["PLAIN"]}),
+        (50692, new | {"pwd": "₹"}),
         (50692, new | {"pwd": "\x07"}),
         (2, {"updateUser": "ada"}),
         (11, {"dropUser": "bob"}),

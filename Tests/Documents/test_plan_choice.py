@@ -53,6 +53,7 @@ def leaves(stage):
         ({"filter": {"at": {"$gte": COUNT - 8}}, "sort": {"_id": 1}, "limit": 20}, ["at_1"], 8),
         ({"filter": {"deleted": False, "$or": [{"author": 70}, {"at": 70}, {"_id": 9}]}}, ["author_1", "at_1", "_id_"], 2),
         ({"filter": {"room": {"$in": [1, 2]}}, "sort": {"at": -1}, "limit": 3, "hint": "room_1_at_-1_odd_1"}, None, 3),
+        ({"filter": {"deleted": False, "_id": {"$gte": 500, "$lt": 510}}}, ["_id_"], 10),
         ({"filter": {"tags": {"$all": [1, 9, 4]}}}, ["tags_1"], 1),
         ({"filter": {"room": 2, "odd": True}}, ["room_1_at_-1_odd_1"], 0),
         ({"filter": {"author": -1}, "skip": 1000, "limit": 5}, ["author_1"], 5),

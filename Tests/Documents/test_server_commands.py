@@ -9,6 +9,8 @@ import gridfs
 import pytest
 from nodes import wait_for
 from pymongo.errors import CursorNotFound, OperationFailure
+from pymongo.read_preferences import Nearest, SecondaryPreferred
+from pymongo.server_api import ServerApi
 
 
 def test_driver_sees_a_router_of_version_8(client):
@@ -44,6 +46,12 @@ def test_server_status_counts_operations(node, db):
     counted = {name: after["opcounters"][name] - before["opcounters"][name] for name in ("insert", "query", "update", "delete")}
     assert counted == {"insert": 5, "query": 1, "update": 1, "delete": 0}
     assert (after["pid"], "network" in after) == (node.process.pid, False)
+    assert after["metrics"]["commands"]["find"]["total"] == before["metrics"]["commands"]["find"]["total"] + 1
+    assert after["opLatencies"]["writes"]["ops"] == before["opLatencies"]["writes"]["ops"] + 2
+    assert after["opLatencies"]["reads"]["latency"] > before["opLatencies"]["reads"]["latency"]
+    assert "page_faults" in after["extra_info"] and "timedOut" in after["metrics"]["cursor"]
+    db.command("find", "c", limit=-1, check=False)
+    assert db.command("serverStatus")["asserts"]["user"] > after["asserts"]["user"]
     assert after["mem"]["resident"] > 0 < after["connections"]["current"]
 
 
@@ -55,7 +63,16 @@ def test_server_status_counts_operations(node, db):
         ({"getLog": "nothing"}, 96, "nothing"),
         ({"mapReduce": "c"}, 115, "JavaScript"),
         ({"commitTransaction": 1}, 125, "needs a transaction"),
-        ({"createRole": "r"}, 115, "CREATE ROLE"),
+        ({"grantRolesToRole": "r"}, 115, "updateRole"),
+        ({"createRole": "r", "roles": [], "privileges": [{"resource": {"cluster": True}, "actions": ["fly"]}]}, 2, "fly"),
+        ({"listIndexes": "absent"}, 26, "ns does not exist"),
+        ({"collMod": "absent"}, 26, "ns does not exist"),
+        ({"aggregate": "c", "pipeline": [{"$no": {}}], "cursor": {}}, 40324, "Unrecognized pipeline stage name"),
+        ({"aggregate": "c", "pipeline": [{"$collStats": {"queryExecStats": {}}}], "cursor": {}}, 238, "queryExecStats"),
+        ({"createIndexes": "c", "indexes": [{"key": {"a": 1}, "name": "a"}], "commitQuorum": 9}, 278, "commitQuorum"),
+        ({"killAllSessionsByPattern": [{"roles": []}]}, 238, "roles"),
+        ({"profile": 1}, 2, "level 1"),
+        ({"shardCollection": "a.b", "key": {"x": 1}}, 115, "hashed"),
         ({"killSessions": [{}]}, 40414, "id"),
     ],
 )
@@ -63,6 +80,60 @@ def test_refusals(client, command, code, words):
     with pytest.raises(OperationFailure, match=words) as failure:
         client.admin.command(command)
     assert failure.value.code == code
+
+
+def test_what_a_router_answers(node, client, db):
+    assert [shard["host"].split(":")[1] for shard in client.admin.command("listShards")["shards"]] == [str(node.port)]
+    assert (db.command("profile", -1)["was"], db.command("profile", 0)["slowms"]) == (0, 100)
+    client.admin.command("enableSharding", db.name)
+    client.admin.command("shardCollection", db.c.full_name, key={"_id": "hashed"})
+    assert db.list_collection_names() == ["c"]
+    db.c.insert_many([{"_id": n, "text": "x" * 1000} for n in range(40)])
+
+    def split(**options):
+        return [key["_id"] for key in db.command("splitVector", db.c.full_name, keyPattern={"_id": 1}, **options)["splitKeys"]]
+
+    assert split(maxChunkSizeBytes=20_000) == [10, 20, 30]
+    assert split(maxChunkSize=1) == []
+    assert split(maxChunkSize=1, maxChunkObjects=3, maxSplitPoints=2) == [3, 6]
+    assert split(force=True, min={"_id": 10}, max={"_id": 20}) == [15]
+
+
+def test_a_strict_client_gets_only_the_stable_api(node, db):
+    with node.connect(server_api=ServerApi("1", strict=True)) as strict:
+        c = strict[db.name].c
+        c.insert_one({"a": 1})
+        c.create_index("a")
+        assert c.count_documents({"a": 1}) == 1
+        for refused in (
+            lambda: c.distinct("a"),
+            lambda: c.create_index([("a", "text")]),
+            lambda: c.find_one(return_key=True),
+            lambda: c.aggregate([{"$unionWith": {"coll": "c", "pipeline": [{"$indexStats": {}}]}}]),
+        ):
+            with pytest.raises(OperationFailure, match="APIStrictError"):
+                refused()
+
+
+def test_options_have_their_effect(db):
+    db.c.insert_one({"_id": 1})
+    db.command("createIndexes", "c", indexes=[{"key": {"a": 1}, "name": "a"}], commitQuorum="votingMembers")
+    listed = db.command("listIndexes", "c", includeIndexBuildInfo=True)["cursor"]["firstBatch"]
+    assert listed == [{"spec": index} for index in db.c.list_indexes()]
+    assert db.c.aggregate([{"$collStats": {"latencyStats": {}}}]).next()["latencyStats"]["writes"]["ops"] > 0
+    assert "writeErrors" not in db.command("insert", "c", documents=[{"_id": 1}], writeConcern={"w": 0})
+    for preference in (Nearest([{"dc": "east"}, {}], max_staleness=90), SecondaryPreferred([{"dc": "east"}])):
+        assert db.c.with_options(read_preference=preference).find_one() == {"_id": 1}
+    with pytest.raises(OperationFailure, match="tags"):
+        db.c.with_options(read_preference=Nearest([{"dc": "east"}])).find_one()
+
+
+def test_a_node_without_a_usable_openssl_says_so(new_node, tmp_path, monkeypatch):
+    (tmp_path / "openssl.cnf").write_text("openssl_conf = a\n[a]\nalg_section = b\n[b]\ndefault_properties = provider=absent\n")
+    monkeypatch.setenv("OPENSSL_CONF", str(tmp_path / "openssl.cnf"))
+    node = new_node()
+    node.launch()
+    assert node.process.wait(timeout=120) == 1 and "openssl.cnf" in node.read_log()
 
 
 def test_killing_a_session_closes_its_cursors_only(client, db):

@@ -100,6 +100,8 @@ def test_handshake_as_op_query_is_answered_with_op_reply(raw):
         assert struct.unpack_from("<ii", reply, 8) == (7, OP_REPLY)
         assert bson.decode(reply[36:])["msg"] == "isdbgrid"
     assert bson.decode(raw.ask(op_query({"find": "c"}))[36:])["code"] == 352
+    login = {"saslStart": 1, "mechanism": "SCRAM-SHA-256", "payload": b"n,,n=app,r=nonce"}
+    assert bson.decode(raw.ask(op_query(login, "shop.$cmd"))[36:])["payload"].startswith(b"r=nonce")
 
 
 def test_checksum_is_verified_and_returned(raw):

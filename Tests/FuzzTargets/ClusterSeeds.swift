@@ -94,6 +94,7 @@ enum ClusterSeeds {
         var role = RoleSchema(id: UUID(high: 0x4003, low: 1 << 63), name: "r")
         role.verifier = PasswordVerifier(iterations: 4096, salt: [1], storedKey: [2], serverKey: [3])
         (role.memberOf, role.grants) = (["g"], [.table(keyspace: "k", name: "v"): .select, .role("g"): .alter])
+        role.actionGrants = [ActionGrant(["find"], on: .collections(database: "k", name: ""))]
         role.builtInRoles = [BuiltInRole(.read, database: "k")]
         return [
             .putKeyspace(name: "k", replication: replication, durableWrites: true), .putTable(table), .putTable(view),

@@ -125,6 +125,8 @@ extension PipelineTrial: MeteredRequest {
 
 /// Every collection has the same documents, and every command succeeds without effect.
 extension PipelineTrial: CollectionAccess {
+    func latencyStatistics(of _: String) -> Document { Document() }
+
     var database: String { "admin" }
     var host: String { "test" }
 

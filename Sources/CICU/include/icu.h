@@ -25,7 +25,7 @@ void collator_set_max_variable(struct UCollator *collator, int32_t group, int32_
 int collator_compare(const struct UCollator *collator, const void *a, int32_t aLength, const void *b, int32_t bLength);
 int32_t collator_key(const struct UCollator *collator, const uint16_t *text, int32_t length, uint8_t *key, int32_t room);
 // Applies SASLprep (RFC 4013) and returns the length of the result, or -1 for prohibited text.
-int32_t sasl_prepare(const uint16_t *text, int32_t length, uint16_t *prepared, int32_t room);
+int32_t sasl_prepare(const uint16_t *text, int32_t length, uint16_t *prepared, int32_t room, int isStored);
 bool character_is_known(int32_t character);
 bool character_is_delimiter(int32_t character);
 int32_t character_fold_case(int32_t character, bool isTurkish);

@@ -61,7 +61,7 @@ extension RoleSchema {
     /// Its grants together with those that its built-in roles amount to.
     var listedGrants: [Resource: Permissions] {
         var all = grants
-        for role in builtInRoles {
+        for role in builtInRoles where !role.kind.isClusterWide {
             all[role.database.map { .keyspace($0) } ?? .allKeyspaces, default: []].formUnion(role.databasePermissions)
             guard let database = role.database, !role.collectionPermissions.isEmpty else { continue }
             all[.allTables(keyspace: database), default: []].formUnion(role.collectionPermissions)

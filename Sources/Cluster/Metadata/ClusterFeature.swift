@@ -29,6 +29,7 @@ package enum ClusterFeature: String, Sendable {
     case collections = "document collections"
     case chainedRounds = "chained rounds of Paxos"
     case roles = "roles and users"
+    case documentRoles = "SCRAM-SHA-1, custom roles and the roles clusterMonitor, clusterAdmin, backup and restore"
     case columnMasks = "column masks"
     case readdedColumns = "adding a dropped column again"
     case partitionRateLimits = "partition rate limits"
@@ -44,6 +45,7 @@ package enum ClusterFeature: String, Sendable {
     package var level: FeatureLevel {
         switch self {
         case .chainedRounds, .readDigests: .replicationChanges
+        case .documentRoles: .replicationChanges
         case .collections, .roles, .columnMasks, .readdedColumns, .partitionRateLimits, .vectorIndexes: .documents
         case .clusterSettings, .nodeReports: .replicationChanges
         case .replicationChanges, .deletionsOnFullDisks, .transactions: .replicationChanges
@@ -62,7 +64,8 @@ extension ClusterMetadata {
         switch edit {
         case .putKeyspace(let name, let replication, _):
             return movesRows(of: name, to: replication) ? .replicationChanges : nil
-        case .putRole, .dropRole: return .roles
+        case .putRole(let role): return role.formatVersion > 1 ? .documentRoles : .roles
+        case .dropRole: return .roles
         case .setting: return .clusterSettings
         case .putTable(let table):
             if table.collection != nil, table.name == LockRecord.tableName { return .transactions }

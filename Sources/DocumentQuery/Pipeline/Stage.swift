@@ -101,7 +101,9 @@ enum StageTable {
             throw DocumentError(40602, "$changeStream must be the first stage of an aggregate command's own pipeline")
         }
         if SourceStage.parsers[field.name] != nil { throw DocumentError(40602, "\(field.name) must be the first stage") }
-        guard let parse = parsers[field.name] else { throw DocumentError(40324, "unknown pipeline stage \(field.name.excerpt)") }
+        guard let parse = parsers[field.name] else {
+            throw DocumentError(40324, "Unrecognized pipeline stage name: \(field.name.excerpt)")
+        }
         return try parse(field.value, context)
     }
 }

@@ -39,8 +39,8 @@ final class Command: Sendable {
 
     private static let groups: [[Command]] = [
         ServerCommands.all, SessionCommands.all, DiagnosticCommands.all, UnsupportedCommands.all, OperationCommands.all,
-        CatalogCommands.all, StatisticsCommands.all, ReplicaSetCommands.all,
-        LoginCommands.all, UserCommands.all, UserInfoCommands.all,
+        CatalogCommands.all, StatisticsCommands.all, ReplicaSetCommands.all, ShardingCommands.all,
+        LoginCommands.all, UserCommands.all, UserInfoCommands.all, RoleCommands.all, [MergeAccountsCommand.command],
 
         ReadCommands.all,
 

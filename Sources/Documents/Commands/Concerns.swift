@@ -9,6 +9,8 @@ internal import Model
 struct WriteConcern: Sendable {
     private(set) var level = Consistency.quorum
     private(set) var isDurable = false
+    /// False for `w: 0`, whose reply reports no write errors.
+    private(set) var isAcknowledged: Bool = true
     /// `wtimeout` in nanoseconds; nil for no limit.
     private(set) var timeout: UInt64?
     /// What the reply reports as `writeConcernError`; the write is done all the same, as in MongoDB.
@@ -35,6 +37,7 @@ struct WriteConcern: Sendable {
             guard let count = w.asClampedInt64, (0...50).contains(count), !w.isNaN else {
                 throw DocumentError(.failedToParse, "writeConcern.w must be between 0 and 50")
             }
+            isAcknowledged = count > 0 || isDurable
             guard count > 1 else { return }
             let replicas = replicas()
             if count > replicas {
@@ -63,12 +66,7 @@ enum ReadConcern {
         _ generic: Arguments,
         inTransaction: Bool
     ) throws(DocumentError) -> (level: Consistency, isDurable: Bool, snapshot: Snapshot?) {
-        let preferred: Consistency =
-            switch try generic.document("$readPreference")?["mode"]?.asString {
-            case nil, "primary", "primaryPreferred": .quorum
-            case "secondary", "secondaryPreferred", "nearest": .one
-            case let mode?: throw DocumentError(.failedToParse, "unknown read preference '\(mode)'")
-            }
+        let preferred: Consistency = try generic.document("$readPreference").map(level(preferring:)) ?? .quorum
         guard let document = try generic.document("readConcern") else { return (inTransaction ? .quorum : preferred, false, nil) }
         let concern = Arguments(document, of: "readConcern")
         try concern.allow(only: ["level", "afterClusterTime", "atClusterTime", "afterOpTime", "provenance"])
@@ -88,7 +86,9 @@ enum ReadConcern {
         case "local" where inTransaction, "majority" where inTransaction: return (.quorum, false, nil)
         case "available" where isWrite(generic), "majority" where isWrite(generic), "linearizable" where isWrite(generic):
             throw DocumentError(.invalidOptions, "\(generic.owner) takes only the read concern 'local'; use a writeConcern")
-        case "local", "available": return (concern.value("afterClusterTime") == nil ? preferred : .quorum, false, nil)
+        case "local", "available":
+            let isCausal: Bool = concern.value("afterClusterTime") != nil || concern.value("afterOpTime") != nil
+            return (isCausal ? .quorum : preferred, false, nil)
         case "majority": return (.quorum, true, nil)
         case "linearizable": return (.serial, true, nil)
         // Drivers repeat it in these, but a cursor keeps its own.
@@ -103,6 +103,23 @@ enum ReadConcern {
             let known: String = "local, available, majority, snapshot or linearizable"
             throw DocumentError(.badValue, "unknown read concern '\(level)'; use \(known)")
         }
+    }
+
+    private static func level(preferring preference: Document) throws(DocumentError) -> Consistency {
+        let mode: String = preference["mode"]?.asString ?? "primary"
+        switch mode {
+        case "primary", "primaryPreferred": return .quorum
+        case "secondary", "secondaryPreferred", "nearest": break
+        default: throw DocumentError(.failedToParse, "unknown read preference '\(mode)'")
+        }
+        let fields: Arguments = Arguments(preference, of: "$readPreference")
+        // Nodes have no tags, so only an empty tag set matches.
+        if let tags = try fields.documents("tags"), !tags.isEmpty, !tags.contains(where: \.isEmpty) {
+            if mode == "secondaryPreferred" { return .quorum }
+            throw DocumentError(133, "no node matches the read preference's tags, since nodes have none; remove the tags")
+        }
+        // How stale one replica is cannot be known, but a quorum never is.
+        return try fields.integer("maxStalenessSeconds") ?? 0 > 0 ? .quorum : .one
     }
 
     private static func isWrite(_ generic: Arguments) -> Bool { Command.byName[generic.owner]?.isWrite == true }

@@ -191,6 +191,7 @@ final class Invocation: Sendable {
             return
         }
         guard version == "1" else { throw DocumentError(.apiVersionError, "apiVersion must be \"1\", got \"\(version)\"") }
+        if arguments.value("apiStrict") == true { try StableAPI.check(arguments) }
     }
 
     /// In nanoseconds; nil for no limit.

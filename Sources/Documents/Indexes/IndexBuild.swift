@@ -18,13 +18,13 @@ struct IndexBuild {
     /// Returns when a quorum of replicas can scan the indexes.
     ///
     /// - Parameter new: the ids of those that the caller has added. They are removed again if the build fails.
-    func finish(_ indexes: [Collection.Index], new: [UInt32]) async throws(DocumentError) {
+    func finish(_ indexes: [Collection.Index], new: [UInt32], at level: Consistency = .quorum) async throws(DocumentError) {
         // Applications create their indexes at each start, which must not wait for a rolling upgrade.
         let indexes: [Collection.Index] = indexes.filter { !$0.awaitsRebuild }
         do throws(DocumentError) {
             try await checkDocuments(indexes.filter { new.contains($0.schema.id) }.map(\.definition), onlyLarge: false)
             for index in indexes { try await UniqueIndexBuild(index: index, collection: collection, operation: operation).run() }
-            for index in indexes { try await waitForPostings(of: index) }
+            for index in indexes { try await waitForPostings(of: index, at: level) }
         } catch {
             // If this fails too, `IndexMaintenance` checks a unique index again, and any other is complete in time.
             try? await remove(new)
@@ -77,7 +77,7 @@ struct IndexBuild {
         }
     }
 
-    private func waitForPostings(of index: Collection.Index) async throws(DocumentError) {
+    private func waitForPostings(of index: Collection.Index, at level: Consistency) async throws(DocumentError) {
         let (node, probe) = (operation.service.node, OrderedScan(index: index.schema.id, ranges: []))
         for attempt in 0... {
             guard let table = node.schema.table(id: collection.table.id), table.indexes.contains(where: { $0.id == probe.index })
@@ -85,7 +85,7 @@ struct IndexBuild {
             // A replica with another ICU will never build it.
             if CollationRebuild.hasVotes(on: probe.index, of: table) { return }
             let result = try await DocumentError.translating { () throws(ProxyError) in
-                try await operation.proxy.scanIndex(probe, of: table, at: .quorum)
+                try await operation.proxy.scanIndex(probe, of: table, at: level)
             }
             if case .page = result, node.proxy.isBuilt(index.schema, of: table) { return }
             try await operation.backOff(attempt: attempt)

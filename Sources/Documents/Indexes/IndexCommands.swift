@@ -4,6 +4,7 @@ internal import BSON
 internal import DocumentQuery
 internal import Environment
 internal import Model
+internal import Node
 
 /// `createIndexes`, `listIndexes` and `dropIndexes`.
 enum IndexCommands {
@@ -27,6 +28,7 @@ enum IndexCommands {
     private static func create(_ invocation: Invocation) async throws(DocumentError) -> Document {
         let (namespace, catalog) = (try invocation.namespace(), invocation.service.catalog)
         let request = try IndexRequest(invocation)
+        let level: Consistency = try commitLevel(invocation)
         if let existing = try catalog.collection(namespace) {
             let build: IndexBuild = IndexBuild(collection: existing, operation: invocation.operation)
             try await build.checkDocuments(request.missing(from: existing.table), onlyLarge: true)
@@ -47,7 +49,7 @@ enum IndexCommands {
         let collection = try Collection(table, in: schema)
         // Also those that another client is building: when the command returns, all that it names are ready.
         let named = collection.indexes.filter { index in request.definitions.contains { $0.hasSameName(as: index.definition) } }
-        try await IndexBuild(collection: collection, operation: invocation.operation).finish(named, new: added)
+        try await IndexBuild(collection: collection, operation: invocation.operation).finish(named, new: added, at: level)
         var reply = DocumentBuilder()
         reply.append("numIndexesBefore", .integer(before))
         reply.append("numIndexesAfter", .integer(before + added.count))
@@ -63,18 +65,49 @@ enum IndexCommands {
         let cursor = Arguments(try invocation.arguments.document("cursor") ?? Document(), of: "listIndexes.cursor")
         try cursor.allow(only: ["batchSize"])
         let batchSize = try cursor.count("batchSize")
-        let definitions: [IndexDefinition] =
+        let indexes: [(specification: Document, build: UUID?)] =
             switch try invocation.service.catalog.source(namespace) {
-            case .collection(let collection): collection.indexes.map(\.definition)
-            case .table: [.id]
+            case .collection(let collection):
+                collection.indexes.map { ($0.definition.specification, buildID(of: $0, in: collection, invocation.operation)) }
+            case .table: [(IndexDefinition.id.specification, nil)]
             case .view: throw Catalog.notCollection(namespace)
-            case nil: throw missing(namespace)
+            case nil: throw DocumentError(.namespaceNotFound, "ns does not exist: \(namespace)")
             }
-        let stream = ArrayStream(definitions.map(\.specification))
+        let showsInfo: Bool = try invocation.arguments.flag("includeIndexBuildInfo") == true
+        let showsIDs: Bool = try invocation.arguments.flag("includeBuildUUIDs") == true
+        guard !showsInfo || !showsIDs else {
+            throw DocumentError(.invalidOptions, "listIndexes takes includeIndexBuildInfo or includeBuildUUIDs, but not both")
+        }
+        let listed: [Document] = indexes.map { specification, build in
+            let wrapped: Document = ["spec": .document(specification)]
+            guard let build, showsInfo || showsIDs else { return showsInfo ? wrapped : specification }
+            let id: Document = ["buildUUID": .binary(subtype: 4, build.bytes)]
+            return PlanReport.joined(wrapped, showsInfo ? ["indexBuildInfo": .document(id)] : id)
+        }
+        let stream = ArrayStream(listed)
         return try await invocation.service.cursors.open(
             Cursor(stream, namespace: namespace.description, invocation),
             batchSize: batchSize
         )
+    }
+
+    /// Nil if this node has finished building the index.
+    private static func buildID(of index: Collection.Index, in collection: Collection, _ operation: Operation) -> UUID? {
+        let table: TableSchema = collection.table
+        if index.definition.isID || index.isUniquenessChecked && operation.proxy.isBuilt(index.schema, of: table) { return nil }
+        return UUID(high: table.id.high, low: table.id.low &+ UInt64(index.schema.id))
+    }
+
+    /// How many replicas must have built the indexes before the reply. It is never less than a quorum.
+    private static func commitLevel(_ invocation: Invocation) throws(DocumentError) -> Consistency {
+        guard let value = invocation.arguments.value("commitQuorum"), value != "majority" else { return .quorum }
+        if value == "votingMembers" { return .all }
+        let replicas: Int = invocation.service.catalog.replicas(of: invocation.database)
+        guard let count = value.asExactInt64, count >= 0, count <= replicas else {
+            let choices: String = "\"majority\", \"votingMembers\" or 0 to \(replicas)"
+            throw DocumentError(278, "commitQuorum: expected \(choices), got \(ExtendedJSON.excerpt(value))")
+        }
+        return count > replicas / 2 + 1 ? .all : .quorum
     }
 
     private static func drop(_ invocation: Invocation) async throws(DocumentError) -> Document {

@@ -28,6 +28,7 @@ final class CursorRegistry: Sendable {
         var entries: [Int64: Entry] = [:]
         /// When each session with a cursor was last used, on the monotonic clock.
         var sessions: [UUID: UInt64] = [:]
+        var timedOutCount: Int = 0
         var isSweepScheduled: Bool = false
         /// The ids of the cursors that were evicted lately, in two generations.
         var evicted: (new: Set<Int64>, old: Set<Int64>) = ([], [])
@@ -63,6 +64,7 @@ final class CursorRegistry: Sendable {
     }
 
     var count: Int { state.withLock { $0.entries.count } }
+    var timedOutCount: Int { state.withLock { $0.timedOutCount } }
 
     /// The reply that opens a cursor, with its first batch.
     ///
@@ -214,6 +216,7 @@ final class CursorRegistry: Sendable {
             let hasCursors = state.withLock { state in
                 let sessions: [UUID: UInt64] = state.sessions
                 state.sessions = [:]
+                let count: Int = state.entries.count
                 state.entries = state.entries.filter { _, entry in
                     guard let idleSince = entry.idleSince else { return true }
                     guard let session = entry.cursor.session else {
@@ -221,6 +224,7 @@ final class CursorRegistry: Sendable {
                     }
                     return max(idleSince, sessions[session] ?? 0) + timeout * 3 > now
                 }
+                state.timedOutCount += count - state.entries.count
                 for case let session? in state.entries.values.map(\.cursor.session) { state.sessions[session] = sessions[session] }
                 state.isSweepScheduled = !state.entries.isEmpty
                 return state.isSweepScheduled

@@ -13,10 +13,8 @@ enum LoginConversation: Sendable {
     case proven
 }
 
-/// Logging in with SCRAM-SHA-256, and out.
+/// Logging in with SCRAM, and out.
 enum LoginCommands {
-    static let mechanism: String = "SCRAM-SHA-256"
-
     static let all: [Command] = [
         Command("saslStart", needs: .nothing) { (invocation) throws(DocumentError) in
             try start(invocation.arguments, database: invocation.database, invocation)
@@ -34,9 +32,17 @@ enum LoginCommands {
 
     /// Appends the answers to the fields of `hello` that prepare a login.
     ///
-    /// They do not show whether the user exists.
+    /// They do not show whether the user exists, unless it has only SCRAM-SHA-1, which drivers must be told.
     static func appendHandshake(_ invocation: Invocation, to reply: inout DocumentBuilder) throws(DocumentError) {
-        if invocation.arguments.value("saslSupportedMechs") != nil { reply.append("saslSupportedMechs", [.string(mechanism)]) }
+        if let user = invocation.arguments.value("saslSupportedMechs") {
+            let name: Namespace? = try? Namespace(user.asString ?? "")
+            let role: RoleSchema? = name.flatMap {
+                invocation.service.node.schema.roles.account($0.collection, database: $0.database)
+            }
+            let best: SCRAMMechanism = role?.verifier?.mechanisms.last ?? .sha256
+            reply.append("saslSupportedMechs", [.string(best.rawValue)])
+            guard best == .sha256 else { return }
+        }
         guard let request = try invocation.arguments.document("speculativeAuthenticate"), request.first?.name == "saslStart" else {
             return
         }
@@ -51,15 +57,17 @@ enum LoginCommands {
         let (node, random) = (invocation.service.node, invocation.service.random)
         invocation.connection.replaceConversation(with: nil)
         let asked: String = try arguments.require("mechanism", arguments.string("mechanism"))
-        guard asked == mechanism else { throw unavailable(asked) }
+        guard let mechanism = SCRAMMechanism(rawValue: asked) else { throw unavailable(asked) }
         try Namespace.validate(database: database)
         let message: [UInt8] = try payload(arguments)
         var server: SCRAMServer
-        do { server = try SCRAMServer(clientFirst: message) } catch { throw failure(error) }
+        do { server = try SCRAMServer(clientFirst: message, mechanism: mechanism) } catch { throw failure(error) }
         let known: String? = node.schema.roles.account(server.user, database: database)?.name
         let role: String = known ?? (database == "admin" ? server.user : "\(database).\(server.user)")
         let verifier: PasswordVerifier = node.logins.verifier(of: role)
-        let challenge: [UInt8] = server.challenge(verifier) { random.next() }
+        let credential: SCRAMCredential =
+            mechanism == .sha256 ? verifier.sha256 : verifier.sha1 ?? .unusable(.sha1, seed: node.logins.decoy(for: role).serverKey)
+        let challenge: [UInt8] = server.challenge(credential) { random.next() }
         let skips: Bool = try arguments.document("options")?["skipEmptyExchange"]?.isTruthy == true
         invocation.connection.replaceConversation(with: .challenged(server, role: role, verifier, skipsEmptyExchange: skips))
         return step(challenge, isDone: false)
@@ -82,6 +90,10 @@ enum LoginCommands {
             )
             switch outcome {
             case .success(let principal): connection.logIn(as: principal)
+            case .failure(.badCredentials) where server.mechanism == .sha1:
+                let advice: String =
+                    "SCRAM-SHA-1 works only for users who have it among their mechanisms; others use SCRAM-SHA-256."
+                throw DocumentError(.authenticationFailed, "Authentication failed. \(advice)")
             case .failure(let failure): throw DocumentError(failure)
             }
             if !skips { connection.replaceConversation(with: .proven) }
@@ -102,7 +114,7 @@ enum LoginCommands {
 
     private static func unavailable(_ asked: String) -> DocumentError {
         let name: String = ExtendedJSON.excerpt(.string(asked))
-        return DocumentError(.mechanismUnavailable, "the mechanism \(name) is not supported; use authMechanism=\(mechanism)")
+        return DocumentError(.mechanismUnavailable, "the mechanism \(name) is not supported; use authMechanism=SCRAM-SHA-256")
     }
 
     private static func failure(_ error: SCRAMError) -> DocumentError {

@@ -58,10 +58,18 @@ struct PermissionCheck {
         throw refusal("command \(command) requires authentication\(reason)", resource: nil)
     }
 
-    /// - Parameter collection: nil requires the permission for all collections of the database.
-    func require(_ action: CollectionAction, on collection: @autoclosure () -> String?, in database: String) throws(DocumentError) {
+    /// - Parameters:
+    ///   - collection: nil requires the permission for all collections of the database.
+    ///   - names: MongoDB's actions that together permit it too, if they differ from `action.names(for:)`.
+    func require(
+        _ action: CollectionAction,
+        on collection: @autoclosure () -> String?,
+        in database: String,
+        or names: @autoclosure () -> Set<String>? = nil
+    ) throws(DocumentError) {
         guard !privileges.allows(action, on: collection(), in: database) else { return }
         let name: String? = collection()
+        if privileges.actions(on: name, in: database).isSuperset(of: names() ?? action.names(for: command)) { return }
         // As in CQL, the permissions of a table also cover its materialized views.
         if action == .read || action == .inspect, let name, case let schema = node.schema,
             let base = schema.table(database, name)?.view.flatMap({ schema.table(id: $0.base) }),
@@ -90,6 +98,7 @@ struct PermissionCheck {
 
     /// The permission of the admin port: SELECT to look at the node, MODIFY to change it.
     func requireOnNode(_ permission: Permissions) throws(DocumentError) {
+        if privileges.hasClusterAction(ActionGrant.clusterAction(for: command)) { return }
         let verb: String = permission == .select ? "monitor" : "manage"
         try require(privileges.allows(permission, on: .adminPort), to: "\(verb) the node", resource: nil)
     }

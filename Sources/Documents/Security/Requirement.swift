@@ -31,7 +31,14 @@ struct Requirement: Sendable {
     /// Actions on the collection that the command's first field names.
     static func collection(_ actions: CollectionAction...) -> Requirement {
         Requirement { (check, invocation) throws(DocumentError) in
-            for action in actions { try check.require(action, on: invocation.subject.asString, in: invocation.database) }
+            for action in actions {
+                try check.require(
+                    action,
+                    on: invocation.subject.asString,
+                    in: invocation.database,
+                    or: invocation.names(of: action)
+                )
+            }
             guard invocation.operation.bypassesValidation else { return }
             try check.require(.administer, on: invocation.subject.asString, in: invocation.database)
         }
@@ -43,6 +50,7 @@ struct Requirement: Sendable {
 
     static let dropDatabase: Requirement = Requirement { (check, invocation) throws(DocumentError) in
         let name: String = invocation.database
+        if check.privileges.actions(on: nil, in: name).contains("dropDatabase") { return }
         try check.require(check.privileges.allows(.drop, on: .keyspace(name)), to: "drop the database \(name)", resource: name)
     }
 
@@ -56,12 +64,17 @@ struct Requirement: Sendable {
         let body: Document = invocation.arguments.body
         let asksForOwn: Bool = body["authorizedCollections"] == true && body["nameOnly"] == true
         if asksForOwn, check.privileges.hasAnyPermission(in: invocation.database) { return }
-        try check.require(.inspect, on: body["filter"]?.asDocument?["name"]?.asString, in: invocation.database)
+        let name: String? = body["filter"]?.asDocument?["name"]?.asString
+        // `$collStats` asks in this way whether its collection exists.
+        if name != nil, check.privileges.actions(on: name, in: invocation.database).contains("collStats") { return }
+        try check.require(.inspect, on: name, in: invocation.database, or: ["listCollections"])
     }
 
     /// Without permissions on all databases, a client gets only its own, and must not insist on all.
     static let listDatabases: Requirement = Requirement { (check, invocation) throws(DocumentError) in
-        guard invocation.arguments.body["authorizedDatabases"] == false else { return }
+        guard invocation.arguments.body["authorizedDatabases"] == false, !check.privileges.hasClusterAction("listDatabases") else {
+            return
+        }
         try check.require(!check.privileges.permissions(on: .allKeyspaces).isEmpty, to: "list all databases", resource: nil)
     }
 
@@ -77,7 +90,7 @@ struct Requirement: Sendable {
             guard action == .create || (source == nil) == (stages == nil) else {
                 throw DocumentError(.invalidOptions, "when logins are required, collMod needs both viewOn and pipeline")
             }
-            guard let source else { return }
+            guard let source, !check.privileges.restoresDumps else { return }
             for name in [source] + PipelineReferences(stages ?? []).inputs { try check.require(.read, on: name, in: database) }
         }
     }
@@ -88,10 +101,12 @@ struct Requirement: Sendable {
         let first: Field? = stages.first?.asDocument?.first
         switch (first?.name, invocation.subject.asString) {
         case ("$collStats", let name?), ("$indexStats", let name?), ("$listSearchIndexes", let name?):
-            try check.require(.inspect, on: name, in: database)
+            try check.require(.inspect, on: name, in: database, or: first.map { [String($0.name.dropFirst())] })
         case ("$documents", nil): break
         case ("$changeStream", nil) where first?.container?["allChangesForCluster"] == true:
+            if check.privileges.actions(on: nil, in: "").isSuperset(of: ["find", "changeStream"]) { break }
             try check.require(check.privileges.allows(.select, on: .allKeyspaces), to: "read all databases", resource: nil)
+        case ("$changeStream", let name): try check.require(.read, on: name, in: database, or: ["find", "changeStream"])
         case ("$currentOp", nil): if first?.value.asDocument?["allUsers"]?.isTruthy == true { try check.requireOnNode(.select) }
         case (_, let name): try check.require(.read, on: name, in: database)
         }
@@ -109,9 +124,10 @@ struct Requirement: Sendable {
     }
 
     static let bulkWrite: Requirement = Requirement { (check, invocation) throws(DocumentError) in
+        lazy var names: Set<String> = invocation.names(of: .write)
         for entry in try invocation.documents("nsInfo") ?? [] {
             let namespace: Namespace = try Arguments(entry, of: "bulkWrite.nsInfo").namespace("ns")
-            try check.require(.write, on: namespace)
+            try check.require(.write, on: namespace.collection, in: namespace.database, or: names)
             if invocation.operation.bypassesValidation { try check.require(.administer, on: namespace) }
         }
     }
@@ -126,6 +142,7 @@ struct Requirement: Sendable {
         if isCopied { try check.require(.write, on: target) }
         let readsThere: Bool = check.privileges.roles.contains { role in
             role.grants.contains { $0.key.keyspace == target.database && $0.value.contains(.select) }
+                || role.actionGrants.contains { $0.actions.contains("find") }
         }
         if isCopied || readsThere { try check.require(.read, on: source) }
     }

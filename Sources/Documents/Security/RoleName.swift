@@ -4,9 +4,11 @@ internal import Access
 internal import BSON
 internal import Model
 
-/// A role as MongoDB's commands name it: a built-in one, or one that CQL has created.
+/// A role as MongoDB's commands name it: a built-in one, a custom one, or one that CQL has created.
 struct RoleName: Hashable, Sendable, CustomStringConvertible {
     static let root: RoleName = RoleName(role: "root", database: "admin")
+    /// In MongoDB a user and a role can have the same name, so a custom role is stored as `DATABASE.role:NAME`.
+    private static let customPrefix: String = "role:"
 
     let role: String
     let database: String
@@ -15,6 +17,10 @@ struct RoleName: Hashable, Sendable, CustomStringConvertible {
     var isBuiltIn: Bool { self == .root || builtIn != nil }
     var value: Value { ["role": .string(role), "db": .string(database)] }
     var description: String { "\(role)@\(database)" }
+    var storedName: String { "\(database).\(Self.customPrefix)\(role)" }
+
+    /// The custom role of this name.
+    func custom(in roles: Roles) -> RoleSchema? { roles[storedName].flatMap { $0.canLogin ? nil : $0 } }
 
     /// The roles that were granted to any of `holders`, each once.
     static func all(of holders: [RoleSchema]) -> [RoleName] {
@@ -46,33 +52,48 @@ extension RoleName {
         (role, self.database) = try Self.parts(of: value, key: "role", in: database)
     }
 
-    /// The name of a role that CQL has created.
-    fileprivate init(ofCQL name: String) { (database, role) = RoleSchema(id: UUID(high: 0, low: 0), name: name).documentUser }
+    /// The name of a custom role, or of one that CQL has created.
+    init(ofCQL name: String) {
+        let (database, rest) = RoleSchema(id: UUID(high: 0, low: 0), name: name).documentUser
+        self.init(
+            role: rest.hasPrefix(Self.customPrefix) ? String(rest.dropFirst(Self.customPrefix.count)) : rest,
+            database: database
+        )
+    }
 }
 
 extension RoleSchema {
+    var isCustomRole: Bool { !canLogin && RoleName(ofCQL: name).storedName == name }
+
     /// The roles that were granted to it directly.
     var roleNames: [RoleName] {
         (isSuperuser ? [.root] : []) + builtInRoles.map { RoleName(role: $0.documentName.role, database: $0.documentName.database) }
             + memberOf.sorted().map(RoleName.init(ofCQL:))
     }
 
-    mutating func grant(_ name: RoleName) throws(DocumentError) {
+    mutating func grant(_ name: RoleName, among roles: Roles) throws(DocumentError) {
         guard !roleNames.contains(name) else { return }
-        guard name.isBuiltIn else { throw Self.unknown(name) }
+        guard name.isBuiltIn else {
+            guard let custom = name.custom(in: roles) else { throw Self.unknown(name) }
+            guard !roles.inherited(by: custom).contains(where: { $0.name == self.name }) else {
+                throw DocumentError(.graphContainsCycle, "the role \(name) would inherit from itself")
+            }
+            memberOf.insert(custom.name)
+            return
+        }
         if let role = name.builtIn { builtInRoles.append(role) } else { isSuperuser = true }
     }
 
-    mutating func revoke(_ name: RoleName) throws(DocumentError) {
-        guard name.isBuiltIn || roleNames.contains(name) else { throw Self.unknown(name) }
+    mutating func revoke(_ name: RoleName, among roles: Roles) throws(DocumentError) {
+        guard name.isBuiltIn || roleNames.contains(name) || name.custom(in: roles) != nil else { throw Self.unknown(name) }
         if name == .root { isSuperuser = false }
         builtInRoles.removeAll { $0 == name.builtIn }
         memberOf = memberOf.filter { RoleName(ofCQL: $0) != name }
     }
 
-    private static func unknown(_ name: RoleName) -> DocumentError {
+    static func unknown(_ name: RoleName) -> DocumentError {
         let known: String = RoleName.builtIn(of: name.database).map(\.role).joined(separator: ", ")
-        return DocumentError(.roleNotFound, "Could not find role: \(name); the roles of \(name.database) are \(known)")
+        return DocumentError(.roleNotFound, "Could not find role: \(name); the built-in roles of \(name.database) are \(known)")
     }
 }
 
@@ -86,7 +107,7 @@ enum PrivilegeList {
 
     static func of(_ roles: [RoleSchema]) -> [Value] {
         guard !roles.contains(where: \.isSuperuser) else { return [["resource": ["anyResource": true], "actions": ["anyAction"]]] }
-        let builtIn: [Value] = roles.flatMap(\.builtInRoles).map { role in
+        let builtIn: [Value] = roles.flatMap(\.builtInRoles).filter { !$0.kind.isClusterWide }.map { role in
             entry(
                 role.database ?? "",
                 "",
@@ -103,7 +124,7 @@ enum PrivilegeList {
             let isDatabase: Bool = resource == .allKeyspaces || resource == .keyspace(database)
             return entry(database, collection, permissions, own: permissions.intersection(isDatabase ? [.alter, .drop] : .alter))
         }
-        return builtIn + granted
+        return builtIn + granted + roles.flatMap(\.allActionGrants).map(\.value)
     }
 
     /// - Parameter own: the permissions that reach beyond the collections' documents and indexes.

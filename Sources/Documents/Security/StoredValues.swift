@@ -1,11 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import Access
 internal import BSON
 
 /// Keeps stored values out of the errors of roles that may write or index a collection, but not read it.
 extension Operation {
     func mayRead(_ namespace: Namespace) -> Bool {
-        permissions?.privileges.allows(.read, on: namespace.collection, in: namespace.database) ?? true
+        guard let privileges = permissions?.privileges else { return true }
+        return privileges.allows(.read, on: namespace.collection, in: namespace.database)
+            || privileges.actions(on: namespace.collection, in: namespace.database).contains("find")
     }
 
     /// An error that may quote a document of a collection, as the client may see it.

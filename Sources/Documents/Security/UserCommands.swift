@@ -24,10 +24,10 @@ enum UserCommands {
         Command("dropUser", needs: .administerUsers, fields: [], isWrite: true, run: drop),
         Command("dropAllUsersFromDatabase", needs: .administerUsers, fields: [], isWrite: true, run: dropAll),
         Command("grantRolesToUser", needs: .grantRoles, fields: ["roles"], isWrite: true) { (invocation) throws(DocumentError) in
-            try await changeRoles(invocation) { (user, role) throws(DocumentError) in try user.grant(role) }
+            try await changeRoles(invocation) { (user, role, all) throws(DocumentError) in try user.grant(role, among: all) }
         },
         Command("revokeRolesFromUser", needs: .grantRoles, fields: ["roles"], isWrite: true) { (invocation) throws(DocumentError) in
-            try await changeRoles(invocation) { (user, role) throws(DocumentError) in try user.revoke(role) }
+            try await changeRoles(invocation) { (user, role, all) throws(DocumentError) in try user.revoke(role, among: all) }
         },
     ]
 
@@ -39,12 +39,14 @@ enum UserCommands {
             throw DocumentError(.badValue, "users cannot be created in the database \(invocation.database)")
         }
         var role: RoleSchema = RoleSchema(id: invocation.service.catalog.newID(), name: name)
-        for granted in try arguments.require("roles", invocation.roleNames()) { try role.grant(granted) }
+        let roles: [RoleName] = try arguments.require("roles", invocation.roleNames())
         role.canLogin = true
         role.customData = try customData(arguments)
-        role.verifier = try await verifier(invocation)
+        role.verifier = try await verifier(invocation, for: mechanisms(arguments) ?? [.sha256])
         guard role.verifier != nil else { throw DocumentError(.badValue, "createUser needs a password in the field pwd") }
         try await invocation.changeSchema(.roleChange) { [role] (schema) throws(DocumentError) in
+            var role: RoleSchema = role
+            for granted in roles { try role.grant(granted, among: invocation.grantableRoles(in: schema)) }
             guard schema.roles.conflict(withNew: name) == nil else {
                 throw DocumentError(51003, "User \"\(user)@\(invocation.database)\" already exists")
             }
@@ -55,17 +57,23 @@ enum UserCommands {
 
     private static func update(_ invocation: Invocation) async throws(DocumentError) -> Document {
         let (roles, customData) = try (invocation.roleNames(), customData(invocation.arguments))
-        let verifier: PasswordVerifier? = try await verifier(invocation)
-        guard roles != nil || customData != nil || verifier != nil || invocation.arguments.value("mechanisms") != nil else {
+        let asked: [SCRAMMechanism]? = try mechanisms(invocation.arguments)
+        let old: PasswordVerifier? = (try? existing(invocation, in: invocation.service.node.schema))?.verifier
+        let verifier: PasswordVerifier? = try await verifier(
+            invocation,
+            for: asked ?? (old?.sha1 == nil ? [.sha256] : [.sha1, .sha256])
+        )
+        guard roles != nil || customData != nil || verifier != nil || asked != nil else {
             throw DocumentError(.badValue, "updateUser needs at least one of pwd, roles and customData")
         }
         try await invocation.changeSchema(.roleChange) { (schema) throws(DocumentError) in
             var user: RoleSchema = try existing(invocation, in: schema)
             try invocation.permissions?.requireControl(of: user)
             user.verifier = verifier ?? user.verifier
+            if let asked { user.verifier = try narrowing(user.verifier, to: asked) }
             user.customData = customData ?? user.customData
-            for role in user.roleNames where roles?.contains(role) == false { try user.revoke(role) }
-            for role in roles ?? [] { try user.grant(role) }
+            for role in user.roleNames where roles?.contains(role) == false { try user.revoke(role, among: schema.roles) }
+            for role in roles ?? [] { try user.grant(role, among: invocation.grantableRoles(in: schema)) }
             return try putting(user, invocation, in: schema)
         }
         return Document()
@@ -97,13 +105,13 @@ enum UserCommands {
 
     private static func changeRoles(
         _ invocation: Invocation,
-        _ change: @escaping @Sendable (inout RoleSchema, RoleName) throws(DocumentError) -> Void
+        _ change: @escaping @Sendable (inout RoleSchema, RoleName, Roles) throws(DocumentError) -> Void
     ) async throws(DocumentError) -> Document {
         let roles: [RoleName] = try invocation.arguments.require("roles", invocation.roleNames())
         guard !roles.isEmpty else { throw DocumentError(.badValue, "\(invocation.arguments.owner).roles must not be empty") }
         try await invocation.changeSchema(.roleChange) { (schema) throws(DocumentError) in
             var user: RoleSchema = try existing(invocation, in: schema)
-            for role in roles { try change(&user, role) }
+            for role in roles { try change(&user, role, invocation.grantableRoles(in: schema)) }
             return try putting(user, invocation, in: schema)
         }
         return Document()
@@ -121,7 +129,7 @@ enum UserCommands {
         return [.putRole(user)]
     }
 
-    private static func name(_ invocation: Invocation) throws(DocumentError) -> String {
+    static func name(_ invocation: Invocation) throws(DocumentError) -> String {
         let arguments: Arguments = invocation.arguments
         return try arguments.require(arguments.owner, arguments.string(arguments.owner))
     }
@@ -134,7 +142,7 @@ enum UserCommands {
         return role
     }
 
-    private static func customData(_ arguments: Arguments) throws(DocumentError) -> [UInt8]? {
+    static func customData(_ arguments: Arguments) throws(DocumentError) -> [UInt8]? {
         guard let data = try arguments.document("customData") else { return nil }
         guard data.size <= customDataSizeMax else {
             throw DocumentError(.badValue, "customData has \(data.size) bytes; the limit is \(customDataSizeMax)")
@@ -142,27 +150,57 @@ enum UserCommands {
         return data.array
     }
 
+    static func refuseRestrictions(_ arguments: Arguments) throws(DocumentError) {
+        guard try arguments.array("authenticationRestrictions")?.isEmpty == false else { return }
+        throw DocumentError(.notImplemented, "authenticationRestrictions are not supported; use a firewall")
+    }
+
+    private static func mechanisms(_ arguments: Arguments) throws(DocumentError) -> [SCRAMMechanism]? {
+        guard let names = try arguments.array("mechanisms") else { return nil }
+        let known: [SCRAMMechanism] = names.compactMap { $0.asString.flatMap(SCRAMMechanism.init) }
+        guard !known.isEmpty, known.count == names.count else {
+            throw DocumentError(
+                .badValue,
+                "mechanisms: expected SCRAM-SHA-256, SCRAM-SHA-1 or both, got \(ExtendedJSON.excerpt(.array(names)))"
+            )
+        }
+        return known
+    }
+
+    private static func narrowing(
+        _ verifier: PasswordVerifier?,
+        to kept: [SCRAMMechanism]
+    ) throws(DocumentError) -> PasswordVerifier? {
+        let credentials: [SCRAMMechanism: SCRAMCredential] = verifier?.credentials ?? [:]
+        if let missing = kept.first(where: { credentials[$0] == nil }) {
+            throw DocumentError(.badValue, "adding the mechanism \(missing.rawValue) needs the password in the field pwd")
+        }
+        return PasswordVerifier(credentials: credentials.filter { kept.contains($0.key) })
+    }
+
     /// Checks the fields about logging in, and hashes the password if there is one.
-    private static func verifier(_ invocation: Invocation) async throws(DocumentError) -> PasswordVerifier? {
-        let (arguments, mechanism) = (invocation.arguments, LoginCommands.mechanism)
-        if let asked = try arguments.array("mechanisms") {
-            guard asked.contains(.string(mechanism)), asked.allSatisfy({ $0 == .string(mechanism) || $0 == "SCRAM-SHA-1" }) else {
-                throw DocumentError(.badValue, "mechanisms must be [\"\(mechanism)\"], the only one that is supported")
-            }
-        }
-        guard try arguments.array("authenticationRestrictions")?.isEmpty != false else {
-            throw DocumentError(.notImplemented, "authenticationRestrictions are not supported; use a firewall")
-        }
+    private static func verifier(
+        _ invocation: Invocation,
+        for mechanisms: [SCRAMMechanism]
+    ) async throws(DocumentError) -> PasswordVerifier? {
+        let arguments: Arguments = invocation.arguments
+        try refuseRestrictions(arguments)
         guard let password = try arguments.string("pwd") else { return nil }
         guard try arguments.flag("digestPassword") != false else {
-            throw DocumentError(.badValue, "\(mechanism) needs the password itself; leave out digestPassword: false")
+            throw DocumentError(.badValue, "the server needs the password itself; leave out digestPassword: false")
         }
         if let problem = PasswordVerifier.problem(withPassword: password) { throw DocumentError(.badValue, problem) }
-        guard PasswordVerifier.passesSASLprep(password) else {
+        guard !mechanisms.contains(.sha256) || PasswordVerifier.passesSASLprep(password) else {
             throw DocumentError(50692, "the password has a character that SASLprep (RFC 4013) prohibits")
         }
-        switch await invocation.service.node.logins.makeVerifier(password: password) {
-        case .success(let verifier): return verifier
+        let sha1User: String? = mechanisms.contains(.sha1) ? try name(invocation) : nil
+        switch await invocation.service.node.logins.makeVerifier(password: password, sha1User: sha1User) {
+        case .success(let verifier) where sha1User != nil && verifier.sha1 == nil:
+            throw DocumentError(
+                .mechanismUnavailable,
+                "SCRAM-SHA-1 needs MD5, which this node's OpenSSL forbids; use SCRAM-SHA-256"
+            )
+        case .success(let verifier): return try narrowing(verifier, to: mechanisms)
         case .failure(let failure): throw DocumentError(failure)
         }
     }
@@ -194,17 +232,22 @@ extension PermissionCheck {
     }
 
     fileprivate func requireGranting(_ role: RoleName) throws(DocumentError) {
-        // Granting a name that is not built in fails by itself; only a superuser may revoke one.
-        let isAllowed: Bool = role.builtIn.map { administersUsers(of: $0.database) } ?? privileges.isSuperuser
-        let isUnknown: Bool = !role.isBuiltIn && command != "revokeRolesFromUser" && administersUsers(of: role.database)
+        // Granting an unknown name fails by itself. Only a superuser grants or revokes a role that is not built in.
+        let isAllowed: Bool = privileges.isSuperuser || role.builtIn.map(mayGrant) == true
+        let isUnknown: Bool =
+            !role.isBuiltIn && role.custom(in: node.schema.roles) == nil && command != "revokeRolesFromUser"
+            && administersUsers(of: role.database)
         try require(isAllowed || isUnknown, to: "grant or revoke the role \(role)", resource: role.description)
     }
+
+    /// The role `restore` can make superusers.
+    private func mayGrant(_ role: BuiltInRole) -> Bool { role.kind != .restore && administersUsers(of: role.database) }
 
     /// Whoever sets a user's password gets the user's permissions.
     fileprivate func requireControl(of user: RoleSchema) throws(DocumentError) {
         let isWithin: Bool =
             !user.isSuperuser && user.memberOf.isEmpty && administersUsers(of: user.documentUser.database)
-            && user.builtInRoles.allSatisfy { administersUsers(of: $0.database) }
+            && user.builtInRoles.allSatisfy(mayGrant) && user.actionGrants.isEmpty
             && user.grants.keys.allSatisfy { $0.keyspace.map(privileges.administersUsers) ?? false }
         let deed: String = "change the user \(user.name), who has permissions that it cannot grant"
         try require(privileges.isSuperuser || isWithin, to: deed, resource: user.name)
@@ -218,7 +261,12 @@ extension PermissionCheck {
 }
 
 extension Invocation {
-    fileprivate func roleNames() throws(DocumentError) -> [RoleName]? {
+    /// Empty unless the client is a superuser, since a custom role may have been created after the permission check.
+    fileprivate func grantableRoles(in schema: Schema) -> Roles {
+        permissions?.privileges.isSuperuser == false ? Roles() : schema.roles
+    }
+
+    func roleNames() throws(DocumentError) -> [RoleName]? {
         try arguments.array("roles")?.map { (value) throws(DocumentError) in try RoleName(value, in: database) }
     }
 }

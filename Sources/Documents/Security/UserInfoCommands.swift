@@ -94,17 +94,13 @@ enum UserInfoCommands {
             "db": .string(database),
         ])
         if try arguments.flag("showCredentials") == true, let verifier = user.verifier {
-            // The text is MECHANISM$iterations:salt$storedKey:serverKey.
-            let keys: [Value] = verifier.text.split { $0 == "$" || $0 == ":" }.suffix(3).map { .string(String($0)) }
-            let fields: [(String, Value)] = Array(zip(["salt", "storedKey", "serverKey"], keys))
-            let credentials: Document = Document([("iterationCount", .integer(verifier.iterations))] + fields)
-            entry.append("credentials", [LoginCommands.mechanism: .document(credentials)])
+            entry.append("credentials", .document(verifier.document))
         }
         if try arguments.flag("showCustomData") != false, let data = user.customData?.withView({ try? Document(validating: $0) }) {
             entry.append("customData", .document(data))
         }
         entry.append("roles", .array(user.roleNames.map(\.value)))
-        entry.append("mechanisms", user.verifier == nil ? [] : [.string(LoginCommands.mechanism)])
+        entry.append("mechanisms", .array((user.verifier?.mechanisms ?? []).map { .string($0.rawValue) }))
         if let inherited {
             entry.append("inheritedRoles", .array(RoleName.all(of: inherited).map(\.value)))
             entry.append("inheritedPrivileges", .array(PrivilegeList.of(inherited)))
@@ -115,19 +111,28 @@ enum UserInfoCommands {
 
     private static func rolesInfo(_ invocation: Invocation) throws(DocumentError) -> Document {
         let arguments: Arguments = invocation.arguments
-        let listed: [RoleName] = try arguments.flag("showBuiltinRoles") == true ? RoleName.builtIn(of: invocation.database) : []
+        let roles: Roles = invocation.service.node.schema.roles
+        var listed: [RoleName] = roles.all.filter(\.isCustomRole).map { RoleName(ofCQL: $0.name) }
+        listed.removeAll { $0.database != invocation.database }
+        if try arguments.flag("showBuiltinRoles") == true { listed += RoleName.builtIn(of: invocation.database) }
         let names: [RoleName] = try named("role", by: invocation)?.map { RoleName(role: $0.name, database: $0.database) } ?? listed
-        let described: [Value] = try names.filter(\.isBuiltIn).map { (name) throws(DocumentError) in
+        var described: [Value] = []
+        for name in names where name.isBuiltIn || name.custom(in: roles) != nil {
+            var holder: RoleSchema = RoleSchema(id: UUID(high: 0, low: 0), name: "")
+            try holder.grant(name, among: roles)
+            let inherited: [RoleSchema] = Array(roles.inherited(by: holder).dropFirst())
             var entry: DocumentBuilder = DocumentBuilder()
-            entry.append(contentsOf: [
-                "role": .string(name.role), "db": .string(name.database), "isBuiltin": true, "roles": [], "inheritedRoles": [],
-            ])
+            entry.append(contentsOf: ["role": .string(name.role), "db": .string(name.database), "isBuiltin": .bool(name.isBuiltIn)])
+            entry.append("roles", .array(inherited.first?.roleNames.map(\.value) ?? []))
+            entry.append("inheritedRoles", .array(RoleName.all(of: inherited).map(\.value)))
             if try arguments.flag("showPrivileges") == true {
-                var holder: RoleSchema = RoleSchema(id: UUID(high: 0, low: 0), name: name.role)
-                try holder.grant(name)
-                for field in ["privileges", "inheritedPrivileges"] { entry.append(field, .array(PrivilegeList.of([holder]))) }
+                entry.append("privileges", .array(inherited.first?.actionGrants.map(\.value) ?? PrivilegeList.of([holder])))
+                entry.append("inheritedPrivileges", .array(PrivilegeList.of([holder] + inherited)))
             }
-            return .document(entry.finish())
+            if try arguments.flag("showAuthenticationRestrictions") == true {
+                entry.append(contentsOf: ["authenticationRestrictions": [], "inheritedAuthenticationRestrictions": []])
+            }
+            described.append(.document(entry.finish()))
         }
         return ["roles": .array(described)]
     }

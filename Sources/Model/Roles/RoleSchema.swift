@@ -23,6 +23,8 @@ package struct RoleSchema: Equatable, Sendable {
     ///
     /// They outlive their database.
     package var builtInRoles: [BuiltInRole] = []
+    /// The privileges of one of MongoDB's custom roles. They outlive their collections.
+    package var actionGrants: [ActionGrant] = []
     /// The request limit on each node for connections that log in as this role.
     package var requestsPerSecondMax: Int?
     /// MongoDB's `customData`, as BSON.
@@ -44,6 +46,8 @@ package struct PasswordVerifier: Equatable, Sendable {
     ///
     /// It checks plain passwords only; the keys then match no SCRAM proof.
     package var bcrypt: String?
+    /// Set for a user who may log in with SCRAM-SHA-1.
+    package var sha1: SCRAMCredential?
 
     package init(iterations: Int, salt: [UInt8], storedKey: [UInt8], serverKey: [UInt8]) {
         self.iterations = iterations
@@ -53,15 +57,53 @@ package struct PasswordVerifier: Equatable, Sendable {
     }
 }
 
+/// What one SCRAM mechanism stores in place of a password.
+package struct SCRAMCredential: Equatable, Sendable {
+    package let iterations: Int
+    package let salt: [UInt8]
+    package let storedKey: [UInt8]
+    package let serverKey: [UInt8]
+
+    package init(iterations: Int, salt: [UInt8], storedKey: [UInt8], serverKey: [UInt8]) {
+        (self.iterations, self.salt, self.storedKey, self.serverKey) = (iterations, salt, storedKey, serverKey)
+    }
+}
+
+extension PasswordVerifier {
+    package init(_ keys: SCRAMCredential) {
+        self.init(iterations: keys.iterations, salt: keys.salt, storedKey: keys.storedKey, serverKey: keys.serverKey)
+    }
+
+    package var sha256: SCRAMCredential { .init(iterations: iterations, salt: salt, storedKey: storedKey, serverKey: serverKey) }
+}
+
+/// One of MongoDB's privileges. Its actions are finer than `Permissions`, so it applies to document commands only.
+package struct ActionGrant: Equatable, Sendable {
+    package enum Scope: Equatable, Sendable {
+        case cluster
+        /// An empty name stands for any.
+        case collections(database: String, name: String)
+    }
+
+    package let actions: Set<String>
+    package let scope: Scope
+
+    package init(_ actions: Set<String>, on scope: Scope) { (self.actions, self.scope) = (actions, scope) }
+}
+
 /// One of MongoDB's built-in roles, on one database or on all.
 package struct BuiltInRole: Hashable, Sendable {
     /// The raw values are MongoDB's names, and are stored.
     package enum Kind: String, Sendable, CaseIterable {
         case read, readWrite, dbAdmin, userAdmin, dbOwner
+        case clusterMonitor, clusterAdmin, backup, restore
+
+        /// Whether it exists only in `admin`, and applies to all databases.
+        package var isClusterWide: Bool { [.clusterMonitor, .clusterAdmin, .backup, .restore].contains(self) }
     }
 
     package let kind: Kind
-    /// Nil for the `AnyDatabase` form.
+    /// Nil for the `AnyDatabase` form and for a cluster-wide role.
     package let database: String?
 
     package init(_ kind: Kind, database: String?) {

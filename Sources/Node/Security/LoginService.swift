@@ -72,16 +72,26 @@ package struct LoginService: Sendable {
     // MARK: New passwords
 
     /// Hashes a password with a new salt.
-    package func makeVerifier(password: String, _ done: @escaping @Sendable (Result<PasswordVerifier, LoginFailure>) -> Void) {
+    ///
+    /// - Parameter sha1User: if set, the password is also hashed for SCRAM-SHA-1 under this name.
+    package func makeVerifier(
+        password: String,
+        sha1User: String? = nil,
+        _ done: @escaping @Sendable (Result<PasswordVerifier, LoginFailure>) -> Void
+    ) {
         let random: any RandomSource = node.environment.random
         let isAdded: Bool = memory.hashing.add(isSuspect: false) {
-            done(.success(PasswordVerifier(password: password, random: random.next)))
+            var verifier: PasswordVerifier = PasswordVerifier(password: password, random: random.next)
+            verifier.sha1 = sha1User.flatMap { SCRAMCredential.sha1(user: $0, password: password, random: random.next) }
+            done(.success(verifier))
         }
         if !isAdded { done(.failure(.overloaded)) }
     }
 
-    package func makeVerifier(password: String) async -> Result<PasswordVerifier, LoginFailure> {
-        await withCheckedContinuation { continuation in makeVerifier(password: password) { continuation.resume(returning: $0) } }
+    package func makeVerifier(password: String, sha1User: String? = nil) async -> Result<PasswordVerifier, LoginFailure> {
+        await withCheckedContinuation { continuation in
+            makeVerifier(password: password, sha1User: sha1User) { continuation.resume(returning: $0) }
+        }
     }
 
     // MARK: Passwords in plain text

@@ -105,10 +105,11 @@ private final class DocumentConnection: DocumentRequestHandler {
             } else {
                 await service.run(request, connection: state)
             }
+        let end: UInt64 = latencies.clock.monotonicNanoseconds()
         if let operation = RequestOperation(command: request.body.first?.name ?? "") {
-            latencies.end(operation, error: RequestErrorKind(reply: reply, to: operation), since: start)
+            latencies.end(operation, error: RequestErrorKind(reply: reply, to: operation), since: start, at: end)
         }
-        service.activity.record(request, reply: reply)
+        service.activity.record(request, reply: reply, nanoseconds: end - start)
         service.activity.monitors.note(request, on: state)
         return reply
     }

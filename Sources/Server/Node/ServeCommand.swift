@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import Access
 package import ArgumentParser
 internal import ClientOptions
 internal import Environment
@@ -82,6 +83,7 @@ package struct ServeCommand: AsyncParsableCommand {
         let signals = StopSignals.take(notice: log.notice)
         let begin = DispatchTime.now()
         let server: NodeServer
+        if let problem = Crypto.problem { throw Failure("the node cannot start: \(problem)", log) }
         do {
             server = try await NodeServer.start(
                 settings,

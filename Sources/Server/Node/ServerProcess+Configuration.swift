@@ -28,6 +28,10 @@ extension ServerProcess {
         ]
         connectionLimit = configuration.nativeTransportConnectionsMax
         memory = { ProcessMemory().map { ($0.resident, $0.virtual) } }
+        pageFaults = {
+            var usage: rusage = rusage()
+            return getrusage(RUSAGE_SELF.rawValue, &usage) == 0 ? usage.ru_majflt : nil
+        }
         let address = configuration.documentHost
         if configuration.authenticator == .allowAll, !HostName.isLoopback(address) {
             startupWarnings = ["There is no authentication: anyone who can reach \(address) can read and change all data"]

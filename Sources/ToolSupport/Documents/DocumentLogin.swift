@@ -15,6 +15,7 @@ struct DocumentLogin {
     let send: (Document) async throws(ClientError) -> Document
 
     func run() async throws(ClientError) {
+        if let problem = Crypto.problem { throw .loginFailed(credentials, at: place, problem) }
         var exchange: SCRAMClient = SCRAMClient(user: credentials.user, password: credentials.password, random: SystemRandom().next)
         // The database admin knows every role by its full name.
         let first: Document = try await step([

@@ -33,6 +33,9 @@ package protocol CollectionAccess: Sendable {
     /// The result of `$indexStats`.
     func indexStatistics(of collection: String) throws(DocumentError) -> [Document]
 
+    /// The `latencyStats` of `$collStats`.
+    func latencyStatistics(of collection: String) async throws(DocumentError) -> Document
+
     /// The result of `$vectorSearch`, best first.
     func findNearest(
         _ stage: VectorSearchStage,

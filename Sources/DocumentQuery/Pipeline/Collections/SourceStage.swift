@@ -52,14 +52,20 @@ struct SourceStage: Sendable {
         if let flag = try latency.read(given[2] ?? [:], of: "latencyStats")[0], flag.type != .bool {
             throw DocumentError(.typeMismatch, "histograms", needs: "true or false", got: flag)
         }
+        if let option = given[3] != nil ? "queryExecStats" : given[2]?.asDocument?["histograms"] == true ? "histograms" : nil {
+            throw DocumentError(.notImplemented, "$collStats: \(option) is not supported; leave it out")
+        }
         let scale = given[0]?.asDocument?["scale"].nonNull ?? 1
         return SourceStage(needsCollection: true) { collection, access in
             var result: Document = [
                 "ns": .string(access.database + "." + collection), "host": .string(access.host), "localTime": .date(context.now),
             ]
+            if given[2] != nil {
+                result = result.settingField("latencyStats", to: .document(try await access.latencyStatistics(of: collection)))
+            }
             guard given[0] != nil || given[1] != nil else { return [result] }
             guard try await access.options(of: collection) != nil else {
-                throw DocumentError(.namespaceNotFound, "$collStats: there is no collection \(collection.excerpt)")
+                throw DocumentError(.namespaceNotFound, "$collStats: Collection [\(access.database).\(collection)] not found.")
             }
             let statistics = try await access.run(["collStats": .string(collection), "scale": scale], in: access.database)
             if given[0] != nil {

@@ -44,7 +44,10 @@ enum CatalogCommands {
         let catalog = invocation.service.catalog
         let filter = try await invocation.listingFilter()
         _ = try invocation.arguments.bool("authorizedDatabases")
-        let privileges = invocation.permissions?.privileges
+        let seesAll: Bool =
+            invocation.arguments.value("authorizedDatabases") != true
+            && invocation.permissions?.privileges.hasClusterAction("listDatabases") == true
+        let privileges = seesAll ? nil : invocation.permissions?.privileges
         let isNameOnly = try invocation.arguments.flag("nameOnly") == true
         let sizes = isNameOnly ? nil : await DiskUsage(of: invocation.service.node)
         var listed: [Value] = []
@@ -74,7 +77,12 @@ enum CatalogCommands {
         try cursor.allow(only: ["batchSize"])
         var listed: [Document] = []
         for table in invocation.service.catalog.tables(of: invocation.database) {
-            guard invocation.permissions?.privileges.allows(.inspect, on: table.name, in: table.keyspace) != false else { continue }
+            if let privileges = invocation.permissions?.privileges,
+                !privileges.allows(.inspect, on: table.name, in: table.keyspace),
+                privileges.actions(on: table.name, in: table.keyspace).isEmpty
+            {
+                continue
+            }
             var entry = DocumentBuilder()
             entry.append(contentsOf: ["name": .string(table.name), "type": table.isDocumentView ? "view" : "collection"])
             if !isNameOnly { entry.append("options", .document(CollectionTables.options(of: table))) }
@@ -102,9 +110,11 @@ enum CatalogCommands {
                 if options["viewOn"] != nil { try ViewGraph.check(defining: View(namespace, options: options), in: schema) }
                 return try catalog.creating(namespace, options: options, in: schema).edits
             }
-            guard table.collection != nil else { throw DocumentError(.namespaceExists, "\(namespace) exists as a CQL table") }
+            guard table.collection != nil else {
+                throw DocumentError(.namespaceExists, "\(namespace) already exists as a CQL table")
+            }
             guard CollectionTables.options(of: table) == options else {
-                throw DocumentError(.namespaceExists, "\(namespace) exists with other options")
+                throw DocumentError(.namespaceExists, "\(namespace) already exists with other options")
             }
             return []
         }
@@ -151,7 +161,7 @@ extension Catalog {
     /// The collection of a name in one state of the schema, for a command that changes it.
     static func existing(_ namespace: Namespace, in schema: Schema) throws(DocumentError) -> Collection {
         guard let table = table(namespace, in: schema) else {
-            throw DocumentError(.namespaceNotFound, "\(namespace) does not exist")
+            throw DocumentError(.namespaceNotFound, "ns does not exist: \(namespace)")
         }
         guard table.collection != nil else { throw readOnly(namespace) }
         return try Collection(table, in: schema)

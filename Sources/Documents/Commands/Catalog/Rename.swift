@@ -78,7 +78,10 @@ struct Rename: Sendable {
     private static func clearing(_ name: Namespace, dropsTarget: Bool, in schema: Schema) throws(DocumentError) -> [SchemaEdit] {
         guard schema.table(name.database, name.collection) != nil else { return [] }
         guard dropsTarget, Catalog.table(name, in: schema)?.isDocumentView == false else {
-            throw DocumentError(.namespaceExists, "\(name) exists; drop it, or pass dropTarget: true if it is a collection")
+            throw DocumentError(
+                .namespaceExists,
+                "target namespace exists: \(name); drop it, or pass dropTarget: true if it is a collection"
+            )
         }
         return Catalog.dropping(try Catalog.existing(name, in: schema).table, in: schema)
     }

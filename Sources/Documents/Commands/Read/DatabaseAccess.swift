@@ -73,7 +73,7 @@ struct DatabaseAccess: CollectionAccess {
     func release(temporaryName: String) { invocation.service.temporaries.release(temporaryName) }
 
     func indexStatistics(of name: String) throws(DocumentError) -> [Document] {
-        try invocation.permissions?.require(.inspect, on: name, in: database)
+        try invocation.permissions?.require(.inspect, on: name, in: database, or: ["indexStats"])
         if case .view(let view) = try source(name) { throw Catalog.notCollection(view.namespace) }
         guard case .collection(let collection) = try source(name) else { return [] }
         return collection.indexes.map { index in
@@ -84,6 +84,11 @@ struct DatabaseAccess: CollectionAccess {
                 "accesses": accesses, "spec": .document(index.definition.specification),
             ]
         }
+    }
+
+    func latencyStatistics(of name: String) async throws(DocumentError) -> Document {
+        try invocation.permissions?.require(.inspect, on: name, in: database, or: ["collStats"])
+        return await DiagnosticCommands.operationCounts(of: try Namespace(database: database, collection: name), invocation)
     }
 
     func findNearest(

@@ -6,6 +6,7 @@ internal import Environment
 internal import Model
 internal import Node
 internal import Storage
+internal import Synchronization
 
 /// What monitoring tools ask.
 ///
@@ -20,6 +21,7 @@ enum DiagnosticCommands {
         },
         Command("getLog", needs: .monitorNode, fields: [], isAdminOnly: true, run: getLog),
         Command("top", needs: .monitorNode, isAdminOnly: true) { await top($0) },
+        Command("profile", needs: .inspectDatabase, fields: ["slowms", "sampleRate", "filter"], run: profile),
     ]
 
     private static func serverStatus(_ invocation: Invocation) -> Document {
@@ -36,7 +38,9 @@ enum DiagnosticCommands {
         }
         sections.append("storageEngine", ["name": "tholos", "persistent": true, "readOnly": false])
         sections.append("transactions", .document(service.transactionCounts.status))
-        sections.append("metrics", ["cursor": ["open": ["total": .long(service.cursors.count)]]])
+        if let faults = process.pageFaults() { sections.append("extra_info", ["page_faults": .long(faults)]) }
+        let cursors: Value = ["timedOut": .long(service.cursors.timedOutCount), "open": ["total": .long(service.cursors.count)]]
+        sections.append("metrics", ["commands": .document(service.activity.commands), "cursor": cursors])
         if let set = service.replicaSet {
             sections.append("repl", .document(ReplicaSetCommands.description(of: set, role: "isWritablePrimary", invocation)))
         }
@@ -50,6 +54,31 @@ enum DiagnosticCommands {
         ])
         for section in sections.finish() where invocation.arguments.body[section.name]?.isTruthy != false { reply.append(section) }
         return reply.finish()
+    }
+
+    /// As on a router, the level is always 0.
+    private static func profile(_ invocation: Invocation) throws(DocumentError) -> Document {
+        let arguments: Arguments = invocation.arguments
+        let level: Int = try arguments.require("profile", arguments.integer("profile"))
+        let threshold: Int = Int(invocation.service.slowQueries.threshold.load(ordering: .relaxed) / 1_000_000)
+        let changes: [(isAsked: Bool, name: String)] = [
+            (level > 0, "level \(level)"), (try arguments.integer("slowms") ?? threshold != threshold, "changing slowms"),
+            (arguments.value("sampleRate").map { $0.asDouble != 1 } ?? false, "sampleRate"),
+            (arguments.value("filter").map { $0 != "unset" } ?? false, "filter"),
+        ]
+        if let change = changes.first(where: \.isAsked) {
+            let advice: String = "the node logs queries that are slower than the setting document_slow_query_threshold"
+            throw DocumentError(.badValue, "profile: \(change.name) is not supported; \(advice)")
+        }
+        return ["was": 0, "slowms": .integer(threshold), "sampleRate": 1.0]
+    }
+
+    /// The storage engine's reads and writes of a collection. It keeps no total of their times, so that is left out.
+    static func operationCounts(of namespace: Namespace, _ invocation: Invocation) async -> Document {
+        let node: Node = invocation.service.node
+        let times = await withCheckedContinuation { done in node.measureTimes { done.resume(returning: $0) } }
+        let measured: TableTimes = Catalog.table(namespace, in: node.schema).flatMap { times[$0.storageID] } ?? TableTimes()
+        return ["reads": ["ops": .long(measured.readCount)], "writes": ["ops": .long(measured.writeCount)]]
     }
 
     private static func hostInfo(_ invocation: Invocation) -> Document {

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import Access
 internal import BSON
 internal import Environment
 internal import Model
@@ -94,7 +95,8 @@ enum ServerCommands {
 
     private static func getParameter(_ invocation: Invocation) throws(DocumentError) -> Document {
         let parameters: Document = [
-            "authenticationMechanisms": [.string(LoginCommands.mechanism)],
+            "authenticationMechanisms": .array(SCRAMMechanism.allCases.map { .string($0.rawValue) }),
+            "authSchemaVersion": 5,
             "cursorTimeoutMillis": .int64(Int64(invocation.service.settings.cursorTimeout / 1_000_000)),
             "enableTestCommands": .bool(invocation.service.failPoints != nil),
             "featureCompatibilityVersion": ["version": "\(version[0]).\(version[1])"],
@@ -143,7 +145,7 @@ enum ServerCommands {
 
     private static func listCommands(of service: DocumentService) -> Document {
         var refused: Set<String> = UnsupportedCommands.names.union(
-            service.replicaSet == nil ? ReplicaSetCommands.all.flatMap(\.names) : ["isdbgrid"]
+            service.replicaSet == nil ? ReplicaSetCommands.all.flatMap(\.names) : ["isdbgrid", "listShards"]
         )
         if service.failPoints == nil { refused.formUnion(FailPoints.command.names) }
         let commands = Command.all.filter { !refused.contains($0.names[0]) }.sorted { $0.names[0] < $1.names[0] }

@@ -20,6 +20,8 @@ package struct ServerProcess: Sendable {
     package var connectionLimit = 0
     /// In bytes.
     package var memory: @Sendable () -> (resident: Int, virtual: Int)? = { nil }
+    /// How many page faults have needed a read from disk.
+    package var pageFaults: @Sendable () -> Int? = { nil }
     package var log = RecentLog()
     /// What shells show when they connect.
     package var startupWarnings: [String] = []

@@ -38,6 +38,12 @@ enum SessionCommands {
         },
         Command("killAllSessionsByPattern", needs: .manageNode) { (invocation) throws(DocumentError) in
             let patterns = try subjects(invocation)
+            for field in patterns.joined() where !["lsid", "users"].contains(field.name) {
+                throw DocumentError(
+                    .notImplemented,
+                    "a pattern with \(field.name) is not supported; choose sessions by lsid or users"
+                )
+            }
             invocation.auditAsAdminCommand()
             guard !patterns.allSatisfy(\.isEmpty) else { return kill(invocation) { _, _ in true } }
             let ids = patterns.compactMap { $0["lsid"]?.asDocument }

@@ -13,13 +13,13 @@ enum UnsupportedCommands {
         ),
         (
             [
-                "createRole", "updateRole", "dropRole", "dropAllRolesFromDatabase", "grantPrivilegesToRole",
+                "dropAllRolesFromDatabase", "grantPrivilegesToRole",
                 "revokePrivilegesFromRole", "grantRolesToRole", "revokeRolesFromRole",
             ],
-            DocumentError(.commandNotSupported, "only built-in roles are supported here; define others with CQL's CREATE ROLE")
+            DocumentError(.commandNotSupported, "this command is not supported; use updateRole or dropRole")
         ),
         (
-            ["enableSharding", "shardCollection", "reshardCollection"],
+            ["reshardCollection"],
             DocumentError(.commandNotSupported, "shard keys are not supported; every collection is spread over the nodes by _id")
         ),
     ]

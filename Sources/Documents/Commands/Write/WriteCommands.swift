@@ -23,7 +23,7 @@ enum WriteCommands {
     private static func insert(_ invocation: Invocation) async throws(DocumentError) -> Document {
         let runner = try runner(invocation)
         let keeps = try StatementParser(invocation).keepsEmptyTimestamps
-        return reply(try await runner.insert(try batch("documents", invocation), keepsEmptyTimestamps: keeps), isUpdate: false)
+        return reply(try await runner.insert(try batch("documents", invocation), keepsEmptyTimestamps: keeps), to: invocation)
     }
 
     private static func modify(_ invocation: Invocation) async throws(DocumentError) -> Document {
@@ -38,7 +38,7 @@ enum WriteCommands {
         }
         return try await invocation.operation.run { () throws(DocumentError) in
             try charge(16 * outcomes.count)
-            return reply(outcomes, isUpdate: invocation.arguments.owner == "update")
+            return reply(outcomes, to: invocation)
         }
     }
 
@@ -87,7 +87,7 @@ enum WriteCommands {
         return documents
     }
 
-    private static func reply(_ outcomes: [StatementRunner.Outcome], isUpdate: Bool) -> Document {
+    private static func reply(_ outcomes: [StatementRunner.Outcome], to invocation: Invocation) -> Document {
         var total = WriteResult()
         var (upserted, errors): ([Value], [Value]) = ([], [])
         var errorBytes = 0
@@ -111,8 +111,8 @@ enum WriteCommands {
         var reply = DocumentBuilder()
         reply.append("n", .integer(total.count))
         if !upserted.isEmpty { reply.append("upserted", .array(upserted)) }
-        if !errors.isEmpty { reply.append("writeErrors", .array(errors)) }
-        if isUpdate { reply.append("nModified", .integer(total.modified)) }
+        if !errors.isEmpty, invocation.writeConcern.isAcknowledged { reply.append("writeErrors", .array(errors)) }
+        if invocation.arguments.owner == "update" { reply.append("nModified", .integer(total.modified)) }
         return reply.finishReply()
     }
 }

@@ -88,6 +88,7 @@ struct RoleRestore: Sendable {
         (copy.isSuperuser, copy.canLogin, copy.verifier) = (role.isSuperuser, role.canLogin, role.verifier)
         (copy.memberOf, copy.grants, copy.builtInRoles) = (role.memberOf, role.grants, role.builtInRoles)
         (copy.requestsPerSecondMax, copy.customData) = (role.requestsPerSecondMax, role.customData)
+        copy.actionGrants = role.actionGrants
         return copy
     }
 }
