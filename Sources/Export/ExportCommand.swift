@@ -174,11 +174,13 @@ package struct ExportCommand: AsyncParsableCommand {
         let named = NamedFormat(path: path ?? "")
         if let ending = named.foreignEnding {
             throw .usage(
-                "cannot write \(path ?? "") as .\(ending): the formats are .csv, .tsv, .ndjson and .json, and the compressed formats "
-                    + "are .gz and .zst"
+                "cannot write \(path ?? "") as .\(ending): the formats are .csv, .tsv, .ndjson and .json, and the "
+                    + "compressed formats are .gz and .zst"
             )
         }
-        func conflict(_ option: String) -> ExportError { .usage("\(option) contradicts the name \(path ?? ""); change one of them") }
+        func conflict(_ option: String) -> ExportError {
+            .usage("\(option) contradicts the name \(path ?? ""); change one of them")
+        }
         if let format, let promised = named.format, format != promised, !format.isJSON || !promised.isJSON {
             throw conflict("--format \(format.rawValue)")
         }

@@ -23,6 +23,8 @@ final class FileImport {
     private let ledger: ImportLedger
     private let reader: RecordReader
     private let mapper: RowMapper
+    /// Whether the fields of `--map` are checked at the end, because only then are all names of the file known.
+    private let checksNames: Bool
 
     /// Opens `file` at `position`.
     ///
@@ -39,6 +41,7 @@ final class FileImport {
         self.file = file
         self.options = options
         self.ledger = ledger
+        checksNames = file.header == nil && !file.isRejectFile && position.offset == 0
         reader = try file.records(job.environment, at: position)
         mapper = try RowMapper(file, job: job, table: table, columns: columns, ledger: ledger)
     }
@@ -69,6 +72,11 @@ final class FileImport {
             }
         }
         reader.takeRemarks(path: file.path, isAtEnd: progress != .more).forEach(ledger.say)
+        if progress == .end, checksNames {
+            for field in Set(options.values.fieldColumns.keys).subtracting(reader.names).sorted() {
+                ledger.say("warning: --map names \"\(field)\", which is no field of \(file.path)")
+            }
+        }
         position.offset = reader.offset
         position.line = reader.line
         // Without a file now, what an interrupted run has kept in one still counts.

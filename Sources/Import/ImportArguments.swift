@@ -51,7 +51,7 @@ package struct ImportCommand: AsyncParsableCommand {
     @Option(help: "With --documents: reject a document that is already stored, replace it, or set its fields. (default: insert)")
     package var mode: ImportOptions.Mode?
 
-    @Option(help: ArgumentHelp("The fields that identify a document for --mode upsert or merge. (default: _id)", valueName: "a,b,…"))
+    @Option(help: ArgumentHelp("The fields that identify a document to upsert or merge. (default: _id)", valueName: "a,b,…"))
     package var upsertFields: String?
 
     @OptionGroup(title: SecurityArguments.title) var security: SecurityArguments
@@ -167,7 +167,9 @@ package struct ImportCommand: AsyncParsableCommand {
         guard documents else {
             if reading.format == .bson { throw .usage("--format bson needs --documents") }
             guard documentPort == nil else { throw .usage("--document-port needs --documents") }
-            guard !drop, mode == nil, upsertFields == nil else { throw .usage("--drop, --mode and --upsert-fields need --documents") }
+            guard !drop, mode == nil, upsertFields == nil else {
+                throw .usage("--drop, --mode and --upsert-fields need --documents")
+            }
             return
         }
         (options.drop, options.mode) = (drop, mode ?? (upsertFields == nil ? .insert : .upsert))

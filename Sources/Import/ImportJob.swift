@@ -85,6 +85,8 @@ package struct ImportJob: Sendable {
         }
         if table.hasCounters { try prepareCounters(table, columns, from: position) }
         try await attempting {
+            // In a dry run the table may be only a proposal.
+            guard existing != nil || !options.dryRun else { return }
             try await self.target?.begin(table, columns: columns, consistency: options.writes.consistency, timer: environment.background)
         }
         let run = try ImportRun(self, files: files, table: table, columns: columns, from: position)
@@ -128,7 +130,7 @@ package struct ImportJob: Sendable {
             let names = mapping.column(key) != nil ? [key] : try KeyClause(key).columns
             let actual = table.keyColumns.map(\.name)
             if names.map({ mapping.column($0).map { table.columns[$0].name } ?? $0 }) != actual {
-                throw .usage("--key is for a table that --create makes, but \(table.name) exists with the key \(FieldName.list(actual))")
+                throw .usage("--key is for a new table, but \(table.name) exists with the key \(FieldName.list(actual))")
             }
         }
         noteUnusedReplication()

@@ -54,6 +54,8 @@ def rows(tools):
 LOADED = {
     "one column": ("tag\nplain\nred;blue\ngreen;gold\n", "", [{"tag": t} for t in ["plain", "red;blue", "green;gold"]], "';'"),
     "one column with numbers": ("tag1\na|1|x\nb|2|y\n", "", [{"tag1": "a|1|x"}, {"tag1": "b|2|y"}], ""),
+    "one column of codes": ("list of tags\nx\na;b\nmp3;mp4\n", "", [{"list of tags": t} for t in ["x", "a;b", "mp3;mp4"]], ""),
+    "units": ("price\n$1.50\n", "", [{"price": "$1.50"}], "because of the unit"),
     "header after a hash": ("# id,name\nA,bolt\nB,nut\n", "--map '# id=id'", PARTS, ""),
     "title above text": ("List of parts\nid,name\nA,bolt\nB,nut\n", "", PARTS, "skipped line 1"),
     "title above years": ("GDP\nland,2019,2020\nChad,1,2\n", "", [{"land": "Chad", "2019": 1, "2020": 2}], "skipped line 1"),
@@ -72,7 +74,7 @@ LOADED = {
     ),
     "typed header": (
         "a.n.int64(),z.string(),d.date(02.01.2006),m.date_ms(M/d/yyyy H:mm),o.date_oracle(dd-Mon-yyyy),b.binary(hex),v.auto()\n"
-        "1,90210,05.03.2024,3/5/2024 10:15,05-Mar-2024,cafe,2\n",
+        + "1,90210,05.03.2024,3/5/2024 10:15,05-Mar-2024,cafe,2\n",
         "",
         [{"a": {"n": Int64(1)}, "z": "90210", "d": DAY, "m": AT, "o": DAY, "b": b"\xca\xfe", "v": 2}],
         "",
@@ -93,7 +95,7 @@ LOADED = {
     "NaN": ('{"v": [NaN, -Infinity, 1.0, {"$numberLong": "1"}]}', "", [{"v": [math.nan, -math.inf, 1.0, Int64(1)]}], ""),
     "shell syntax": (
         f'/* 1 */\n{{"o": ObjectId("{ID}"), "at": ISODate("2024-03-05T10:15:00Z"), "n": NumberLong(7)}}\n\n/* 2 */\n'
-        "{ // it's }\n s: 'a\"}' +\n 'b', r: /'[{]/i, t: Timestamp({ t: 1, i: 2 }), d: DBRef('c', 1), }\n// end",
+        + "{ // it's }\n s: 'a\"}' +\n 'b', r: /'[{]/i, t: Timestamp({ t: 1, i: 2 }), d: DBRef('c', 1), }\n// end",
         "",
         [
             {"o": ObjectId(ID), "at": AT, "n": Int64(7)},
@@ -126,6 +128,7 @@ def test_a_refused_import_neither_drops_nor_writes(load, db):
         ('{"a": 1}', "--type b=int", 'no document has the field "b"'),
         ('{"a": 1}', "--columns a", "--columns is for CSV"),
         (FEATURES, "--array items", "there are bbox, crs.features, features"),
+        ("text", "--array a --format json", 'no array "a"'),
         (b"Obj\x01\x02\x16avro.schema", "", "is an Avro file"),
         (random.Random(1).randbytes(500), "", "is a binary file"),
     ]:
@@ -134,7 +137,7 @@ def test_a_refused_import_neither_drops_nor_writes(load, db):
 
 
 def test_rows_that_get_wider_are_rejected(load, db):
-    assert "rejected 4" in load("id,name\nA,bolt\nB,nut\n" + "".join(f"{c},nail,zinc,m4,box\n" for c in "CDEF"), code=1)
+    assert "rejected 4" in load("id,name\nA,bolt\nB,nut\n" + "".join(f"C,nail,zinc,{size},box\n" for size in "x456"), code=1)
     assert stored(db) == PARTS
 
 
@@ -188,7 +191,7 @@ def test_the_advice_for_a_repeated_name_skips_the_header(load, remote_tools):
 
 def test_the_advised_types_take_nested_values(load):
     content = '{"id": 1, "user": {"name": "Ann", "age": 3}, "tags": ["a"], "items": [{"n": 1}], "x": [1]}\n{"id": 2, "x": {"a": 1}}'
-    advice = re.findall("--type '[^']*'", load(content, code=2, table=True))
+    advice = re.findall("--type '[^']*'", load(content, "--dry-run", table=True))
     assert len(advice) == 3 and "user=map<" in advice[0]
     assert "written 2" in load(content, " ".join(["--key id", *advice]), table=True)
 

@@ -29,7 +29,9 @@ package enum ImportFuzz {
         let head = input.dropFirst(1).buffer.prefix(1024).map { $0 }
         let options = ImportOptions(table: TableName(keyspace: "k", table: "t"), files: [])
         if dialect.format != .ndjson {
-            dialect = DialectDetector(head, dialect: dialect, options: options, table: nil, isDeclared: false).layout(firstLine: 1).dialect
+            dialect =
+                DialectDetector(head, dialect: dialect, options: options, table: nil, isDeclared: false).layout(firstLine: 1)
+                .dialect
             dialect.isWatched = true
         }
         let source = BytesSource(input.dropFirst(1).array)

@@ -72,7 +72,8 @@ struct CSVColumn {
     /// One without values may still get numbers.
     var type: FieldType {
         if let type = chosen ?? inherited { return type }
-        return exception != nil || (hasNonFinite && candidate != .number) ? .string : candidate ?? (hasDefaultNull ? .string : .number)
+        return exception != nil || (hasNonFinite && candidate != .number)
+            ? .string : candidate ?? (hasDefaultNull ? .string : .number)
     }
     var hasValues: Bool { candidate != nil || exception != nil || hasNonFinite }
     var hasDefaultNulls: Bool { hasDefaultNull && type != .string }
@@ -123,6 +124,11 @@ struct CSVColumn {
         guard inherited == nil else { return nil }
         if chosen == nil, let (line, text) = numberWithComma, line == exception?.line {
             return "\(quotedName) has \(text) in line \(line); for numbers, name the decimal separator: --decimal , or --decimal ."
+        }
+        if chosen == nil, let (line, text) = exception, text.contains(where: \.isNumber), !text.contains(where: \.isLetter),
+            text.contains(where: { $0.isCurrencySymbol || $0 == "%" })
+        {
+            return "\(quotedName) is not of type number because of the unit in \(text) in line \(line)"
         }
         guard chosen == nil, let candidate, let exception else { return nil }
         return

@@ -44,7 +44,10 @@ final class CSVDocumentReader: DocumentReader {
         }
         // One such column is the index that data frames write.
         guard columns.count(where: { $0.isUnnamed && $0.hasValues }) < 2 else {
-            throw .usage("\(file.path): several columns have no name in the first row; skip the lines above the header with --skip")
+            throw .usage(
+                "\(file.path): several columns have no name in the first row. If it is a title, skip the lines above the header "
+                    + "with --skip; if it is the header, \(file.renamingAdvice)"
+            )
         }
         reader = try file.records(job.environment, at: position)
         for (index, column) in columns.enumerated() {
@@ -53,7 +56,9 @@ final class CSVDocumentReader: DocumentReader {
             // "No." and "a..b" are no paths.
             let isPath = !path.contains("") && path.count < Document.depthMax
             guard Self.add(isPath ? path[...] : [name], column: index, to: &members) else {
-                throw .usage("\(file.path): the field \(ExtendedJSON.quoted(name)) repeats or overlaps another one; \(file.renamingAdvice)")
+                throw .usage(
+                    "\(file.path): the field \(ExtendedJSON.quoted(name)) repeats or overlaps another one; \(file.renamingAdvice)"
+                )
             }
         }
     }
@@ -65,13 +70,16 @@ final class CSVDocumentReader: DocumentReader {
             let odd = header.first(where: { TypedName.parts($0) != nil && TypedName($0) == nil })
         {
             throw .usage(
-                "\(file.path): the field \(ExtendedJSON.quoted(odd)) has an unknown type; there are auto(), string(), int32(), int64(), "
-                    + "double(), decimal(), boolean(), binary(base64), binary(hex), date(…), date_go(…), date_ms(…) and date_oracle(…)"
+                "\(file.path): the field \(ExtendedJSON.quoted(odd)) has an unknown type; there are auto(), string(), "
+                    + "int32(), int64(), double(), decimal(), boolean(), binary(base64), binary(hex), date(…), "
+                    + "date_go(…), date_ms(…) and date_oracle(…)"
             )
         }
         func require(_ wanted: [String], among names: [String], _ option: String) throws(ImportError) {
             guard let name = wanted.first(where: { !names.contains($0) }) else { return }
-            throw .usage("\(option): \(file.path) has no field \(ExtendedJSON.quoted(name)); its fields are " + FieldName.list(names))
+            throw .usage(
+                "\(option): \(file.path) has no field \(ExtendedJSON.quoted(name)); its fields are " + FieldName.list(names)
+            )
         }
         try require(options.values.fieldColumns.keys.sorted(), among: columns.map(\.name), "--map")
         try require(options.fieldTypes.map { options.field(named: $0.name) }, among: columns.map(\.name), "--type")

@@ -62,7 +62,7 @@ final class FieldConverter {
         guard FieldType.inferred.contains(type) else { return try? chosen(field, line: line) }
         let value = type.value(of: field, isChosen: false, decimal: format.decimal)
         guard case .double(let number)? = value else { return value }
-        if watchesSpelling, TypeInference.isRespelled(field.trimmed) {
+        if watchesSpelling, isRespelled(field.trimmed) {
             watchesSpelling = false
             let option = "--type " + TableProposal.argument("\(name)=string")
             warnings.append((line, "\(field.quoted) becomes \(number); \(option) keeps the spelling"))
@@ -72,6 +72,11 @@ final class FieldConverter {
             warnings.append((line, "if the point in \(field.quoted) separates thousands, pass --decimal ,"))
         }
         return value
+    }
+
+    private func isRespelled(_ field: ByteView) -> Bool {
+        guard let decimal = format.decimal else { return TypeInference.isRespelled(field) }
+        return DecimalText.normalized(field, decimal: decimal)?.withView(TypeInference.isRespelled) == true
     }
 
     func mismatch(_ found: String) -> DocumentError {

@@ -21,7 +21,8 @@ package enum FieldType: String, CaseIterable, Sendable {
 
     /// Nil if the text is no such value, and for the types that `FieldConverter` reads as a table's column does.
     ///
-    /// Unless the type `isChosen` by the user, only text that stands for nothing else is converted. `decimal` is that of `--decimal`.
+    /// Unless the type `isChosen` by the user, only text that stands for nothing else is converted.
+    /// `decimal` is that of `--decimal`.
     func value(of field: ByteView, isChosen: Bool, decimal: UInt8?) -> Value? {
         let field = self == .string ? field : field.trimmed
         if let decimal, isNumeric {
@@ -35,7 +36,10 @@ package enum FieldType: String, CaseIterable, Sendable {
         case .decimal: return Decimal128(text).map(Value.decimal)
         case .bool: return FieldParser.boolean(field).map(Value.bool)
         case .base64: return Base64.decode(text).map { .binary(subtype: 0, $0) }
-        case .hex: return (try? CQLType.blob.parse(utf8: ArraySlice("0x\(text.trimmingPrefix("0x"))".utf8))).map { .binary(subtype: 0, $0) }
+        case .hex:
+            return (try? CQLType.blob.parse(utf8: ArraySlice("0x\(text.trimmingPrefix("0x"))".utf8))).map {
+                .binary(subtype: 0, $0)
+            }
         case .objectID:
             // As mongoexport writes it.
             let isWrapped = text.hasPrefix("ObjectId(") && text.hasSuffix(")")

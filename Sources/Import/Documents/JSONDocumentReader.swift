@@ -57,7 +57,9 @@ final class JSONDocumentReader: DocumentReader {
         var run = 0
         for (at, byte) in text.buffer.enumerated() {
             run = byte &- 0x2E <= 11 ? run + 1 : 0
-            if run == 19 || (run == 7 && at > 7 && text[at - 4] == 0x2E && text[at - 7] == 0x3A && text[at - 8] != 0x22) { return true }
+            if run == 19 || (run == 7 && at > 7 && text[at - 4] == 0x2E && text[at - 7] == 0x3A && text[at - 8] != 0x22) {
+                return true
+            }
         }
         return false
     }

@@ -38,7 +38,9 @@ struct TableProposal {
         guard !fields.isEmpty else { throw .usage("the input has no records, so no table can be proposed for it") }
         let names = FieldName.columns(for: fields.map { sample.columns[$0].name }, renames: renames)
         columns = zip(names, fields).map { Column(name: $0, type: sample.columns[$1].type, field: $1) }
-        for index in columns.indices where sample.columns[fields[index]].name == options.rowNumber?.name { columns[index].type = .bigint }
+        for index in columns.indices where sample.columns[fields[index]].name == options.rowNumber?.name {
+            columns[index].type = .bigint
+        }
         let mapping = try FieldMapping(table, renames: renames)
         for (column, type) in try options.values.chosenTypes() {
             guard let index = mapping.column(column) else {

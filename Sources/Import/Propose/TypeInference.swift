@@ -45,9 +45,8 @@ struct TypeInference {
     ].map { ($0, $1.reduce(0) { $0 | $1.bit }) }
     private static let decimalForms: Int = [Form.int, .bigint, .wideInteger, .double, .decimal].reduce(0) { $0 | $1.bit }
     private static let collectionTypes: [ValueConverter] = [
-        "list<frozen<map<text, text>>>", "list<frozen<list<text>>>", "list<text>", "map<text, frozen<map<text, text>>>",
-        "map<text, frozen<list<text>>>", "map<text, text>",
-    ].compactMap { CQLType(parsing: $0, types: [:]).map { ValueConverter($0) } }
+        ValueConverter(.list(.text, frozen: false)), ValueConverter(.map(.text, .text, frozen: false)),
+    ]
 
     private let format: ValueFormat
     /// A bit for each form that was seen, how often it was, and its first value.
@@ -202,8 +201,9 @@ struct TypeInference {
             let type = odd.text.withView { classify($0.trimmed, usesDecimal: true).form.type }
             return "text, because \(value) is a JSON string; \(option("\(type)")) converts it"
         case .composite:
-            let advice = collections.last.map { "a type such as \(option("\($0.type)")) converts it" }
-            return "text, because \(value) is JSON; " + (advice ?? "no list or map holds all values, but --documents keeps their structure")
+            let advice = collections.first.map { "a type such as \(option("\($0.type)")) converts it" }
+            return "text, because \(value) is JSON; "
+                + (advice ?? "no list or map holds all values, but --documents keeps their structure")
         default:
             guard fitting > 0, fitting * 2 >= valueCount || nearest.forms & examples[0].form.bit != 0 else { return nil }
             let isReadable = odd.text.withView { text in

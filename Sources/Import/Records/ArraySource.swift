@@ -69,6 +69,7 @@ final class ArraySource: ByteSource {
     private var isOpening: Bool = false
     /// Whether the current top-level value has had no such array yet.
     private var isMissing: Bool = false
+    private var hasFoundAny: Bool = false
     private var otherPaths: Set<String> = []
 
     init(_ source: any ByteSource, path: String, offset: Int) throws(ImportError) {
@@ -114,7 +115,7 @@ final class ArraySource: ByteSource {
         if scanner.levels.count == 1 { isMissing = true }
         guard bracket == 0x5B else { return }
         if scanner.path == path {
-            (depth, isOpening, isMissing) = (scanner.levels.count, true, false)
+            (depth, isOpening, isMissing, hasFoundAny) = (scanner.levels.count, true, false, true)
         } else if otherPaths.count < 10, !scanner.path.isEmpty {
             otherPaths.insert(scanner.path)
         }
@@ -124,7 +125,7 @@ final class ArraySource: ByteSource {
         guard !scanner.isBroken, scanner.levels.isEmpty else {
             throw .failure("\(name) is damaged or cut off: its brackets do not match at byte \(window.offset)")
         }
-        guard isMissing else { return }
+        guard isMissing || !hasFoundAny else { return }
         let others = otherPaths.isEmpty ? "" : "; there are " + FieldName.list(otherPaths.sorted())
         throw .usage("--array: the value that ends at byte \(window.offset) of \(name) has no array \"\(path)\"\(others)")
     }

@@ -30,7 +30,7 @@ struct DialectDetector {
         /// Whether a space follows every delimiter before an unquoted field; nil if the row has no such field.
         let isPadded: Bool?
 
-        var isComment: Bool { fields[0].hasPrefix("#") || fields[0].hasPrefix("// ") || fields[0].hasPrefix("-- ") }
+        var isComment: Bool { ["#", "// ", "-- ", "```"].contains(where: fields[0].hasPrefix) }
         var isLabel: Bool { fields[0].hasSuffix(":") && filledCount <= 2 }
         /// Whether its numbers are years or dates in order, which may well be the names of columns.
         var hasPeriods: Bool {
@@ -51,16 +51,16 @@ struct DialectDetector {
         func records(below index: Int) -> [Row] { rows[(index + 1)...].filter { $0.filledCount > 0 && !$0.isComment } }
 
         /// Whether a row differs from those below it as a header does: it has a word above numbers, or years above other values.
-        func standsOut(_ index: Int) -> Bool {
+        func standsOut(_ index: Int, inFirst columnCount: Int = .max) -> Bool {
             let (row, records) = (rows[index], records(below: index))
             if row.hasPeriods, !records.isEmpty, !records.contains(where: \.hasPeriods) { return true }
-            return row.fields.indices.contains { column in
+            return row.fields.indices.prefix(columnCount).contains { column in
                 let name = row.fields[column]
                 guard !["", "na", "null", "nan", "none"].contains(DialectDetector.plain(name)), !DialectDetector.isNumber(name)
                 else { return false }
                 let values = records.compactMap { column < $0.fields.count && !$0.fields[column].isEmpty ? $0.fields[column] : nil }
-                // Codes such as A1 count as numbers below a name without digits.
-                let isWord = !name.contains(where: \.isNumber)
+                // Several codes such as A1 count as numbers below a name without digits.
+                let isWord = values.count > 2 && !name.contains(where: \.isNumber)
                 let count = values.count { isWord ? $0.contains(where: \.isNumber) : DialectDetector.isNumber($0) }
                 return count * 3 > values.count * 2
             }
@@ -170,7 +170,8 @@ struct DialectDetector {
         for other in first.fields.count == 1 ? readings : [reading] where options.skipLines == nil {
             let rows = other.rows.filter { $0.line > first.line }
             guard rows.count > 1, rows.count(where: { $0.width > first.fields.count }) * 2 > rows.count else { continue }
-            return "line \(line) is read as the header, although \(Self.name(of: other.delimiter)) splits most rows into more fields; "
+            return
+                "line \(line) is read as the header, although \(Self.name(of: other.delimiter)) splits most rows into more fields; "
                 + "if it is a title, give --skip the number of lines above the header"
         }
         return nil
@@ -319,8 +320,8 @@ struct DialectDetector {
             header.fields.count(where: Self.isNumber) * 2 < width || (header.hasPeriods && standsOut),
             !tabular.contains(where: { Self.isNumber($0.fields[0]) })
         else { return false }
-        // A narrow table has a header that stands out itself.
-        if tabular.count > 2, !isApart, Reading(delimiter: reading.delimiter, rows: tabular).standsOut(0) { return false }
+        // If the narrow rows are a table, its columns go on unchanged in the wider rows.
+        if tabular.count > 1, !isApart, !reading.standsOut(range.upperBound, inFirst: tabular[0].width) { return false }
         if standsOut { return tabular.isEmpty || isApart || !header.hasNumber }
         guard !header.hasNumber, tabular.count <= (isApart ? 1 : 0) else { return false }
         guard let title = titles.first, title.fields.count == 1 else { return true }
@@ -329,7 +330,9 @@ struct DialectDetector {
         let isProse = spaces > 1 || title.fields[0].contains { $0 == ":" || ($0.isNumber && spaces > 0) }
         if isApart { return isProse || spaces > 0 || titles.count == 1 }
         let records = reading.records(below: range.upperBound)
-        return isProse && header.isPadded != true && records.dropLast().allSatisfy { $0.fields.count > 1 }
+        let arePhrases = titles.allSatisfy { $0.fields[0].contains { $0 == " " || $0 == ":" || $0.isNumber } }
+        return arePhrases && (isProse || (titles.count > 1 && width > 2)) && header.isPadded != true
+            && records.dropLast().allSatisfy { $0.fields.count > 1 }
     }
 
     /// Empty fields at the ends of rows are dropped only if the header or nearly all rows have them: in a single row they may be

@@ -91,7 +91,9 @@ final class JSONSplitter {
         var hasMore = try window.has(index + 2)
         while true {
             let rest = window.bytes.dropFirst(index)
-            if let size = JSONTokens.commentSize(rest) { return size == 0 ? nil : (size, rest.prefix(size).buffer.count { $0 == 0x0A }) }
+            if let size = JSONTokens.commentSize(rest) {
+                return size == 0 ? nil : (size, rest.prefix(size).buffer.count { $0 == 0x0A })
+            }
             guard hasMore else { return rest[1] == UInt8(ascii: "/") ? (rest.count, 0) : nil }
             guard rest.count < Self.keptSizeMax else { return nil }
             hasMore = try window.has(window.bytes.count + 1)

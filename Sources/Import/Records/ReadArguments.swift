@@ -63,7 +63,9 @@ package struct ReadArguments: ParsableArguments {
     )
     var nulls: [String] = []
 
-    @Option(help: ArgumentHelp("JSON: the records are the elements of this array, such as features or data.items.", valueName: "path"))
+    @Option(
+        help: ArgumentHelp("JSON: the records are the elements of this array, such as features or data.items.", valueName: "path")
+    )
     var array: String?
 
     @Option(

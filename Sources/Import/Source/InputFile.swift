@@ -113,7 +113,9 @@ struct InputFile {
             let option = "--array " + TableProposal.argument(array)
             return notes.append("the outer object is read as one record; \(option) reads each element of that array as one")
         }
-        bytes = bytes.converted { [start] (source) throws(ImportError) in try ArraySource(source, path: array, offset: start.offset) }
+        bytes = bytes.converted { [start] (source) throws(ImportError) in
+            try ArraySource(source, path: array, offset: start.offset)
+        }
         (start.offset, dialect.framing) = (0, .array)
         // A wrong path is refused before anything is written.
         _ = try bytes.head(job.environment)

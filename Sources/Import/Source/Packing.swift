@@ -63,7 +63,8 @@ enum Packing: Equatable {
         let firstLine = sample.prefix { $0 != 0x0A && $0 != 0x0D }
         // Text may have one control character as its delimiter, or some in a damaged row.
         let kinds = Set(sample.filter(isControl))
-        guard kinds.count > 3 || (kinds.contains(0) || !sample.withView(FieldParser.isUTF8)) && firstLine.contains(where: isControl),
+        guard
+            kinds.count > 3 || (kinds.contains(0) || !sample.withView(FieldParser.isUTF8)) && firstLine.contains(where: isControl),
             kinds != [1], sample.count(where: isControl) * 50 > sample.count
         else { return nil }
         if sample.starts(with: "ORC".utf8) { return "an ORC file" + conversionAdvice }
