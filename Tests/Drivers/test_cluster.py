@@ -61,7 +61,7 @@ class Nodes:
         cluster = Cluster(
             hosts or [f"{self.net}.{i}" for i in (1, 2, 3)],
             execution_profiles={EXEC_PROFILE_DEFAULT: profile},
-            reconnection_policy=ConstantReconnectionPolicy(0.3),
+            reconnection_policy=ConstantReconnectionPolicy(0.3, max_attempts=None),
         )
         self.clusters.append(cluster)
         return cluster.connect()
