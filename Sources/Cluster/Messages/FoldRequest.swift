@@ -22,7 +22,7 @@ package struct FoldRequest: MessageBody {
     ///
     /// If it is empty, the replica only computes the digest, of the whole range.
     package var program: [UInt8]
-    /// Whether the digest has only the tokens of keys, and the timestamps and sizes of values. It needs `ClusterFeature.readDigests`.
+    /// Whether the digest has only the token, timestamp and size of each document. It needs `ClusterFeature.readDigests`.
     package var digestsVersions: Bool = false
 
     package init(timeout: UInt64, now: Int64, storageID: UUID, bounds: KeyBounds, program: [UInt8]) {
