@@ -26,6 +26,12 @@ package enum Checksum {
         return bytes
     }
 
+    /// XXH3, 128 bits, as two words.
+    package static func xxh3Words(_ view: ByteView) -> (UInt64, UInt64) {
+        let hash = tholos_xxh3_128(view.base, view.count)
+        return (hash.high64, hash.low64)
+    }
+
     /// CRC-32 (IEEE 802.3) continued from `crc`.
     package static func crc32(_ view: ByteView, from crc: UInt32 = 0) -> UInt32 {
         UInt32(

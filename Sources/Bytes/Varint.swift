@@ -44,6 +44,7 @@ package enum Varint {
 extension ByteWriter {
     /// Appends an unsigned varint.
     @export(implementation)
+    @inline(__always)
     package mutating func appendVarint(_ value: UInt64) {
         if value < 0x80 {
             append(UInt8(truncatingIfNeeded: value))

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import Bytes
 import Model
 import Testing
 
@@ -34,6 +35,38 @@ import Testing
             #expect(answer?.rowCount == (isRefused ? nil : 1))
             let found = try? CandidateRead(run, [], Self.table).step(store)
             #expect(found?.rowCount == (isRefused ? nil : 1))
+        }
+    }
+
+    /// Replicas merge writes in different orders, and so store a row with different base timestamps.
+    @Test func theHashOfAMutationFollowsTheContentAndNotTheForm() throws {
+        let partition = TestEntries.partition("p")
+        let bounds = KeyBounds(lower: partition + [Key.clustered], upper: partition + [Key.clustered + 1])
+        func digest(_ liveness: Liveness?, _ timestamp: Int64, _ value: [UInt8], base: Int64?) throws -> UInt64 {
+            var row = ByteWriter()
+            RowEncoder.begin(liveness: liveness, base: base, to: &row)
+            value.withView {
+                let cell = Cell(column: 3, flags: [], timestamp: timestamp, value: $0)
+                RowEncoder.append(cell, base: base ?? liveness?.timestamp ?? 0, to: &row)
+            }
+            let store = TableStore.test(Self.table)
+            try store.apply(TestEntry(key: TestEntries.row(partition, 1), value: row.array))
+            var run = ReplicaRead.Run(bounds: bounds, now: 100)
+            run.hashesMutation = true
+            let answer = try ReplicaRead.read(run, of: store)
+            #expect(answer.rowCount == 1)
+            return answer.digest.0
+        }
+        var seen = Set<UInt64>()
+        for liveness in [nil, Liveness(timestamp: 5), Liveness(timestamp: 6), Liveness(timestamp: 5, ttl: 9, expiry: 200)] {
+            for timestamp: Int64 in [0, 5, 6] {
+                for value: [UInt8] in [[], [1], [2], Array(repeating: 1, count: 300)] {
+                    let bases: [Int64?] = [nil, 0, 5, 6, 7]
+                    let digests = Set(try bases.map { try digest(liveness, timestamp, value, base: $0) })
+                    #expect(digests.count == 1 && seen.isDisjoint(with: digests))
+                    seen.formUnion(digests)
+                }
+            }
         }
     }
 

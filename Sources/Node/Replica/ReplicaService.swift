@@ -312,7 +312,7 @@ final class ReplicaService: Sendable {
         shard.store.read { () throws(RequestFailure) -> ReadAnswer? in
             // It may have waited for one block of the disk after the other.
             guard !self.isExpired(terms) else { return nil }
-            return try ReplicaService.read(request, token, on: shard)
+            return try self.read(request, token, on: shard)
         } done: { [self] result in
             shard.store.endRead(measured)
             if let failure = staleness(of: terms) { return done(.failure(failure)) }
@@ -327,7 +327,7 @@ final class ReplicaService: Sendable {
         }
     }
 
-    private static func read(
+    private func read(
         _ request: ReadRequest,
         _ token: Token,
         on shard: Shard
@@ -336,7 +336,12 @@ final class ReplicaService: Sendable {
             throw RequestFailure.unknownTable(request.storageID)
         }
         var run = ReplicaRead.Run(request).forOneTurn()
-        let border = cut(&run, at: token, to: shard)
+        // One row must have the digest of `replicaRow`. Replicas that differ about the level only cause a mismatch.
+        if request.rowsMax > 1, table.schema.view == nil, let level = node.coordinator?.routes(shard).view.featureLevel {
+            run.hashesMutation = level >= ClusterFeature.readDigests.level
+        }
+        run.wantsDigest = request.wantsDigest
+        let border = Self.cut(&run, at: token, to: shard)
         let result: ReplicaRead.Result
         do throws(StorageError) {
             result =

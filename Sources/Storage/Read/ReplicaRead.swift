@@ -27,6 +27,12 @@ package struct ReplicaRead: ~Copyable {
         package var now: Int64
         /// Whether live rows are left out, so that only deletions are read.
         package var omitsLive = false
+        /// Whether the mutation gets its rows in one form, and the digest is one hash of it, which is much cheaper.
+        ///
+        /// It differs from the other digest, and is not for views or `omitsLive`.
+        package var hashesMutation: Bool = false
+        /// Whether the result needs no mutation.
+        package var wantsDigest: Bool = false
         /// The most bytes that all of it may come to: a row alone may have many more than are enough. Whoever merges the answers
         /// has 4 GiB for them, and needs twice the bytes of a row.
         package var sizeMax = 1 << 30
@@ -66,8 +72,8 @@ package struct ReplicaRead: ~Copyable {
     private let horizon: PurgeHorizon
     private var purge: RowPurge
     private var writer: MutationWriter
-    private var scratch = ByteWriter(capacity: 512)
-    private var canonical = ByteWriter(capacity: 512)
+    private var scratch = ByteWriter(capacity: 0)
+    private var canonical = ByteWriter(capacity: 0)
     private var digest: (UInt64, UInt64) = (0, 0)
     private var rowCount = 0
     /// Rows that the cursor gave although they are deleted or expired.
@@ -221,8 +227,8 @@ package struct ReplicaRead: ~Copyable {
         return Result(
             horizon: horizon,
             rowCount: rowCount,
-            mutation: isEmpty ? [] : writer.bytes.array,
-            digest: digest,
+            mutation: isEmpty || run.wantsDigest ? [] : writer.bytes.array,
+            digest: run.hashesMutation ? Checksum.xxh3Words(writer.bytes.view) : digest,
             cost: cursor.cost,
             usage: usage
         )
@@ -313,16 +319,40 @@ package struct ReplicaRead: ~Copyable {
         var value: ByteView = value
         if !purge.keepsAll(value) {
             scratch.removeAll()
+            scratch.reserve(value.count)
             setHorizon(at: key)
             try purge.purge(value, olderThan: .max, into: &scratch)
             if RowMerge.isEmpty(scratch.view) { return false }
             value = scratch.view
+        } else if run.hashesMutation, value.count < RowMerge.largeSizeMin,
+            value[0] == RowFragment.hasLiveness || value[0] == RowFragment.hasBase
+        {
+            // A `PlainRow` is live, and has that form already.
+            add(key, value)
+            return true
         }
         canonical.removeAll()
+        canonical.reserve(value.count + 64)
+        guard !run.hashesMutation else { return try add(rebased: value, at: key) }
         let isLive = try ReplicaRead.appendCanonical(value, now: run.now, to: &canonical)
         if isLive, run.omitsLive { return false }
         add(key, value)
         ReplicaRead.note(key, canonical.view, in: &digest)
+        return isLive
+    }
+
+    /// Adds a row with its latest cell's timestamp as the base, much as a merge does; returns whether it is live.
+    private mutating func add(rebased value: ByteView, at key: ByteView) throws(MalformedBytes) -> Bool {
+        var fragment: RowFragment = try RowFragment(value)
+        var (cells, base): (RowFragment, Int64?) = (fragment, nil)
+        var isLive: Bool = fragment.liveness?.isLive(at: run.now) ?? false
+        while let cell = try cells.nextCell() {
+            isLive = isLive || cell.isLive(at: run.now)
+            base = max(base ?? .min, cell.timestamp)
+        }
+        RowEncoder.begin(liveness: fragment.liveness, deletion: fragment.deletion, base: base, to: &canonical)
+        while let cell = try fragment.nextCell() { RowEncoder.append(cell, base: base ?? 0, to: &canonical) }
+        add(key, canonical.view)
         return isLive
     }
 

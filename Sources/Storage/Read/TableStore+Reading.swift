@@ -124,6 +124,9 @@ extension TableStore {
         if forWrite { _ = active.rows.prefetchLeaf(of: key) }
     }
 
+    /// Has the processor fetch the place of a key in the memtable.
+    package func prefetch(_ key: ByteView) { _ = active?.rows.prefetchLeaf(of: key) }
+
     private func getFromSSTables(
         _ row: SoughtRow,
         _ wanted: WantedColumns?,
