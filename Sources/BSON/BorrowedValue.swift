@@ -38,25 +38,50 @@ package enum BorrowedValue {
 /// A path through embedded documents, for reading one value of many documents.
 package struct FieldPath: Sendable {
     /// The names, each followed by NUL.
-    private let names: [UInt8]
+    fileprivate let names: [UInt8]
 
     /// There must be at least one name, and none may contain NUL.
     package init(_ names: [[UInt8]]) { self.names = names.flatMap { $0 + [0] } }
 
     /// The value at the path in a well-formed document.
+    package func value(in document: ByteView) -> BorrowedValue { names.withView { BorrowedPath(names: $0).value(in: document) } }
+}
+
+/// Owns the bytes of `BorrowedPath`s.
+package final class PathPool {
+    private var buffers: [UnsafeMutableRawBufferPointer] = []
+
+    package init() {}
+
+    deinit { for buffer in buffers { buffer.deallocate() } }
+
+    package func borrow(_ path: FieldPath) -> BorrowedPath {
+        let buffer: UnsafeMutableRawBufferPointer = .allocate(byteCount: path.names.count, alignment: 1)
+        buffer.copyBytes(from: path.names)
+        buffers.append(buffer)
+        return BorrowedPath(names: ByteView(UnsafeRawBufferPointer(buffer)))
+    }
+}
+
+/// A `FieldPath` whose use counts no references. It is valid as long as its `PathPool`.
+package struct BorrowedPath {
+    private let first: ByteView
+    private let others: ByteView
+
+    fileprivate init(names: ByteView) {
+        first = names.prefix(names.cStringLength)
+        others = names.dropFirst(first.count + 1)
+    }
+
     package func value(in document: ByteView) -> BorrowedValue {
-        names.withView { all in
-            var (rest, parent): (ByteView, ByteView) = (all, document)
-            while true {
-                let name: ByteView = rest.prefix(rest.cStringLength)
-                guard let offset = Field.offset(of: name, in: parent) else { return .missing }
-                let (type, payload): (UInt8, ByteView) = (parent[offset], parent.dropFirst(offset + name.count + 2))
-                rest = rest.dropFirst(name.count + 1)
-                if rest.isEmpty { return BorrowedValue(type: type, payload: payload) }
-                guard type == 3 else { return type == 4 ? .other : .missing }
-                parent = payload
-            }
+        var (path, parent): (BorrowedPath, ByteView) = (self, document)
+        while let offset = Field.offset(of: path.first, in: parent) {
+            let (type, payload): (UInt8, ByteView) = (parent[offset], parent.dropFirst(offset + path.first.count + 2))
+            if path.others.isEmpty { return BorrowedValue(type: type, payload: payload) }
+            guard type == 3 else { return type == 4 ? .other : .missing }
+            (path, parent) = (BorrowedPath(names: path.others), payload)
         }
+        return .missing
     }
 }
 

@@ -38,7 +38,7 @@ package struct Field: @unchecked Sendable {  // The views are into `owner`, whic
         while let type = BSONType(byte: document[offset]) {
             let rest = document.dropFirst(offset + 1)
             let nameLength = rest.cStringLength
-            if nameLength == name.count, rest.hasPrefix(name) { return offset }
+            if nameLength == name.count, rest.hasShortPrefix(name) { return offset }
             offset += nameLength + 2 + payloadSize(type, rest.dropFirst(nameLength + 1))
         }
         return nil
@@ -134,8 +134,21 @@ package struct Field: @unchecked Sendable {  // The views are into `owner`, whic
 extension ByteView {
     /// The int32 at the start.
     var length: Int { Int(loadLittleEndian(0, as: Int32.self)) }
-    var lengthPrefixedText: ByteView { self[4..<3 + length] }
+    @inline(__always) var lengthPrefixedText: ByteView { self[4..<3 + length] }
     var text: String { String(decoding: buffer, as: UTF8.self) }
+
+    /// `hasPrefix` for names, which are mostly too short for a call of `memcmp`.
+    @inline(__always)
+    fileprivate func hasShortPrefix(_ name: ByteView) -> Bool {
+        func same<Word: FixedWidthInteger & BitwiseCopyable>(_: Word.Type) -> Bool {
+            let last: Int = name.count &- MemoryLayout<Word>.size
+            return base.loadUnaligned(as: Word.self) == name.base.loadUnaligned(as: Word.self)
+                && base.loadUnaligned(fromByteOffset: last, as: Word.self)
+                    == name.base.loadUnaligned(fromByteOffset: last, as: Word.self)
+        }
+        guard name.count >= 2, name.count <= min(count, 16) else { return hasPrefix(name) }
+        return name.count < 4 ? same(UInt16.self) : name.count < 8 ? same(UInt32.self) : same(UInt64.self)
+    }
 
     /// The bytes before the first NUL; all if there is none.
     @inline(__always)

@@ -63,14 +63,16 @@ package enum Validator {
     }
 
     /// The length at the start of `bytes`, if that many bytes and `extra` are there.
+    @inline(__always)
     private static func length(_ bytes: ByteView, atLeast least: Int, extra: Int) throws(DocumentError) -> Int {
         guard bytes.count >= 4 else { throw invalid("a length is cut short") }
         guard bytes.length >= least, bytes.length + extra <= bytes.count else {
-            throw invalid("a length of \(bytes.length) does not fit the \(bytes.count) bytes that remain")
+            throw invalidLength(of: bytes)
         }
         return bytes.length
     }
 
+    @inline(__always)
     private static func string(_ bytes: ByteView) throws(DocumentError) -> Int {
         let size = try length(bytes, atLeast: 1, extra: 4) + 4
         guard bytes[size - 1] == 0 else { throw invalid("a string does not end with NUL") }
@@ -78,6 +80,7 @@ package enum Validator {
         return size
     }
 
+    @inline(__always)
     private static func cString(_ bytes: ByteView) throws(DocumentError) -> Int {
         // Most names are ASCII and end within one word.
         if bytes.count >= 8 {
@@ -85,6 +88,10 @@ package enum Validator {
             let length: Int = (((word &- 0x0101_0101_0101_0101) | word) & 0x8080_8080_8080_8080).trailingZeroBitCount >> 3
             if length < 8, bytes[length] == 0 { return length + 1 }
         }
+        return try longCString(bytes)
+    }
+
+    private static func longCString(_ bytes: ByteView) throws(DocumentError) -> Int {
         let length = bytes.cStringLength
         guard length < bytes.count else { throw invalid("a name or pattern does not end with NUL") }
         try requireUTF8(bytes.prefix(length))
@@ -98,6 +105,11 @@ package enum Validator {
             bits |= bytes.base.loadUnaligned(fromByteOffset: offset, as: UInt64.self)
             offset &+= 8
         }
+        // The last word may overlap the one before.
+        if offset > 0 {
+            bits |= bytes.base.loadUnaligned(fromByteOffset: bytes.count &- 8, as: UInt64.self)
+            offset = bytes.count
+        }
         while offset < bytes.count, bytes[offset] < 0x80 { offset &+= 1 }
         if bits & 0x8080_8080_8080_8080 != 0 || offset < bytes.count { try requireUTF8(notASCII: bytes) }
     }
@@ -109,5 +121,11 @@ package enum Validator {
         }
     }
 
+    @inline(never)
+    private static func invalidLength(of bytes: ByteView) -> DocumentError {
+        invalid("a length of \(bytes.length) does not fit the \(bytes.count) bytes that remain")
+    }
+
+    @inline(never)
     private static func invalid(_ reason: String) -> DocumentError { DocumentError(.invalidBSON, "invalid BSON: \(reason)") }
 }

@@ -13,28 +13,41 @@ final class GroupTable {
     private final class Column {
         let definition: AccumulatorDefinition
         let argument: ExpressionNode
-        /// For a sum or an average: the field or the number to add, if it can be read in place.
-        let path: FieldPath?
-        let constant: BorrowedValue?
+        let isSum: Bool
         let retention: PositionedAccumulator.Retention?
 
         init(_ definition: AccumulatorDefinition, isPositioned: Bool) {
             self.definition = definition
             argument = definition.argument
             let sample: (any Accumulator)? = try? definition.make(.null)
-            path = sample is SumAccumulator ? argument.plainPath : nil
-            constant = if sample is SumAccumulator, case .int32(let number) = argument.constant { .int32(number) } else { nil }
+            isSum = sample is SumAccumulator
             retention = isPositioned ? sample?.retention : nil
+        }
+    }
+
+    /// For a sum or an average: the field or the number to add, if it can be read in place.
+    private enum Summand {
+        case field(BorrowedPath)
+        case constant(Int32)
+        case other
+
+        init(_ column: Column, _ paths: PathPool) {
+            self = .other
+            guard column.isSum else { return }
+            if let path = column.argument.plainPath { self = .field(paths.borrow(path)) }
+            if case .int32(let number) = column.argument.constant { self = .constant(number) }
         }
     }
 
     private let stage: GroupStage
     private let collator: (any Collator)?
     private let columns: [Column]
-    private let keyPaths: [FieldPath]
+    private let paths: PathPool
+    private let summands: [Summand]
+    private let keyPaths: [BorrowedPath]
     /// The encoded key of all documents, if that is null or a number, as for a total.
     private let constantKey: [UInt8]?
-    private let idPath: FieldPath = FieldPath([Array("_id".utf8)])
+    private let idPath: BorrowedPath
     /// Whether the documents come from a collection in any order, and count as if they came in `_id` order.
     private let isPositioned: Bool
     /// Random, so that no choice of keys makes the hash table slow.
@@ -47,6 +60,8 @@ final class GroupTable {
     private var positions: [[UInt8]] = []
     /// Those of one group are together.
     private var accumulators: [any Accumulator] = []
+    /// The same, for adding to sums without counting references.
+    private var sums: [Unmanaged<SumAccumulator>?] = []
     /// Open addressing: the high half of a hash, and the number of a group plus one.
     private var slots: [UInt64] = Array(repeating: 0, count: 16)
     private var valueBytes: Int = 0
@@ -62,7 +77,11 @@ final class GroupTable {
         collator = stage.context.collator
         self.isPositioned = isPositioned
         columns = stage.fields.definitions.map { Column($0, isPositioned: isPositioned) }
-        keyPaths = stage.keyPaths
+        let paths: PathPool = PathPool()
+        self.paths = paths
+        summands = columns.map { Summand($0, paths) }
+        keyPaths = stage.keyPaths.map(paths.borrow)
+        idPath = paths.borrow(FieldPath([Array("_id".utf8)]))
         constantKey = stage.key.constant.flatMap { $0.isNumber || $0.type == .null ? OrderedKey.encode($0) : nil }
         seed = stage.context.randomBits()
     }
@@ -72,7 +91,7 @@ final class GroupTable {
     var size: Int { records.size + slots.count * 8 + valueBytes }
 
     func removeAll() {
-        (records, keys, positions, accumulators, valueBytes) = (RecordBuffer(), [], [], [], 0)
+        (records, keys, positions, accumulators, sums, valueBytes) = (RecordBuffer(), [], [], [], [], 0)
         slots = Array(repeating: 0, count: 16)
     }
 
@@ -92,7 +111,10 @@ final class GroupTable {
         var index: Int = stopped?.column ?? 0
         do {
             while index < columns.count {
-                let growth: Int = try add(document, to: accumulators[group * columns.count + index], columns[index])
+                let place: Int = group * columns.count + index
+                let growth: Int =
+                    add(summands[index], of: document.bytes, at: place)
+                    ? 0 : try add(document, to: accumulators[place], columns[index])
                 index += 1
                 // The caller counts the table only between documents.
                 if growth > 1024 { try allocate(growth) }
@@ -104,14 +126,21 @@ final class GroupTable {
         stopped = nil
     }
 
-    /// Returns by how many bytes the accumulator has grown.
+    /// False, with nothing added, if the value must be computed.
     @inline(__always)
-    private func add(_ document: Document, to accumulator: any Accumulator, _ column: Column) throws -> Int {
-        if let number = column.constant ?? column.path?.value(in: document.bytes),
-            unsafeDowncast(accumulator, to: SumAccumulator.self).summation.add(borrowed: number)
-        {
-            return 0
+    private func add(_ summand: Summand, of document: ByteView, at place: Int) -> Bool {
+        let number: BorrowedValue
+        switch summand {
+        case .field(let path): number = path.value(in: document)
+        case .constant(let constant): number = .int32(constant)
+        case .other: return false
         }
+        return sums[place]?._withUnsafeGuaranteedRef { $0.summation.add(borrowed: number) } ?? false
+    }
+
+    /// Returns by how many bytes the accumulator has grown.
+    @inline(never)
+    private func add(_ document: Document, to accumulator: any Accumulator, _ column: Column) throws -> Int {
         func argument() throws -> Value? {
             let value: Value? = try column.argument.finalValue(in: document)
             if collator != nil { try charge(ordering: ValueLimits.shallowSize(of: value), collator: collator) }
@@ -285,17 +314,20 @@ final class GroupTable {
     private func addGroup(_ value: Value) throws {
         let valueSize: Int = try ValueLimits.size(of: value)
         try charge(16 * columns.count + valueSize / 16 + (count * 2 >= slots.count ? slots.count : 0))
-        if columns.count > 16 { try allocate(144 * columns.count) }
+        if columns.count > 16 { try allocate(160 * columns.count) }
         // Drops those of an attempt that was stopped.
         accumulators.removeLast(accumulators.count - count * columns.count)
         for column in columns {
             accumulators.append(try column.retention.map { PositionedAccumulator($0, collator) } ?? column.definition.make(value))
         }
+        for (column, accumulator) in zip(columns, accumulators(of: count)) {
+            sums.append(column.isSum ? .passUnretained(unsafeDowncast(accumulator, to: SumAccumulator.self)) : nil)
+        }
         records.append(key: key.view, value: .empty)
         keys.append(value)
         if isPositioned { positions.append(position.array) }
         // The arrays may be twice as large as their content.
-        valueBytes += 2 * valueSize + (isPositioned ? 64 + position.count : 0) + 144 * columns.count
+        valueBytes += 2 * valueSize + (isPositioned ? 64 + position.count : 0) + 160 * columns.count
     }
 
     private func grow() {
