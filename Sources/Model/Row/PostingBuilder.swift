@@ -132,7 +132,7 @@ package final class PostingBuilder {
         while let cell = try fragment.nextCell() {
             guard cell.flags.hasValue, now.map({ cell.isLive(at: $0) }) ?? true else { continue }
             isThere = true
-            for target in byColumn[cell.column] ?? [] { append(cell, target, place) }
+            if !byColumn.isEmpty { for target in byColumn[cell.column] ?? [] { append(cell, target, place) } }
             if !extracted.isEmpty, !isStatic { try appendExtracted(cell, key) }
         }
         guard isThere else { return }

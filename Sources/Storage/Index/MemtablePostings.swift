@@ -15,6 +15,8 @@ package final class MemtablePostings {
     private let arenaCapacity: Int
     private var arenas: [Arena] = []
     private var arenaBytes: Int = 0
+    /// Of all arenas but the last.
+    private var fullArenaBytes: Int = 0
     /// Maps with different parts of the postings; a posting is in one of them or more.
     private(set) var maps: [OrderedMap] = []
     private var value = ByteWriter(capacity: 16)
@@ -95,12 +97,13 @@ package final class MemtablePostings {
         if let deadTerms, !deadTerms.isEmpty {
             deadTerms.revive(key[4..<placeOffset - 1], of: key.loadBigEndian(0, as: UInt32.self))
         }
-        var slot = maps.last?.slot(key)
+        var slot = maps.isEmpty ? nil : maps[maps.count - 1].slot(key)
         if slot?.isTaken == true { return }
         let need = key.count + OrderedMap.insertionOverheadMax + 64
-        if arenas.last?.grow(for: need) == true {
+        if !maps.isEmpty, maps[maps.count - 1].arena._withUnsafeGuaranteedRef({ $0.grow(for: need) }) {
             maps[maps.count - 1].rebase()
         } else {
+            fullArenaBytes = arenaBytes
             let arena = Arena(capacity: max(arenaCapacity, 2 * need), initialCapacity: 2 * need)
             arenas.append(arena)
             maps.append(OrderedMap(arena: arena))
@@ -110,6 +113,6 @@ package final class MemtablePostings {
         value.appendVarint(placeOffset)
         let place = slot ?? maps[maps.count - 1].slot(key)
         maps[maps.count - 1].insert(key, value.view, at: place)
-        arenaBytes = arenas.reduce(0) { $0 + $1.used }
+        arenaBytes = fullArenaBytes + maps[maps.count - 1].arena._withUnsafeGuaranteedRef { $0.used }
     }
 }
