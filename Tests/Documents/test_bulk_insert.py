@@ -1,11 +1,24 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Large inserts on a lone node, where new documents take a shorter path than duplicates and retries."""
+"""Large inserts, in which new documents take a shorter path than duplicates and retries."""
 
 import random
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 from bson import Int64
+from nodes import wait_for
+
+ALSO_IN_A_CLUSTER = pytest.mark.parametrize("db", ["node", "cluster"], indirect=True)
+
+
+@pytest.fixture
+def db(db, request):
+    if getattr(request, "param", "node") == "node":
+        yield db
+        return
+    with request.getfixturevalue("cluster")[0].connect() as client:
+        yield client[db.name]
+        client.drop_database(db.name)
 
 
 def insert(db, documents, is_ordered=True, **more):
@@ -14,6 +27,7 @@ def insert(db, documents, is_ordered=True, **more):
     return reply["n"], [(error["index"], error["code"]) for error in reply.get("writeErrors", [])]
 
 
+@ALSO_IN_A_CLUSTER
 @pytest.mark.parametrize("is_ordered", [True, False])
 def test_batches_agree_with_inserting_one_by_one(db, is_ordered):
     db.c.create_index([("a", 1), ("b", 1)])
@@ -44,6 +58,7 @@ def test_batches_agree_with_inserting_one_by_one(db, is_ordered):
     assert db.c.count_documents({"a": 3}, hint="a_1_b_1") == sum(each["a"] == [3] for each in stored.values())
 
 
+@ALSO_IN_A_CLUSTER
 def test_a_retry_neither_fails_nor_brings_deleted_documents_back(db):
     documents = [{"_id": number} for number in range(100)]
     with db.client.start_session() as session:
@@ -65,6 +80,24 @@ def test_of_racing_batches_one_inserts_each_document(db, is_ordered):
         counts = list(pool.map(race, range(4)))
     assert counts == [db.c.count_documents({"writer": writer}) for writer in range(4)]
     assert sum(counts) == 600
+
+
+def test_an_ordered_batch_ends_at_a_duplicate_that_its_coordinator_has_missed(cluster):
+    with cluster[0].connect() as client:
+        client.missed.create_collection("c")
+        for each in cluster[:2]:
+            each.admin("pausehandoff")
+        try:
+            cluster[2].kill()
+            client.missed.c.insert_one({"_id": 60})
+            with cluster[2].start().connect() as stale:
+                wait_for(lambda: cluster[2].admin("status").count("\nUN ") == 3, "three nodes that are up")
+                assert insert(stale.missed, [{"_id": number} for number in range(100)]) == (60, [(60, 11000)])
+        finally:
+            for each in cluster[:2]:
+                each.admin("resumehandoff")
+        assert client.missed.c.count_documents({}) == 61
+        client.drop_database("missed")
 
 
 def test_documents_on_disk_are_duplicates_after_a_kill(new_node):

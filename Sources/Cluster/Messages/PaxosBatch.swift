@@ -16,6 +16,8 @@ package struct PaxosBatch: MessageBody {
         case commit
         /// A commit whose sync may be put off.
         case unawaitedCommit
+        /// Asks only which partitions have no row. It has no payloads, and changes nothing.
+        case probe
     }
 
     package struct Item: Sendable {
@@ -66,7 +68,9 @@ package struct PaxosBatch: MessageBody {
         indexFence = UInt32(try reader.readCount(max: Int(UInt32.max)))
         ballot = try reader.readBallot()
         var items: [Item] = []
-        for _ in 0..<(try reader.readCount(max: Self.countMax)) {
+        let count: Int = try reader.readCount(max: Self.countMax)
+        items.reserveCapacity(count)
+        for _ in 0..<count {
             let partition: ByteView = try reader.readLengthPrefixed()
             guard Key.isPartition(partition) else {
                 throw MalformedBytes(offset: reader.offset, expected: "the partition part of a key")

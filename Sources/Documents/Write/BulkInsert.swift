@@ -7,7 +7,7 @@ internal import Model
 internal import Node
 internal import Storage
 
-/// Inserts the documents of a batch whose `_id` is new, on a lone node, with no allocation for each document.
+/// Inserts the documents of a batch whose `_id` is new; on a lone node with no allocation for each document.
 ///
 /// It writes only where it finds neither a row nor a receipt, so it need not judge duplicates and retries. Those documents are
 /// left to `DocumentWriter`.
@@ -50,6 +50,8 @@ final class BulkInsert: Sendable {
     private let operation: Operation
     private let documents: [Document]
     private let firstStatement: Int
+    private let retry: RetryID?
+    private let isAlone: Bool
     /// The keys of the documents' rows, one behind the other, and where each begins and ends.
     private let keys: [UInt8]
     private let keyBounds: [Int]
@@ -58,10 +60,19 @@ final class BulkInsert: Sendable {
 
     /// Takes leading documents up to the size of one batch, or up to one that needs a closer look; nil if those are too few.
     ///
-    /// - Parameter candidates: documents that are ready to store.
-    init?(_ candidates: some Sequence<Document?>, firstStatement: Int, into collection: Collection, _ operation: Operation) {
+    /// - Parameters:
+    ///   - candidates: documents that are ready to store.
+    ///   - retry: in a cluster it is required, and `DocumentWriter` must use the same, to recognize what was inserted.
+    init?(
+        _ candidates: some Sequence<Document?>,
+        firstStatement: Int,
+        retry: RetryID?,
+        into collection: Collection,
+        _ operation: Operation
+    ) {
         let node: Node = operation.service.node
-        guard node.proxy.isAlone, collection.uniqueIndexes.isEmpty, collection.movingTo == nil, collection.history == nil,
+        (self.retry, isAlone) = (retry, node.proxy.isAlone)
+        guard isAlone || retry != nil, collection.uniqueIndexes.isEmpty, collection.movingTo == nil, collection.history == nil,
             collection.capped == nil, collection.validator == nil || operation.bypassesValidation
         else { return nil }
         var (documents, keyBounds, id): ([Document], [Int], [UInt8]) = ([], [0], [])
@@ -88,15 +99,57 @@ final class BulkInsert: Sendable {
         (self.keys, self.keyBounds, self.positions) = (keys.array, keyBounds, positions)
     }
 
-    /// Returns for some leading documents whether each was inserted; none if no document was.
+    /// Returns for some leading documents whether each was inserted; none if surely no document was.
     ///
     /// If `isOrdered`, they end before the first that exists, unless another client inserts it at the same time.
     func run(isOrdered: Bool) async throws(DocumentError) -> [Bool] {
         var count: Int = try await countIndexable()
         guard count > 0 else { return [] }
+        guard isAlone else { return try await runInCluster(count: count, isOrdered: isOrdered) }
         if isOrdered { count = try await perform(count: count, isProbe: true).firstIndex(of: false) ?? count }
         let isInserted: [Bool] = try await perform(count: count, isProbe: false)
         return isInserted.contains(true) ? isInserted : []
+    }
+
+    /// Each partition has its own Paxos state, so each document needs its own compare-and-set.
+    private func runInCluster(count: Int, isOrdered: Bool) async throws(DocumentError) -> [Bool] {
+        var count: Int = count
+        if isOrdered {
+            let partitions: [[UInt8]] = (0..<count).map { withKey(at: $0) { Key.partition(of: $0).array } }
+            count = await operation.proxy.areAbsent(partitions, from: collection.table).firstIndex(of: false) ?? count
+            // Each probe must pay for itself.
+            guard count >= max(partitions.count / 8, 1) else { return [] }
+        }
+        let outcomes: [Result<UpdateResult<StorageProxy.Boxed>, ProxyError>] = await operation.gatedProxy.compareAndSet(
+            boxed: (0..<count).map(compareAndSet),
+            options: operation.updateOptions
+        )
+        let mayHaveWritten: Bool = outcomes.contains(where: \.mayHaveWritten)
+        if mayHaveWritten { operation.noteWrite() }
+        var isInserted: [Bool] = Array(repeating: false, count: count)
+        for position in 0..<count {
+            switch outcomes[position] {
+            case .success(let result):
+                isInserted[position] = result.isApplied
+                if let error = result.unconfirmed { operation.note(unconfirmed: error) }
+            case .failure(.largeRow): break
+            case .failure(let error): try error.checkRepeatable(failures: 1, hasAttempt: true)
+            }
+        }
+        return mayHaveWritten ? isInserted : []
+    }
+
+    private func compareAndSet(at position: Int) -> CompareAndSet<StorageProxy.Boxed> {
+        var rows: [RowKey] = [RowKey(collection.table, withKey(at: position) { $0.array })]
+        // Only a client's retry can have left a receipt without a row.
+        if operation.retry != nil, let attempt = attempt(at: position) {
+            rows.append(RowKey(collection.receipts, attempt.receiptKey(besides: rows[0].key, isInsert: true)))
+        }
+        var update: CompareAndSet<StorageProxy.Boxed> = CompareAndSet(rows, isDeletion: false) { [self] fragments, timestamp in
+            fragments.allSatisfy { $0 == nil } ? .write(mutation(of: [position], 1, timestamp), self) : .keep(self)
+        }
+        update.gate = operation
+        return update
     }
 
     /// How many leading documents no index refuses.
@@ -173,7 +226,7 @@ final class BulkInsert: Sendable {
         return mutation.bytes
     }
 
-    private func attempt(at position: Int) -> Attempt? { operation.retry.map { Attempt($0, statement: firstStatement + position) } }
+    private func attempt(at position: Int) -> Attempt? { retry.map { Attempt($0, statement: firstStatement + position) } }
 
     private func withKey<Output>(at position: Int, _ body: (ByteView) -> Output) -> Output {
         keys.withView { body($0[keyBounds[position]..<keyBounds[position + 1]]) }

@@ -142,9 +142,7 @@ final class DocumentWriter {
     ///
     /// A receipt settles it, so in a cluster every change gets an attempt.
     private func identified(_ changes: [DocumentChange]) -> [DocumentChange] {
-        guard !operation.service.node.proxy.isAlone else { return changes }
-        let random = operation.service.random
-        let id = RetryID(session: UUID(random: random.next(), random.next()), number: Attempt.internalNumber)
+        guard changes.contains(where: { $0.attempt == nil }), let id = operation.newInternalRetry() else { return changes }
         return changes.enumerated().map { position, change in
             var change = change
             change.attempt = change.attempt ?? Attempt(id, statement: position)
@@ -498,7 +496,7 @@ final class DocumentWriter {
 }
 
 extension Result<UpdateResult<StorageProxy.Boxed>, ProxyError> {
-    fileprivate var mayHaveWritten: Bool {
+    var mayHaveWritten: Bool {
         switch self {
         case .success(let update): update.isApplied
         case .failure(let error): error.mayHaveWritten

@@ -2,6 +2,7 @@
 
 internal import BSON
 internal import Cluster
+internal import Environment
 internal import Model
 internal import Node
 
@@ -76,6 +77,12 @@ extension ProxyError {
 }
 
 extension Operation {
+    /// An id for writes that only this node repeats; nil on a lone node, where no outcome stays open.
+    func newInternalRetry() -> RetryID? {
+        guard !service.node.proxy.isAlone else { return nil }
+        return RetryID(session: UUID(random: service.random.next(), service.random.next()), number: Attempt.internalNumber)
+    }
+
     /// For writes of documents.
     var updateOptions: UpdateOptions {
         var options: UpdateOptions = UpdateOptions()

@@ -38,8 +38,13 @@ struct StatementRunner {
                 ObjectID(seconds: first.seconds, rest: first.rest &+ UInt64(position))
             }
         }
+        let retry: RetryID? = operation.retry ?? operation.newInternalRetry()
         func change(_ position: Int) throws(DocumentError) -> DocumentChange {
-            DocumentChange(inserting: try stored(position), in: namespace, attempt: attempt(position))
+            DocumentChange(
+                inserting: try stored(position),
+                in: namespace,
+                attempt: retry.map { Attempt($0, statement: firstPosition + position) }
+            )
         }
         let writer: DocumentWriter = DocumentWriter(collection, operation)
         if documents.count == 1, let change = try? change(0) { return [try await writer.apply(change).checkedResult()] }
@@ -48,7 +53,13 @@ struct StatementRunner {
             try operation.checkDeadline()
             let start: Int = outcomes.count
             let rest = (start..<documents.count).lazy.map { try? stored($0) }
-            let bulk: BulkInsert? = BulkInsert(rest, firstStatement: firstPosition + start, into: writer.collection, operation)
+            let bulk: BulkInsert? = BulkInsert(
+                rest,
+                firstStatement: firstPosition + start,
+                retry: retry,
+                into: writer.collection,
+                operation
+            )
             guard let isInserted = try await bulk?.run(isOrdered: isOrdered), !isInserted.isEmpty else { break }
             outcomes += repeatElement(.success(WriteResult(count: 1)), count: isInserted.count)
             let others: [Int] = (start..<outcomes.count).filter { !isInserted[$0 - start] }

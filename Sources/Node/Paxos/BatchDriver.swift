@@ -34,15 +34,9 @@ final class BatchDriver<Update: PartitionUpdate>: @unchecked Sendable {  // Owne
     private var prepares: [PaxosBatch.Item] = []
     private var decisions: [UpdateDecision<Update.Value>?] = []
 
-    private init(
-        _ source: ShardUpdates<Update>,
-        _ coordinator: Coordinator,
-        _ view: ClusterView,
-        _ table: TableSchema,
-        _ chain: (NodeID, NodeID)
-    ) {
-        (self.source, self.coordinator, self.view, self.table) = (source, coordinator, view, table)
-        (partner, spare) = chain
+    private init(_ source: ShardUpdates<Update>, _ coordinator: Coordinator, _ group: BatchChains.Group) {
+        (self.source, self.coordinator, view, table) = (source, coordinator, group.view, group.table)
+        (partner, spare, waiting) = (group.partner, group.spare, group.indices[...])
     }
 
     /// Starts the updates that can share their rounds, and returns the others.
@@ -51,38 +45,17 @@ final class BatchDriver<Update: PartitionUpdate>: @unchecked Sendable {  // Owne
         guard indices.count >= countMin, case let keyspace = source.updates[0].table.keyspace,
             shard.trackedKeyspaces[keyspace] == nil, options.queues, coordinator.refusal(shard) == nil
         else { return indices }
-        var (drivers, others): ([BatchDriver], [Int]) = ([], [])
-        var chains: [ObjectIdentifier: (route: PaxosRoute, chain: (NodeID, NodeID)?)] = [:]
+        var chains: BatchChains = BatchChains(coordinator, shard, options)
         var tokens: TokenSet = TokenSet(capacity: indices.count)
         for index in indices {
-            let (table, token): (TableSchema, Token) = (
-                source.updates[index].table, source.updates[index].partition.withView { Key.token(of: $0) }
-            )
+            let token: Token = source.updates[index].partition.withView { Key.token(of: $0) }
             // The updates of one partition must keep their order.
-            guard !tokens.contains(token),
-                let route = coordinator.paxosRoute(
-                    to: token,
-                    in: keyspace,
-                    serial: options.serial,
-                    level: options.commit,
-                    owner: shard
-                ),
-                route.savesSyncs(of: table, at: options.commit, on: shard)
-            else { return indices }
+            guard !tokens.contains(token) else { return indices }
             tokens.insert(token)
-            if chains[ObjectIdentifier(route)] == nil {
-                chains[ObjectIdentifier(route)] = (route, route.chain(silent: coordinator.silentNodes, on: shard))
-            }
-            guard let chain = chains[ObjectIdentifier(route)]?.chain else {
-                others.append(index)
-                continue
-            }
-            let place: Int =
-                drivers.firstIndex { $0.table === table && $0.view === route.view && ($0.partner, $0.spare) == chain }
-                ?? drivers.count
-            if place == drivers.count { drivers.append(BatchDriver(source, coordinator, route.view, table, chain)) }
-            drivers[place].waiting.append(index)
+            chains.add(index, at: token, of: source.updates[index].table)
         }
+        let drivers: [BatchDriver] = chains.groups.map { BatchDriver(source, coordinator, $0) }
+        var others: [Int] = chains.others
         // A batch does not show which replicas are the fastest.
         let now: Int64 = Int64(coordinator.node.environment.clock.monotonicNanoseconds() / 1000)
         if let first = drivers.first, shard.paxosStatistics.callsForRace(at: now) { others.append(first.waiting.removeFirst()) }
@@ -135,23 +108,19 @@ final class BatchDriver<Update: PartitionUpdate>: @unchecked Sendable {  // Owne
         guard let (round, isOwn) = proposer.next else { return startBatch() }
         let timeout: UInt64 = source.proxy.limit(round == .prepare ? Self.prepareTimeout : coordinator.options.writeTimeout)
         let batch: PaxosBatch = batch(round, timeout: timeout)
-        guard isOwn else { return send(batch, to: partner) { [self] in take($0) } }
+        guard isOwn else { return coordinator.send(batch, to: partner, view, owner: shard) { [self] in take($0) } }
         if round == .commit { commitAtSpare() }
-        let once: Once<[UInt64]?> = Once { [self] in take($0) }
-        let requests: PendingRequests = coordinator.pending[shard.index]
         let limit: UInt64 = min(timeout, round == .commit ? source.options.commitTimeout ?? .max : .max)
-        let number: UInt64 = requests.add(timeout: limit) { [self] event in
-            guard case .timeout = event else { return }
-            shard.paxosStatistics.demote(view.local)
-            missesWriteConcern = limit < timeout
-            once.call(nil)
-        }
         let decide: @Sendable (Int) -> Bool = { [self] in self.decide($0) }
-        PaxosBatchStep(batch, RequestTerms(epoch: view.epoch), coordinator.replica, decide: round == .prepare ? decide : nil).start
-        { [self] result in
-            requests.remove(number)
-            shard.executor.yield { once.call(try? result.get().votes) }
-        }
+        coordinator.runLocally(
+            batch,
+            view,
+            owner: shard,
+            timeout: limit,
+            decide: round == .prepare ? decide : nil,
+            onTimeout: { [self] in missesWriteConcern = limit < timeout },
+            done: { [self] in take($0) }
+        )
     }
 
     private func batch(_ round: PaxosBatch.Round, timeout: UInt64) -> PaxosBatch {
@@ -170,16 +139,9 @@ final class BatchDriver<Update: PartitionUpdate>: @unchecked Sendable {  // Owne
         )
     }
 
-    private func send(_ batch: PaxosBatch, to id: NodeID, done: @escaping @Sendable ([UInt64]?) -> Void) {
-        let round: Round = Round(of: [id], view, coordinator, owner: shard) { answers in
-            done(answers[id].flatMap { $0.message.kind == .paxosAnswer ? try? PaxosVotes(decoding: $0.message.body).votes : nil })
-        }
-        round.ask(.paxosBatch, batch.bytes, timeout: batch.timeout * 1000)
-    }
-
     private func commitAtSpare() {
         let batch: PaxosBatch = batch(.unawaitedCommit, timeout: coordinator.options.writeTimeout)
-        send(batch, to: spare) { [coordinator, spare] votes in
+        coordinator.send(batch, to: spare, view, owner: shard) { [coordinator, spare] votes in
             guard votes == nil else { return }
             for item in batch.items {
                 coordinator.hints.keep(item.payload, for: spare, since: Int64(batch.ballot.micros / 1_000_000)) { _ in }

@@ -13,9 +13,10 @@ final class PaxosBatchStep: Sendable {
     /// What a run writes and answers.
     private struct Plan: ~Copyable {
         var votes: [UInt64] = []
-        var states: MutationWriter = MutationWriter(capacity: 0)
-        var interim: MutationWriter = MutationWriter(capacity: 0)
-        var values: ByteWriter = ByteWriter(capacity: 0)
+        var states: MutationWriter
+        var interim: MutationWriter
+        /// The decided values, which the states follow in the end.
+        var record: [UInt8] = []
         var row: ByteWriter = ByteWriter(capacity: 1024)
     }
 
@@ -25,12 +26,20 @@ final class PaxosBatchStep: Sendable {
     private let batch: PaxosBatch
     private let terms: RequestTerms
     private let service: ReplicaService
+    /// Whether this node has made the values, which then need no check.
+    private let isOwn: Bool
     private let decide: (@Sendable (Int) -> Bool)?
 
     /// - Parameter decide: for the coordinator's own prepare, which is answered before its sync. It is called in the turn in which
     ///   an item's rows are read, and tells whether to promise.
-    init(_ batch: PaxosBatch, _ terms: RequestTerms, _ service: ReplicaService, decide: (@Sendable (Int) -> Bool)? = nil) {
-        (self.batch, self.terms, self.service, self.decide) = (batch, terms, service, decide)
+    init(
+        _ batch: PaxosBatch,
+        _ terms: RequestTerms,
+        _ service: ReplicaService,
+        isOwn: Bool = false,
+        decide: (@Sendable (Int) -> Bool)? = nil
+    ) {
+        (self.batch, self.terms, self.service, self.isOwn, self.decide) = (batch, terms, service, isOwn, decide)
     }
 
     /// On any thread.
@@ -87,15 +96,23 @@ final class PaxosBatchStep: Sendable {
         guard table.collection != nil, shard.store.syncsInGroups || batch.round == .unawaitedCommit else {
             throw RequestFailure(.unknown, "batched rounds need a collection and commitlog_sync: group")
         }
-        let (now, suffix): (Int64, [UInt8]) = (
-            service.node.environment.clock.secondsSinceEpoch(), PaxosStore.key([], batch.storageID)
-        )
+        guard let rows = shard.store.table(storageID: batch.storageID),
+            let states = shard.store.table(storageID: PaxosStore.table.storageID)
+        else { throw .unknownTable(batch.storageID) }
+        prefetch(indices, rows: rows, states: states)
+        let now: Int64 = service.node.environment.clock.secondsSinceEpoch()
+        let suffix: [UInt8] = batch.round == .probe ? [Key.clustered, Key.endRow] : PaxosStore.key([], batch.storageID)
         var (key, failure): ([UInt8], RequestFailure?) = ([], nil)
-        var plan: Plan = Plan()
+        let size: Int = indices.reduce(0) { $0 + batch.items[$1].payload.count + 192 }
+        var plan: Plan = Plan(
+            states: MutationWriter(capacity: size),
+            interim: MutationWriter(capacity: batch.round == .conclude ? size : 0)
+        )
+        if batch.round.commits { plan.record.reserveCapacity(2 * size) }
         plan.states.begin(table: PaxosStore.table.storageID)
         plan.interim.begin(table: PaxosStore.table.storageID)
         for index in indices {
-            if batch.round != .prepare, let refusal = ReplicaService.refusal(of: batch.items[index].payload, on: shard) {
+            if !isOwn, batch.round != .prepare, let refusal = ReplicaService.refusal(of: batch.items[index].payload, on: shard) {
                 throw refusal
             }
             key.removeAll(keepingCapacity: true)
@@ -103,7 +120,15 @@ final class PaxosBatchStep: Sendable {
             key += suffix
             // It goes on after a read that must wait for the disk, so that the blocks are read together.
             do throws(StorageError) {
-                let vote: UInt64 = try vote(on: index, at: key, of: table, now: now, shard, &plan)
+                let length: Int = key.count - suffix.count
+                guard batch.round != .probe else {
+                    plan.votes.append(
+                        try key.withView { (key) throws(StorageError) in try rows.get(key, partitionLength: length) == nil ? 1 : 0 }
+                    )
+                    continue
+                }
+                let stored: PaxosState = try PaxosStore.read(key, partitionLength: length, in: states, now: now)
+                let vote: UInt64 = try vote(on: index, stored, at: key, of: table, now: now, shard, &plan)
                 plan.votes.append(vote)
             } catch {
                 failure = failure ?? RequestFailure(error)
@@ -111,7 +136,7 @@ final class PaxosBatchStep: Sendable {
         }
         if let failure { throw failure }
         plan.states.dropEmptyGroup()
-        plan.values.append(plan.states.bytes.view)
+        plan.record.append(contentsOf: plan.states.bytes.view.buffer)
         let timing: WriteTiming =
             switch batch.round {
             case .prepare where decide != nil: .unsynced
@@ -119,12 +144,24 @@ final class PaxosBatchStep: Sendable {
             case .unawaitedCommit where shard.store.syncsInGroups: .unhurried
             default: .prompt
             }
-        return (plan.votes, plan.values.array, timing)
+        return (plan.votes, plan.record, timing)
+    }
+
+    /// The items are all over the memtables, so their cache misses must overlap.
+    private func prefetch(_ indices: ArraySlice<Int>, rows: TableStore, states: TableStore) {
+        let round: PaxosBatch.Round = batch.round
+        for index in indices {
+            batch.items[index].partition.withView { key in
+                if round != .probe { states.prefetch(key) }
+                if round != .propose, round != .conclude { rows.prefetch(new: key, forWrite: round.commits) }
+            }
+        }
     }
 
     /// Takes the step of one item. A repeated prepare or proposal changes no state, and is refused.
     private func vote(
         on index: Int,
+        _ stored: PaxosState,
         at key: [UInt8],
         of table: TableSchema,
         now: Int64,
@@ -132,7 +169,7 @@ final class PaxosBatchStep: Sendable {
         _ plan: inout Plan
     ) throws(StorageError) -> UInt64 {
         let item: PaxosBatch.Item = batch.items[index]
-        var stored: PaxosState = try PaxosStore.read(key, partitionLength: item.partition.count, on: shard, now: now)
+        var stored: PaxosState = stored
         // Nobody inquires about the values of a batch, but its promise vouches for the last commit.
         if batch.round == .prepare, let commit = stored.committed { shard.recentProposals.note(commit) }
         let (floor, lifetime): (UInt64, Int64) = (PaxosStore.floor(of: table, now: now), PaxosStore.lifetime(of: table))
@@ -160,9 +197,10 @@ final class PaxosBatchStep: Sendable {
             add(next, to: &plan.interim, &plan.row)
             (state, stored.accepted) = (next, proposal)
         case .commit, .unawaitedCommit: break
+        case .probe: invariantFailure("a probe has reached the state of Paxos")
         }
         if let next = PaxosAcceptor.commit(proposal, state: state).state { add(next, to: &plan.states, &plan.row) }
-        plan.values.append(item.payload)
+        plan.record += item.payload
         return 1
     }
 
@@ -180,4 +218,8 @@ final class PaxosBatchStep: Sendable {
             return max(digest, 1)
         }
     }
+}
+
+extension PaxosBatch.Round {
+    fileprivate var commits: Bool { self == .conclude || self == .commit || self == .unawaitedCommit }
 }

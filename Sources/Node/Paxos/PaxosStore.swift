@@ -94,7 +94,11 @@ package enum PaxosStore {
     /// Reads the state at a `key`. On its shard.
     static func read(_ key: [UInt8], partitionLength: Int, on shard: Shard, now: Int64) throws(StorageError) -> PaxosState {
         guard let store = shard.store.table(storageID: table.storageID) else { return PaxosState() }
-        return try key.withView { (view) throws(StorageError) in
+        return try read(key, partitionLength: partitionLength, in: store, now: now)
+    }
+
+    static func read(_ key: [UInt8], partitionLength: Int, in store: TableStore, now: Int64) throws(StorageError) -> PaxosState {
+        try key.withView { (view) throws(StorageError) in
             // All that is newer than a file spares reading it: most states are written anew soon.
             let wanted = WantedColumns(Column.all, now: now)
             guard let fragment = try store.get(view, partitionLength: partitionLength, wanted: wanted) else {
@@ -196,6 +200,8 @@ package enum PaxosStore {
 
     /// Appends the fragment that brings a stored state from `old` to `state`.
     static func append(_ state: PaxosState, after old: PaxosState, lifetime: Int64, now: Int64, to row: inout ByteWriter) {
+        // Most cells have this timestamp, which then stands once.
+        let base: Int64 = state.promised.map(timestamp) ?? 0
         // The value follows in place, since a vote can have many megabytes.
         func begin(_ column: UInt32, _ ballot: Ballot, size: Int) {
             let ttl: UInt32 = UInt32(clamping: lifetime)
@@ -207,11 +213,11 @@ package enum PaxosStore {
                 localTime: now + lifetime,
                 value: .empty
             )
-            RowEncoder.append(cell, base: 0, to: &row)
+            RowEncoder.append(cell, base: base, to: &row)
             row.truncate(to: row.count - 1)
             row.appendVarint(size)
         }
-        RowEncoder.begin(liveness: nil, to: &row)
+        RowEncoder.begin(liveness: nil, base: base, to: &row)
         if let ballot = state.promised, ballot != old.promised {
             begin(Column.promised, ballot, size: 16)
             row.appendUUID(ballot.uuid)
@@ -227,7 +233,7 @@ package enum PaxosStore {
         if state.accepted == nil, let vote = old.accepted {
             // The commit supersedes it, and has its bytes. A deletion wins against a cell with the same timestamp.
             let cell = Cell(column: Column.proposal, flags: .tombstone, timestamp: timestamp(vote.ballot), localTime: now)
-            RowEncoder.append(cell, base: 0, to: &row)
+            RowEncoder.append(cell, base: base, to: &row)
         }
         if let vote = state.committed, vote != old.committed {
             begin(Column.commit, vote.ballot, size: vote.byteCount)

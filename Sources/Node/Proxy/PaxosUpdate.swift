@@ -33,9 +33,9 @@ struct PaxosQueues {
 
     /// Ends the running update of a partition and returns the next, if any.
     mutating func leave(_ partition: Partition) -> (@Sendable () -> Void)? {
-        if let next = waiting[partition]?.popFirst() { return next }
-        waiting[partition] = nil
-        return nil
+        guard var rest = waiting.removeValue(forKey: partition), let next = rest.popFirst() else { return nil }
+        waiting[partition] = rest
+        return next
     }
 }
 

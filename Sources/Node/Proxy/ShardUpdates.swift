@@ -15,6 +15,8 @@ internal import Storage
 final class ShardUpdates<Update: PartitionUpdate>: Sendable {
     private static var updatesPerTurn: Int { 1024 }
     private static var bytesPerTurn: Int { 1 << 20 }
+    /// To join a mutation of this size with the next costs more than another log record.
+    private static var ownRecordMin: Int { 16 << 10 }
     /// How often, and for how long, an update checks for memtable space, in nanoseconds.
     private static var roomInterval: UInt64 { 5_000_000 }
     private static var roomTimeout: UInt64 { 30_000_000_000 }
@@ -197,7 +199,7 @@ final class ShardUpdates<Update: PartitionUpdate>: Sendable {
                 chunk.mutation.reserveCapacity(min(chunk.mutation.count * indices.count, sizeMax))
             }
             if chunk.mutation.isEmpty { chunk.mutation = decision.mutation } else { chunk.mutation += decision.mutation }
-            if chunk.mutation.count >= sizeMax { break }
+            if chunk.mutation.count >= sizeMax || decision.mutation.count >= Self.ownRecordMin { break }
             if !decision.mutation.isEmpty { written?.insert(token) }
         }
         do throws(StorageError) {

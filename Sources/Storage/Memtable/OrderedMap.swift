@@ -244,7 +244,8 @@ package struct OrderedMap {
         arena._withUnsafeGuaranteedRef { $0.reclaim(old, count: room) }
         // At first it stands behind its key.
         let hasMoved = old != entry + 12 + load(entry, 8)
-        let newRoom = hasMoved || isAddedTo ? roomToGrow(value.count) : value.count
+        // A few bytes often follow, as when a Paxos proposal becomes a commit.
+        let newRoom = min(roomToGrow(value.count), hasMoved || isAddedTo ? .max : value.count + min(value.count / 16, 32))
         store(arena._withUnsafeGuaranteedRef { $0.allocateUnaligned(newRoom) }, at: entry, 0)
         put(value, room: newRoom, of: entry)
     }

@@ -30,6 +30,8 @@ extension ShardStore {
     ) {
         log?.awaitLast { [self] error in
             if case .commitLog(.noRoom) = error { writeWhenLogged(mutation) }
+            // The processor's cache has lost the rows' places during the sync.
+            try? MutationReader.forEachEntry(of: mutation) { id, key, _ in table(storageID: id)?.prefetch(key) }
             let failure: WriteError? = mutation.withView { view in
                 if let failure = error ?? (refusesWrites ? .drained : refusal(byTablesOf: view)) { return failure }
                 apply(view, nil, of: nil, at: position)

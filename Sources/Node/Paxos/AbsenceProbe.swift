@@ -1,0 +1,68 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Bytes
+internal import Cluster
+internal import Environment
+package import Model
+
+/// Asks this node's replica and a partner, which are a majority, whether they have rows of many documents.
+///
+/// It takes one message where reads at `QUORUM` take one for each document.
+private struct AbsenceProbe: Sendable {
+    /// In nanoseconds. The caller's reads then ask other replicas too.
+    private static let timeout: UInt64 = 500_000_000
+
+    let partitions: [[UInt8]]
+    let table: TableSchema
+    let proxy: StorageProxy
+
+    @Sendable func start(_ indices: [Int], on shard: Shard, _ results: ShardedBatch<Bool>) {
+        guard let coordinator = proxy.coordinator(of: table.keyspace, on: shard) else {
+            return results.finish(indices[...]) { _ in false }
+        }
+        var chains: BatchChains = BatchChains(coordinator, shard, UpdateOptions())
+        for index in indices { chains.add(index, at: partitions[index].withView { Key.token(of: $0) }, of: table) }
+        if !chains.others.isEmpty { results.finish(chains.others[...]) { _ in false } }
+        for group in chains.groups {
+            for start in stride(from: 0, to: group.indices.count, by: PaxosBatch.countMax) {
+                ask(group.indices[start...].prefix(PaxosBatch.countMax), of: group, coordinator, shard, results)
+            }
+        }
+    }
+
+    private func ask(
+        _ indices: ArraySlice<Int>,
+        of group: BatchChains.Group,
+        _ coordinator: Coordinator,
+        _ shard: Shard,
+        _ results: ShardedBatch<Bool>
+    ) {
+        let timeout: UInt64 = proxy.limit(Self.timeout)
+        let batch: PaxosBatch = PaxosBatch(
+            .probe,
+            indices.map { PaxosBatch.Item(partition: partitions[$0], payload: []) },
+            of: table.storageID,
+            ballot: Ballot(micros: 0, tag: 0),
+            indexFence: .max,
+            timeout: timeout / 1000
+        )
+        coordinator.runLocally(batch, group.view, owner: shard, timeout: timeout) { own in
+            guard let own, own.contains(1) else { return results.finish(indices) { _ in false } }
+            coordinator.send(batch, to: group.partner, group.view, owner: shard) { other in
+                results.finish(indices) { own[$0] == 1 && other?.count == own.count && other?[$0] == 1 }
+            }
+        }
+    }
+}
+
+extension StorageProxy {
+    /// For each partition of a collection, whether a majority is known to have neither its document nor a tombstone.
+    ///
+    /// False says nothing, and is the answer wherever the replicas form no chain.
+    package func areAbsent(_ partitions: [[UInt8]], from table: TableSchema) async -> [Bool] {
+        await withUnsafeContinuation { continuation in
+            ShardedBatch<Bool>(count: partitions.count) { continuation.resume(returning: $0) }
+                .start(on: node, keyAt: { partitions[$0] }, AbsenceProbe(partitions: partitions, table: table, proxy: self).start)
+        }
+    }
+}

@@ -1,0 +1,101 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Cluster
+internal import Environment
+internal import Model
+
+/// Groups the items of a request by the chain of replicas that can take them in a `PaxosBatch`.
+struct BatchChains {
+    struct Group: Sendable {
+        let table: TableSchema
+        let view: ClusterView
+        let partner: NodeID
+        let spare: NodeID
+        var indices: [Int] = []
+    }
+
+    private(set) var groups: [Group] = []
+    /// The items whose replicas form no chain.
+    private(set) var others: [Int] = []
+
+    private let coordinator: Coordinator
+    private let shard: Shard
+    private let options: UpdateOptions
+    /// The last item's table, and for each range of its ring that was met, the place in `groups`.
+    private var table: TableSchema?
+    private var placement: ClusterView.Placement?
+    private var places: [Int: Int?] = [:]
+
+    init(_ coordinator: Coordinator, _ shard: Shard, _ options: UpdateOptions) {
+        (self.coordinator, self.shard, self.options) = (coordinator, shard, options)
+    }
+
+    mutating func add(_ index: Int, at token: Token, of table: TableSchema) {
+        if self.table !== table {
+            (self.table, placement, places) = (table, coordinator.placement(of: table.keyspace, owner: shard), [:])
+        }
+        guard let range = placement?.map.index(of: token) else { return others.append(index) }
+        var place: Int?? = places[range]
+        if place == nil {
+            place = .some(findGroup(at: token, of: table))
+            places[range] = place
+        }
+        if case let place?? = place { groups[place].indices.append(index) } else { others.append(index) }
+    }
+
+    private mutating func findGroup(at token: Token, of table: TableSchema) -> Int? {
+        guard
+            let route = coordinator.paxosRoute(
+                to: token,
+                in: table.keyspace,
+                serial: options.serial,
+                level: options.commit,
+                owner: shard
+            ),
+            // Another thread may have changed the ring since the first item.
+            route.view.placement(of: table.keyspace)?.map === placement?.map,
+            route.savesSyncs(of: table, at: options.commit, on: shard),
+            let chain = route.chain(silent: coordinator.silentNodes, on: shard)
+        else { return nil }
+        if let place = groups.firstIndex(where: { $0.table === table && $0.view === route.view && ($0.partner, $0.spare) == chain })
+        {
+            return place
+        }
+        groups.append(Group(table: table, view: route.view, partner: chain.0, spare: chain.1))
+        return groups.count - 1
+    }
+}
+
+extension Coordinator {
+    /// `done` gets the votes on the executor of `owner`, or nil after a failure or a timeout.
+    func send(_ batch: PaxosBatch, to id: NodeID, _ view: ClusterView, owner: Shard, done: @escaping @Sendable ([UInt64]?) -> Void)
+    {
+        let round: Round = Round(of: [id], view, self, owner: owner) { answers in
+            done(answers[id].flatMap { $0.message.kind == .paxosAnswer ? try? PaxosVotes(decoding: $0.message.body).votes : nil })
+        }
+        round.ask(.paxosBatch, batch.bytes, timeout: batch.timeout * 1000)
+    }
+
+    /// The same for this node's replica, whose disk may hang. All items belong to `owner`.
+    func runLocally(
+        _ batch: PaxosBatch,
+        _ view: ClusterView,
+        owner: Shard,
+        timeout: UInt64,
+        decide: (@Sendable (Int) -> Bool)? = nil,
+        onTimeout: (@Sendable () -> Void)? = nil,
+        done: @escaping @Sendable ([UInt64]?) -> Void
+    ) {
+        let (once, requests): (Once<[UInt64]?>, PendingRequests) = (Once(done), pending[owner.index])
+        let number: UInt64 = requests.add(timeout: timeout) { event in
+            guard case .timeout = event else { return }
+            owner.paxosStatistics.demote(view.local)
+            onTimeout?()
+            once.call(nil)
+        }
+        PaxosBatchStep(batch, RequestTerms(epoch: view.epoch), replica, isOwn: true, decide: decide).start { result in
+            requests.remove(number)
+            owner.executor.yield { once.call(try? result.get().votes) }
+        }
+    }
+}
