@@ -11,7 +11,7 @@ internal import Storage
 ///
 /// It writes only where it finds neither a row nor a receipt, so it need not judge duplicates and retries. Those documents are
 /// left to `DocumentWriter`.
-final class BulkInsert: Sendable {
+final class BulkInsert: LargeRowGate {
     /// Fewer documents are cheap enough one by one.
     static let countMin: Int = 8
     private static let countMax: Int = DocumentWriter.batchMax
@@ -118,7 +118,7 @@ final class BulkInsert: Sendable {
             let partitions: [[UInt8]] = (0..<count).map { withKey(at: $0) { Key.partition(of: $0).array } }
             count = await operation.proxy.areAbsent(partitions, from: collection.table).firstIndex(of: false) ?? count
             // Each probe must pay for itself.
-            guard count >= max(partitions.count / 8, 1) else { return [] }
+            guard count >= max(partitions.count / 8, Self.countMin) else { return [] }
         }
         let outcomes: [Result<UpdateResult<StorageProxy.Boxed>, ProxyError>] = await operation.gatedProxy.compareAndSet(
             boxed: (0..<count).map(compareAndSet),
@@ -148,9 +148,12 @@ final class BulkInsert: Sendable {
         var update: CompareAndSet<StorageProxy.Boxed> = CompareAndSet(rows, isDeletion: false) { [self] fragments, timestamp in
             fragments.allSatisfy { $0 == nil } ? .write(mutation(of: [position], 1, timestamp), self) : .keep(self)
         }
-        update.gate = operation
+        update.gate = self
         return update
     }
+
+    /// Any row means that a document is not new, so a large one is not worth a copy.
+    func admits(rowsOf size: Int) -> Bool { false }
 
     /// How many leading documents no index refuses.
     private func countIndexable() async throws(DocumentError) -> Int {
