@@ -6,6 +6,7 @@ internal import Model
 /// Closed times of a database, each with the monotonic time since the one before.
 ///
 /// They tell which time was the present one retention ago, across restarts and whatever the wall clock does.
+/// Time in which no node ran does not count, and a restart loses the time since the last mark.
 struct HistoryMarks {
     /// Into how many steps the retention is divided.
     static let count: UInt64 = 24

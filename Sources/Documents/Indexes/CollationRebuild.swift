@@ -11,6 +11,7 @@ internal import Node
 ///
 /// A node with other sort keys makes neither postings nor claims for an index. It votes for its own version in the table's
 /// `extensions`. The index is replaced once a majority has voted for one version, so a rolling upgrade rebuilds it once.
+/// No index ever mixes the sort keys of two versions.
 struct CollationRebuild: Sendable {
     let collection: Collection
     let service: DocumentService

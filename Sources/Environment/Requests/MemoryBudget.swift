@@ -5,6 +5,7 @@ internal import Synchronization
 /// The part of a node's memory that requests draw on, by kind.
 ///
 /// Each kind has a share of its own, so that none can starve the others. Any thread may use it.
+/// It does not cover memtables, the block cache, or the blocks that scans and compactions are merging.
 package final class MemoryBudget: Sendable {
     package enum Kind: Int, CaseIterable, Sendable {
         /// Results that are being built, or that wait for their reader.

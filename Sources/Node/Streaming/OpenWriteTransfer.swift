@@ -25,6 +25,7 @@ extension Coordinator {
     /// Raises this node's clock durably to every time that is closed in some keyspaces, before it becomes one of their replicas.
     ///
     /// `lost` are the nodes that are down for good. Returns why it failed, or nil.
+    /// Without this step, the node could promise a write below a closed time.
     func adoptClocks(of keyspaces: [String], lost: [NodeID]) async -> String? {
         for keyspace in keyspaces {
             do throws(ProxyError) {

@@ -2,6 +2,13 @@
 
 package import Environment
 
+// Some bugs of similar systems are not planted, because the design has no place for them:
+// - A resolver cannot wait for a lock in the home, since no part locks that partition.
+// - A version that changes without an undo row misleads no snapshot, which takes its list of changes from the history.
+// - The history cannot expire by the wall clock. Rows are removed only below a published horizon, which reads check.
+// - The hybrid clock cannot stamp untracked tables, since their writes never read it.
+// - No fast vote can be adopted or replace another vote, since there is no Fast Paxos round.
+
 extension PlantedBugs {
     /// A tracked write takes its timestamp without the clocks of the promises.
     package static let promiseWithoutClock: PlantedBugs = PlantedBugs(rawValue: 1 << 17)
