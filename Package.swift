@@ -412,11 +412,12 @@ let package = Package(
 
         // Import: bulk load of CSV and NDJSON into a database behind `ImportTarget`.
         system("CArchive", "libarchive-dev"),
+        .target(name: "CMongoDriver", cSettings: [.unsafeFlags(["-I/usr/include/libmongoc-1.0", "-I/usr/include/libbson-1.0"])]),
         .target(
             name: "Import",
             dependencies: [
-                "Assembly", "BSON", "Bytes", "CArchive", "CQL", "CQLProtocol", "CZlib", "CassandraSSTable", "Client",
-                "ClientOptions", "Environment", "Model", "MongoProtocol", "Node", "ShellLanguage", "Storage", "TextFormat",
+                "Assembly", "BSON", "Bytes", "CArchive", "CMongoDriver", "CQL", "CQLProtocol", "CZlib", "CassandraSSTable",
+                "Client", "ClientOptions", "Environment", "Model", "MongoProtocol", "Node", "ShellLanguage", "Storage", "TextFormat",
                 "ToolSupport",
                 .product(name: "ArgumentParser", package: "swift-argument-parser"),
             ],

@@ -21,19 +21,25 @@ package final class EmbeddedDatabase: Sendable {
 
     /// Opens the folder, creating it if it is missing, and finishes the logged batches that a crash interrupted.
     ///
-    /// Without an `environment` it uses the system's, with background threads of its own.
+    /// Without an `environment` it uses the system's, with background threads of its own. `memtableSpace` is for all shards
+    /// together, and also scales the other buffers.
     ///
     /// - Throws: if another process has the folder open, or it is damaged.
     package init(
         folder: String,
         shardCount: Int = ProcessLimits.shardCount(),
-        environment given: Environment? = nil
+        environment given: Environment? = nil,
+        memtableSpace: Int? = nil
     ) async throws(Failure) {
         let environment = given ?? .system()
         let background = given == nil ? environment.background as? ThreadPoolExecutor : nil
         let shards = (0..<shardCount).map { ThreadExecutor(name: "shard \($0)") }
         var options = NodeOptions(dataDirectory: folder, shardCount: shardCount)
         options.isEmbedded = true
+        if let share = memtableSpace.map({ max($0 / shardCount, 4 << 20) }) {
+            (options.store.memtableSpace, options.store.unflushedSpaceMax) = (share, 3 * share)
+            (options.store.blockCacheSize, options.store.postingMemory) = (share, share)
+        }
         do {
             database = try Database(environment: environment, options: options, executors: shards)
         } catch {

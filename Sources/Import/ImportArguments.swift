@@ -62,6 +62,8 @@ package struct ImportCommand: AsyncParsableCommand {
 
     @OptionGroup(title: "Write options") package var writes: WriteArguments
 
+    @OptionGroup(title: MigrationArguments.title) var migration: MigrationArguments
+
     @Option(
         help: ArgumentHelp(
             "The file for rejected records. (default: KEYSPACE.TABLE.rejects.csv, and in a dry run "
@@ -99,14 +101,14 @@ package struct ImportCommand: AsyncParsableCommand {
     @Option(help: "Batches written concurrently.")
     package var inFlight: Int = ImportOptions.defaultBatchesInFlight
 
-    @Argument(help: ArgumentHelp("The table, or with --documents the collection.", valueName: "keyspace.table"))
-    package var table: String
+    @Argument(help: ArgumentHelp("The table, or with --documents the collection. Alone: a dump.", valueName: "keyspace.table"))
+    package var table: String = ""
 
     @Argument(
         help: "Files, folders or pipes; - is standard input. gzip, zstd, xz, bzip2 and zip are unpacked.",
         transform: LocalPath.parse
     )
-    package var files: [String]
+    package var files: [String] = []
 
     package init() {}
 

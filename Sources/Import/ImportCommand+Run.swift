@@ -14,6 +14,7 @@ extension ImportCommand {
     /// Imports and returns the process's exit code.
     private func start() async -> Int32 {
         do throws(ImportError) {
+            if let code = try await migrate(words: CommandLine.arguments, output: Self.output(isQuiet: quiet)) { return code }
             let options = try self.options()
             let security = try loadSecurity(options)
             Interruption.catchSignals()

@@ -25,6 +25,9 @@ extension ImportCommand {
             With --format cassandra the files are folders of Cassandra's SSTables, such as snapshots. They are verified, \
             then loaded into an existing table with their timestamps, TTLs, tombstones and counters.
 
+            A folder or archive of mongodump, as the only argument, is restored with its indexes, views and users. --from \
+            copies those from a running MongoDB, and keeps its position in mongodb.import-state.
+
             EXAMPLES
               tholos import --embedded db --create \\
                   --key '((origin, year, month), day, sched_dep_time, carrier, flight)' \\
@@ -35,6 +38,8 @@ extension ImportCommand {
               tholos import --encoding windows-1252 --decimal , shop.prices exports/
               tholos import --embedded db --documents shop.orders orders.json
               tholos import --format cassandra shop.orders orders-1f0c/snapshots/move
+              tholos import --host db1 dump/
+              tholos import --host db1 --from mongodb://mongo1,mongo2 --follow
 
             EXIT CODES
               0  every record was written        1  some records were rejected

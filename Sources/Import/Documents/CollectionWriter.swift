@@ -14,7 +14,7 @@ struct CollectionWriter: Sendable {
     /// The write errors that one document causes.
     ///
     /// Any other, such as a timeout, stops the import.
-    private static let documentErrors: Set<ErrorCode> = [
+    static let documentErrors: Set<ErrorCode> = [
         .badValue, .typeMismatch, .overflow, .invalidBSON, .dollarPrefixedFieldName, .invalidIdField, .notSingleValueField,
         .invalidDBRef, .emptyFieldName, .dottedFieldName, .documentValidationFailure, .cannotIndexParallelArrays, .objectTooLarge,
         .duplicateKey, .keyTooLong, .immutableField, .pathNotViable, .conflictingUpdateOperators, 16746, 16755, 17419,

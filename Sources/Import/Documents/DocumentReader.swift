@@ -82,7 +82,7 @@ final class BSONDumpReader: DocumentReader {
         let size = try window.has(4) ? Int(window.bytes.loadLittleEndian(0, as: Int32.self)) : 5
         guard Self.sizes.contains(size) else {
             if offset == 0, window.bytes.buffer.starts(with: Self.archiveMagic) {
-                throw .usage("\(window.source.name) is an archive of mongodump; load it with mongorestore --archive")
+                throw .usage("\(window.source.name) is an archive of mongodump; to restore it, name no collection")
             }
             // Without its size, the next document cannot be found.
             throw .failure("\(window.source.name) is damaged or not BSON: the document at byte \(offset) has the size \(size)")

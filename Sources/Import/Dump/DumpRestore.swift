@@ -1,0 +1,138 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import BSON
+internal import Environment
+internal import ToolSupport
+
+/// Restores a dump: checks it, creates its collections, loads them, and then adds indexes, users and roles.
+final class DumpRestore {
+    private let source: any Dump
+    private let migration: Migration
+    private var counts: [CollectionName: Int] = [:]
+    private var total: Int = 0
+    private var refusedCount: Int = 0
+
+    static func open(_ path: String, _ environment: Environment) throws -> any Dump {
+        let advice: String = "name a table and the files to import, a dump of mongodump, or --from; - is standard input"
+        guard !path.isEmpty else { throw ImportError.usage(advice) }
+        let kind: FileKind? = try environment.fileSystem.kind(path)
+        guard kind != nil || path == "-" else { throw ImportError.usage("there is no dump \(path); \(advice)") }
+        if kind != .directory {
+            let bytes: InputBytes = try DumpReader.bytes(at: path, environment)
+            if try bytes.head(environment).starts(with: BSONDumpReader.archiveMagic) { return try DumpArchive(bytes, environment) }
+        }
+        guard let folder = try DumpFolder(path, environment) else { throw ImportError.usage("\(path) is not a dump; \(advice)") }
+        return folder
+    }
+
+    init(_ source: any Dump, _ migration: Migration) { (self.source, self.migration) = (source, migration) }
+
+    func run() async throws -> Int32 {
+        let plan: SupportCheck = try await check()
+        let isDry: Bool = migration.command.dryRun
+        if isDry {
+            try await read(plan) { definition, documents in count(documents.count, in: definition.name) }
+            try await migration.checkNamedTarget(plan.definitions.map(\.name))
+        } else {
+            try await migration.connect()
+            try await migration.requireFree(plan.definitions.map(\.name))
+            let accounts: Accounts = try await plan.accounts.missing(in: migration)
+            do {
+                try await load(plan)
+                for definition in plan.definitions { try await buildIndexes(of: definition) }
+                try migration.accept(try await accounts.merge(into: migration.target))
+            } catch {
+                let text: String = "\(error)\nThe restore is incomplete; run it again with --drop."
+                throw Interruption.bySignal.isRequested ? ImportError.interrupted(text) : ImportError.failure(text)
+            }
+        }
+        for definition in plan.definitions {
+            let size: String =
+                "\(Migration.count(counts[definition.name] ?? 0, "document")), \(Migration.count(definition.indexes.count + 1, "index"))"
+            migration.say("\(definition.name): \(definition.isView ? "a view" : size)")
+        }
+        let refused: String = refusedCount == 0 ? "" : "; refused documents and indexes: \(refusedCount)"
+        migration.say(
+            "\(isDry ? "would restore" : "restored") \(Migration.count(total, "document")), \(plan.accounts.summary)\(refused)"
+        )
+        return refusedCount == 0 ? ImportExit.complete : ImportExit.someRejected
+    }
+
+    private func check() async throws -> SupportCheck {
+        let contents: DumpContents = source.contents
+        let names: [CollectionName] = contents.definitions.map(\.name) + contents.incomplete
+        let known: Set<String> = Set(
+            names.flatMap { [$0.database, $0.description] } + contents.accounts.entries.map(Accounts.database)
+        )
+        if let unknown = migration.arguments.exclude.first(where: {
+            !known.contains($0) && !["admin", "config", "local"].contains($0)
+        }) {
+            throw ImportError.usage("--exclude: the dump has no database or collection \(unknown)")
+        }
+        let definitions: [CollectionDefinition] = contents.definitions.filter { migration.includes($0.name) }.sorted {
+            $0.name < $1.name
+        }
+        let plan: SupportCheck = try await SupportCheck(
+            definitions,
+            accounts: contents.accounts.selected(by: migration.arguments),
+            migration.environment
+        )
+        var problems: [String] =
+            plan.problems + contents.incomplete.filter(migration.includes).map { "\($0): its .bson file is missing" }
+        if contents.hasOplog {
+            problems.append("the oplog: writes during the dump are not replayed; --from copies a server under writes")
+        }
+        try migration.accept(problems)
+        for warning in contents.warnings { migration.say("warning: \(warning)") }
+        return plan
+    }
+
+    private func read(_ plan: SupportCheck, _ body: (CollectionDefinition, [Document]) async throws -> Void) async throws {
+        let byName: [CollectionName: [CollectionDefinition]] = Dictionary(
+            grouping: plan.definitions.filter { !$0.isView },
+            by: \.name
+        )
+        try await source.read(Set(byName.keys)) { name, documents in
+            if Interruption.bySignal.isRequested { throw ImportError.interrupted("stopped") }
+            if let definition = byName[name]?.first { try await body(definition, documents) }
+        }
+    }
+
+    private func load(_ plan: SupportCheck) async throws {
+        for definition in plan.definitions where migration.command.drop { try await migration.target.drop(definition.name) }
+        for definition in plan.definitions { try await migration.target.create(definition) }
+        try await InsertPipeline.run(migration) { pipeline in
+            try await read(plan) { definition, documents in try await pipeline.add(documents, to: definition) }
+        } report: { [self] outcome in
+            count(outcome.count - outcome.refusals.count, in: outcome.name)
+            for refusal in outcome.refusals { try refuse(BatchWriter.describe(refusal, in: outcome.name)) }
+        }
+    }
+
+    private func buildIndexes(of definition: CollectionDefinition) async throws {
+        if Interruption.bySignal.isRequested { throw ImportError.interrupted("stopped") }
+        migration.show("building the indexes of \(definition.name)")
+        if (try? await migration.target.createIndexes(definition.indexes, on: definition)) != nil { return }
+        // A dump that was taken under writes may violate a unique index. The others are still built.
+        for index in definition.indexes {
+            do {
+                try await migration.target.createIndexes([index], on: definition)
+            } catch {
+                guard CollectionWriter.documentErrors.contains(error.code) else { throw error }
+                try refuse("\(definition.name): the index \(index["name"]?.asString ?? "") was refused: \(error.reason)")
+            }
+        }
+    }
+
+    private func count(_ number: Int, in name: CollectionName) {
+        counts[name, default: 0] += number
+        total += number
+        migration.show("\(Migration.count(total, "document")), now \(name)")
+    }
+
+    private func refuse(_ text: String) throws(ImportError) {
+        migration.say(text)
+        refusedCount += 1
+        if refusedCount > migration.command.maxRejects { throw .failure("\(refusedCount) documents were refused") }
+    }
+}

@@ -1,0 +1,126 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import BSON
+internal import ToolSupport
+
+/// `--verify`: compares definitions and users, and every document byte for byte. It writes nothing.
+final class Verification {
+    private let source: LiveSource
+    private let migration: Migration
+    private var differences: [String: Int] = [:]
+    private var documentCount: Int = 0
+    private var target: any DocumentEndpoint { migration.target }
+
+    /// For each collection; further differences are only counted.
+    private static let shownCountMax: Int = 20
+
+    init(_ source: LiveSource, _ migration: Migration) { (self.source, self.migration) = (source, migration) }
+
+    func run() async throws -> Int32 {
+        var definitions: [CollectionDefinition] = try await source.definitions()
+        var accounts: Accounts = try await source.accounts()
+        let names: Set<CollectionName> = Set(definitions.map(\.name))
+        if migration.arguments.skipUnsupported {
+            let check: SupportCheck = try await SupportCheck(definitions, accounts: accounts, migration.environment)
+            try migration.accept(check.problems)
+            (definitions, accounts) = (check.definitions, check.accounts)
+        }
+        for definition in definitions { try await compare(definition) }
+        for database in try await source.databases() {
+            for extra in try await target.definitions(in: database, where: { migration.includes($0) && !names.contains($0) }) {
+                note(extra.name, "only in the target")
+            }
+        }
+        for entry in accounts.entries { try await compare(account: entry) }
+        let count: Int = differences.values.reduce(0, +)
+        let compared: String = "\(Migration.count(definitions.count, "collection")), \(Migration.count(documentCount, "document"))"
+        migration.say(
+            "compared \(compared), \(accounts.summary): \(count == 0 ? "no differences" : Migration.count(count, "difference"))"
+        )
+        return count == 0 ? ImportExit.complete : ImportExit.someRejected
+    }
+
+    private func note(_ subject: some CustomStringConvertible, _ text: @autoclosure () -> String) {
+        let count: Int = differences[subject.description, default: 0]
+        differences[subject.description] = count + 1
+        if count <= Self.shownCountMax {
+            migration.say("\(subject): \(count < Self.shownCountMax ? text() : "further differences are only counted")")
+        }
+    }
+
+    private func compare(_ definition: CollectionDefinition) async throws {
+        let name: CollectionName = definition.name
+        guard let present = try await target.definition(of: name) else { return note(name, "missing in the target") }
+        if present.options.compare(definition.options) != 0 {
+            let texts: [String] = [definition, present].map { ExtendedJSON.text(.document($0.options)) }
+            note(name, "the options are \(texts[0]) in the source, and \(texts[1]) in the target")
+        }
+        for index in definition.indexes(notIn: present) {
+            note(name, "the index \(ExtendedJSON.text(.document(index))) is missing in the target")
+        }
+        for index in present.indexes(notIn: definition) {
+            note(name, "the index \(ExtendedJSON.text(.document(index))) is only in the target")
+        }
+        if !definition.isView, !present.isView { try await compareDocuments(of: name) }
+    }
+
+    private func compareDocuments(of name: CollectionName) async throws {
+        var sharedCount: Int64 = 0
+        try await source.client.scan(name.command("find"), in: name.database) { documents in
+            try checkSignal()
+            let originals: [[UInt8]: [Document]] = Dictionary(grouping: documents, by: \.id.key)
+            let missing: [Value] = try await target.lookUp(
+                documents.map(\.id),
+                in: name,
+                options: ["collation": ["locale": "simple"]]
+            ) { copies in
+                sharedCount += Int64(copies.count)
+                for copy in copies {
+                    for original in originals[copy.id.key] ?? [] where original != copy {
+                        let field: String? = (original.map(\.name) + copy.map(\.name)).first { original[$0] != copy[$0] }
+                        note(
+                            name,
+                            "_id \(ExtendedJSON.excerpt(copy.id)) differs in \(field.map { "the field \($0)" } ?? "the order of its fields")"
+                        )
+                    }
+                }
+            }
+            for id in missing { note(name, "_id \(ExtendedJSON.excerpt(id)) is missing in the target") }
+            documentCount += documents.count
+            migration.show("compared \(Migration.count(documentCount, "document")), now \(name)")
+        }
+        let counted: [Document] = try await target.list(
+            name.command("aggregate", ["pipeline": [["$count": "n"]], "cursor": [:]]),
+            in: name.database
+        )
+        guard counted.first?["n"]?.asExactInt64 ?? 0 != sharedCount else { return }
+        try await target.scan(name.command("find", ["projection": ["_id": 1]]), in: name.database) { copies in
+            try checkSignal()
+            let extra: [Value] = try await source.client.lookUp(copies.map(\.id), in: name, options: ["projection": ["_id": 1]]) {
+                _ in
+            }
+            for id in extra { note(name, "_id \(ExtendedJSON.excerpt(id)) is only in the target") }
+        }
+    }
+
+    private func compare(account entry: Document) async throws {
+        let label: String = Accounts.label(of: entry)
+        let options: Document = Accounts.kind(of: entry) == "user" ? ["showCredentials": true] : [:]
+        guard let present = try await Accounts.find(entry, in: target, options: options) else {
+            return note(label, "missing in the target")
+        }
+        let roles: [Set<String>] = [entry, present].map { Set($0.documents("roles").map(Accounts.label)) }
+        if roles[0] != roles[1] {
+            note(label, "only one side has the \(roles[0].symmetricDifference(roles[1]).sorted().joined(separator: ", "))")
+        }
+        let keys: [Set<String>] = [entry, present].map {
+            Set(($0["credentials"]?.asDocument ?? [:]).compactMap { $0.container?["storedKey"]?.asString })
+        }
+        if !keys[0].isEmpty, keys[0].isDisjoint(with: keys[1]) { note(label, "the password was set separately, and may differ") }
+    }
+
+    /// With --follow, the first signal has started the comparison.
+    private func checkSignal() throws(ImportError) {
+        if Interruption.bySignal.isRequested, !migration.arguments.follow { throw .interrupted("stopped") }
+    }
+}

@@ -1,0 +1,122 @@
+# SPDX-License-Identifier: Apache-2.0
+"""`tholos import --from`, with a node as the source. tools/move-test has a real replica set."""
+
+import contextlib
+import pathlib
+import signal
+import subprocess
+
+import bson
+import pytest
+from nodes import BINARY, Node, wait_for
+
+
+@pytest.fixture(scope="module")
+def origin(tmp_path_factory):
+    started = Node(tmp_path_factory.mktemp("origin"), document_test_commands="true")
+    try:
+        yield started.start()
+    finally:
+        started.kill()
+
+
+@pytest.fixture
+def source(origin, db):
+    with origin.connect() as client:
+        yield client[db.name]
+
+
+@pytest.fixture
+def copy(origin, remote_tools):
+    return [BINARY, "import", *remote_tools.import_place, "--from", f"{origin.uri}/{remote_tools.database}"]
+
+
+def contents(db):
+    return {
+        c: (db[c].options(), db[c].index_information(), list(map(bson.encode, db[c].find()))) for c in db.list_collection_names()
+    }
+
+
+def fail(source, mode, command, code):
+    source.client.admin.command("configureFailPoint", "failCommand", mode=mode, data={"failCommands": [command], "errorCode": code})
+
+
+@contextlib.contextmanager
+def following(command, folder):
+    log = folder / "log"
+    with log.open("w") as output, subprocess.Popen([*command, "--follow"], cwd=folder, stdout=output, stderr=output) as process:
+        try:
+            wait_for(lambda: "caught up" in log.read_text() or process.poll() is not None, "the copy")
+            assert process.poll() is None, log.read_text()
+            yield process
+        finally:
+            process.kill()
+
+
+def test_changes_of_every_kind_arrive_across_a_kill_and_an_election(source, db, copy, tmp_path):
+    source.seats.create_index("seat", unique=True)
+    source.create_collection("log", capped=True, size=4096, max=3)
+    for name in ("seats", "old", "gone", "log"):
+        source[name].insert_many({"_id": n, "seat": n} for n in (4, 2, 3, 1))
+    with following(copy, tmp_path):
+        assert contents(db) == contents(source)
+    with source.client.start_session() as session, session.start_transaction():
+        for number, seat in [(1, 0), (2, 1), (1, 2)]:
+            source.seats.update_one({"_id": number}, {"$set": {"seat": seat}}, session=session)
+    source.old.delete_one({"_id": 1})
+    source.old.rename("new")
+    source.old.insert_one({"_id": 2})
+    source.gone.drop()
+    with following([*copy, "--verify"], tmp_path) as process:
+        fail(source, {"times": 1}, "getMore", 11602)
+        source.seats.delete_many({"_id": {"$gt": 2}})
+        source.seats.insert_one({"_id": 3.0, "$price": 1})
+        source.log.insert_many([{"_id": 9}, {"_id": 8}])
+        source.new.create_index("seat")
+        process.send_signal(signal.SIGINT)
+        assert process.wait(120) == 0, (tmp_path / "log").read_text()
+    assert "no differences" in (tmp_path / "log").read_text()
+    assert contents(db) == contents(source)
+
+
+def test_a_copy_that_failed_halfway_resumes_across_types_of_ids(source, db, copy, remote_tools):
+    source.c.insert_many({"_id": each} for each in [*range(150), "text", bson.ObjectId()])
+    fail(source, {"times": 1}, "getMore", 8)
+    assert "resumes" in remote_tools.run(copy, code=3).stderr
+    assert 0 < db.c.count_documents({}) < 150
+    source.c.delete_one({"_id": 0})
+    assert "copied 152 documents" in remote_tools.run(copy).stdout
+    assert contents(db) == contents(source)
+
+
+def test_lost_history_and_a_changed_target_stop_the_copy(source, db, copy, remote_tools):
+    source.c.insert_one({})
+    fail(source, {"times": 1}, "getMore", 286)
+    assert "Enlarge its oplog" in remote_tools.run(copy, code=3).stderr
+    assert "already has" in remote_tools.run([*copy, "--fresh"], code=2).stderr
+    db.c.drop()
+    assert "was dropped there" in remote_tools.run(copy, code=2).stderr
+
+
+def test_verify_names_each_difference(source, db, copy, remote_tools):
+    source.c.insert_many([{"_id": 1, "n": 1}, {"_id": 2}, {"_id": 4}])
+    db.c.insert_many([{"_id": 1, "n": 1.0}, {"_id": 3}, {"_id": 4}])
+    source.c.create_index("n")
+    source.create_collection("lost")
+    db.create_collection("extra")
+    output = remote_tools.run([*copy, "--verify"], code=1).stdout
+    for text in ["1 differs in the field n", "2 is missing", "3 is only", "n_1", "lost: missing", "extra: only", "6 differences"]:
+        assert text in output
+
+
+def test_a_server_is_not_copied_onto_itself(node, db, copy, remote_tools):
+    db.c.insert_one({})
+    assert "the source itself" in remote_tools.run([*copy[:-1], f"{node.uri}/{db.name}", "--drop"], code=2).stderr
+    assert db.c.count_documents({}) == 1
+    assert "libmongoc" not in pathlib.Path(f"/proc/{node.process.pid}/maps").read_text()
+
+
+@pytest.mark.parametrize(("password", "options", "code"), [("pencil", "", 3), ("pencil%", "", 2), ("pencil", "/?colour=red", 2)])
+def test_no_message_has_the_password(origin, copy, remote_tools, password, options, code):
+    done = remote_tools.run([*copy[:-1], f"mongodb://ada:{password}@127.0.0.1:{origin.port}{options}"], code=code)
+    assert "pencil" not in done.stdout + done.stderr
