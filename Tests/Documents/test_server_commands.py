@@ -71,6 +71,7 @@ def test_server_status_counts_operations(node, db):
         ({"aggregate": "c", "pipeline": [{"$collStats": {"queryExecStats": {}}}], "cursor": {}}, 238, "queryExecStats"),
         ({"createIndexes": "c", "indexes": [{"key": {"a": 1}, "name": "a"}], "commitQuorum": 9}, 278, "commitQuorum"),
         ({"killAllSessionsByPattern": [{"roles": []}]}, 238, "roles"),
+        ({"aggregate": 1, "pipeline": [{"$currentOp": {"idleCursors": True}}], "cursor": {}}, 238, "idleCursors"),
         ({"profile": 1}, 2, "level 1"),
         ({"shardCollection": "a.b", "key": {"x": 1}}, 115, "hashed"),
         ({"killSessions": [{}]}, 40414, "id"),
@@ -151,6 +152,17 @@ def test_causally_consistent_session_reads_its_writes(client, db):
     with client.start_session(causal_consistency=True) as session:
         db.c.insert_one({"_id": 1}, session=session)
         assert db.c.find_one(session=session) == {"_id": 1}
+        first = session.operation_time
+        db.c.insert_one({}, session=session)
+        assert session.operation_time > first and session.cluster_time is not None
+
+
+def test_idle_sessions_are_listed_unless_excluded(client, db):
+    with client.start_session() as session, session.start_transaction():
+        db.c.insert_one({}, session=session)
+        for wanted in (True, False):
+            stages = [{"$currentOp": {"idleSessions": wanted}}, {"$match": {"type": "idleSession"}}]
+            assert bool(list(client.admin.aggregate(stages))) == wanted
 
 
 def test_gridfs(db):

@@ -110,6 +110,11 @@ import Testing
         try upgradeAllButLast(cluster)
         try cluster.change(.putRole(RoleSchema(id: UUID(random: 4, 4), name: "writer")))
         #expect(cluster.members[0].node.node.schema.roles.all.count == 2)
+        // The format of this role is newer than those in use.
+        var monitor = RoleSchema(id: UUID(random: 5, 5), name: "monitor")
+        monitor.builtInRoles = [BuiltInRole(.clusterMonitor, database: nil)]
+        let error = "\(try #require(throws: SchemaChangeError<Never>.self) { try cluster.change(.putRole(monitor)) })"
+        #expect(error.contains("clusterMonitor"))
     }
 
     @Test func aNodeThatIsTooOldForItsClusterDoesNotJoin() throws {

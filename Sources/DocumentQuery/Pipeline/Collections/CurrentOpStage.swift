@@ -4,7 +4,7 @@ internal import BSON
 
 /// `$currentOp`: the result of the command `currentOp` as a pipeline's input.
 enum CurrentOpStage {
-    /// Only `allUsers` has an effect: idle connections, cursors and sessions are never listed.
+    /// Idle connections are never listed, but shells ask for them with `db.currentOp(true)`, which must not fail.
     private static let options: Set<String> = [
         "allUsers", "idleConnections", "idleCursors", "idleSessions", "localOps", "truncateOps", "backtrace", "targetAllNodes",
     ]
@@ -24,13 +24,18 @@ enum CurrentOpStage {
         guard given["targetAllNodes"] != true else {
             throw DocumentError(.failedToParse, "$currentOp lists the operations of one node; leave out targetAllNodes")
         }
+        for name in ["idleCursors", "backtrace"] where given[name] == true {
+            throw DocumentError(.notImplemented, "$currentOp: \(name) is not supported; leave it out")
+        }
+        let hidesSessions: Bool = given["idleSessions"] == false
         let isOwnOnly: Bool = given["allUsers"] != true
         return SourceStage(needsCollection: false) { _, access in
             guard access.database == "admin" else {
                 throw DocumentError(.invalidNamespace, "$currentOp must run on the database admin, with {aggregate: 1}")
             }
             let reply: Document = try await access.run(["currentOp": 1, "$ownOps": .bool(isOwnOnly)], in: "admin")
-            return reply["inprog"]?.asArray?.compactMap(\.asDocument) ?? []
+            let listed: [Document] = reply["inprog"]?.asArray?.compactMap(\.asDocument) ?? []
+            return listed.filter { !hidesSessions || $0["type"] != "idleSession" }
         }
     }
 }
