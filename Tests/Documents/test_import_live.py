@@ -102,11 +102,13 @@ def test_verify_names_each_difference(source, db, copy, remote_tools):
     source.c.insert_many([{"_id": 1, "n": 1}, {"_id": 2}, {"_id": 4}])
     db.c.insert_many([{"_id": 1, "n": 1.0}, {"_id": 3}, {"_id": 4}])
     source.c.create_index("n")
-    source.create_collection("lost")
+    vectors = {"fields": [{"type": "vector", "path": "v", "numDimensions": 2, "similarity": "cosine"}]}
+    source.create_collection("lost").create_search_index({"name": "near", "type": "vectorSearch", "definition": vectors})
     db.create_collection("extra")
     output = remote_tools.run([*copy, "--verify"], code=1).stdout
     for text in ["1 differs in the field n", "2 is missing", "3 is only", "n_1", "lost: missing", "extra: only", "6 differences"]:
         assert text in output
+    assert "search index near" in output
 
 
 def test_a_server_is_not_copied_onto_itself(node, db, copy, remote_tools):

@@ -109,6 +109,7 @@ final class LiveSource {
         let arguments: MigrationArguments = migration.arguments
         try await times()
         try await checkNames()
+        try await warnOfSearchIndexes()
         if migration.command.dryRun {
             let plan: SupportCheck = try await SupportCheck(definitions(), accounts: accounts(), migration.environment)
             try migration.accept(plan.problems)
@@ -135,6 +136,18 @@ final class LiveSource {
                 in: parts[0]
             )
             if found?.isEmpty == true { migration.say("warning: \(client.place) has no database or collection \(name)") }
+        }
+    }
+
+    /// `listIndexes` leaves these out. A server that cannot have any refuses the stage.
+    private func warnOfSearchIndexes() async throws {
+        for name in try await definitions().filter({ $0.uuid != .null }).map(\.name) {
+            let command: Document = name.command("aggregate", ["pipeline": [["$listSearchIndexes": [:]]], "cursor": [:]])
+            for index in (try? await client.list(command, in: name.database)) ?? [] {
+                migration.say(
+                    "warning: the search index \(index["name"]?.asString ?? "") of \(name) is neither copied nor compared"
+                )
+            }
         }
     }
 
