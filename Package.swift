@@ -391,11 +391,12 @@ let package = Package(
 
         // Shell: statements by hand or from a script, to a node or to an embedded database.
         system("CEdit", "libedit-dev"),
+        .target(name: "CJavaScript", exclude: ["library"]),
         .target(
             name: "Shell",
             dependencies: [
                 "Assembly", "BSON", "Bytes", "CEdit", "CQL", "CQLProtocol", "Client", "ClientOptions", "Environment", "Export",
-                "Import", "Model", "MongoProtocol", "Node", "ShellLanguage", "Storage", "TextFormat", "ToolSupport",
+                "Import", "Model", "MongoProtocol", "Node", "ShellLanguage", "Storage", "TextFormat", "ToolSupport", "CJavaScript",
                 .product(name: "ArgumentParser", package: "swift-argument-parser"),
             ],
             swiftSettings: settings
@@ -446,7 +447,7 @@ let package = Package(
             name: "SSTableTool",
             dependencies: [
                 "Assembly", "BSON", "Bytes", "CQL", "CQLProtocol", "ClientOptions", "Documents", "Environment", "Model", "Node",
-                "Storage", "TextFormat",
+                "ShellLanguage", "Storage", "TextFormat",
                 .product(name: "ArgumentParser", package: "swift-argument-parser"),
             ],
             swiftSettings: settings

@@ -52,8 +52,11 @@ extension ShellCommand {
             clock: SystemClock(),
             settings: settings
         )
-        let code: Int32 = await run(session, isScript: isScript)
-        guard await session.documents.abortTransaction() else { return code }
+        if let database { session.documents.use(database) }
+        let outcome: Int32 = await run(session, isScript: isScript)
+        let code: Int32 = session.chosenExitCode ?? outcome
+        let hadTransactions: Bool = await session.scripts.database.abortTransactions()
+        guard await session.documents.abortTransaction() || hadTransactions else { return code }
         ShellCommand.say("tholos shell: the open transaction was aborted; end one with session.commitTransaction()")
         return max(code, ShellSession.ExitCode.failure)
     }
@@ -64,13 +67,13 @@ extension ShellCommand {
             let code = await session.runText("USE \(name)")
             if code != ShellSession.ExitCode.success { return ShellSession.ExitCode.unusable }
         }
-        guard isScript else { return await session.runInteractive() }
+        guard isScript else { return await session.runInteractive(isQuiet: quiet) }
         if execute.isEmpty, file.isEmpty { return await session.runScript(named: "standard input") }
         var worst = ShellSession.ExitCode.success
         for text in execute where worst == 0 || keepsGoing {
             worst = max(worst, await session.runText(text))
         }
-        for path in file where worst == 0 || keepsGoing {
+        for path in file where (worst == 0 || keepsGoing) && !session.hasQuit {
             let isInput = path == "-"
             let code =
                 isInput

@@ -3,6 +3,7 @@
 package import ArgumentParser
 internal import Client
 internal import ClientOptions
+import ShellLanguage
 
 /// `tholos shell`: statements by hand or from a script, to a node or to an embedded database.
 package struct ShellCommand: AsyncParsableCommand {
@@ -18,6 +19,7 @@ package struct ShellCommand: AsyncParsableCommand {
               tholos shell --host db1:9042 -k shop -e "SELECT * FROM orders LIMIT 5"
               tholos shell --host db1 --user ada --tls-authority ca.pem
               tholos shell -f schema.cql
+              tholos shell mongodb://db1:27017/shop -f mongo-init.js
               tholos shell -e "use shop; db.orders.find({total: {\\$gt: 10}}).limit(5)"
               tholos shell --format json -e "SELECT * FROM shop.orders" > orders.ndjson
               tholos shell --request-timeout 600 \\
@@ -35,7 +37,7 @@ package struct ShellCommand: AsyncParsableCommand {
     @Argument(help: ArgumentHelp("The same as --port.", valueName: "port"))
     var portArgument: UInt16?
 
-    @Option(help: "The node, as host or host:port. (default: THOLOS_HOST, or else 127.0.0.1)")
+    @Option(help: "The node, as host, host:port or a mongodb:// address. (default: THOLOS_HOST, or else 127.0.0.1)")
     var host: String?
 
     @Option(help: "The node's CQL port. (default: THOLOS_PORT, or else 9042)")
@@ -51,7 +53,7 @@ package struct ShellCommand: AsyncParsableCommand {
     var embedded: String?
 
     @Option(
-        name: [.short, .customLong("execute")],
+        name: [.short, .customLong("execute"), .customLong("eval")],
         // It may begin with a comment.
         parsing: .unconditionalSingleValue,
         help: ArgumentHelp("Run statements, separated by semicolons, and exit.", valueName: "text")
@@ -81,6 +83,12 @@ package struct ShellCommand: AsyncParsableCommand {
     @Flag(name: .customLong("keep-going"), help: "Continue a script after a failed statement.")
     var keepsGoing = false
 
+    @Flag(help: "Start without the greeting.")
+    var quiet: Bool = false
+
+    /// The database of a `mongodb://` address.
+    var database: String?
+
     @Option(help: ArgumentHelp("How long to wait for each statement.", valueName: "seconds"))
     var requestTimeout: Int = 30
 
@@ -97,12 +105,13 @@ package struct ShellCommand: AsyncParsableCommand {
 
     package mutating func validate() throws {
         (security.user, security.password) = (security.user ?? shortUser, security.password ?? shortPassword)
+        if host != nil, hostArgument != nil { throw ValidationError("The host is given twice; omit one.") }
+        if let text = host ?? hostArgument, text.contains("://") { try take(address: text) }
         let node = embedded == nil ? host ?? hostArgument ?? ShellCommand.variable("THOLOS_HOST") : nil
         try security.check(host: node, isEmbedded: embedded != nil)
         guard (1...86_400).contains(requestTimeout) else {
             throw ValidationError("--request-timeout \(requestTimeout) is not between 1 and 86400 seconds.")
         }
-        if host != nil, hostArgument != nil { throw ValidationError("The host is given twice; omit one.") }
         let ports = [port, portArgument, (host ?? hostArgument).flatMap(HostAddress.init)?.port].compactMap { $0 }
         if Set(ports).count > 1 { throw ValidationError("Different ports are given: \(ports); omit all but one.") }
         if embedded != nil, host ?? hostArgument != nil || !ports.isEmpty || documentPort != nil {
@@ -111,6 +120,20 @@ package struct ShellCommand: AsyncParsableCommand {
         if !execute.isEmpty, !file.isEmpty {
             throw ValidationError("Give either -e or -f, not both.")
         }
+    }
+
+    /// Replaces a `mongodb://` address with the options that it stands for.
+    private mutating func take(address text: String) throws {
+        let address: DocumentAddress
+        do throws(ShellError) { address = try DocumentAddress(text) } catch { throw ValidationError(error.message) }
+        if let documentPort, let given = address.port, documentPort != given {
+            throw ValidationError("Different document ports are given: \([given, documentPort]); omit --document-port.")
+        }
+        if address.database != nil, keyspace != nil { throw ValidationError("The database is given twice; omit --keyspace.") }
+        if address.user != nil, security.user != nil { throw ValidationError("The user is given twice; omit one.") }
+        (host, hostArgument, documentPort, database) = (address.host, nil, address.port ?? documentPort, address.database)
+        security.user = (address.user ?? security.user).map(address.role(of:))
+        security.password = security.password ?? address.password
     }
 
     package func run() async throws {

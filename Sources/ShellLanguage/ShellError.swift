@@ -10,6 +10,8 @@ package struct ShellError: Error, Sendable, Equatable, CustomStringConvertible {
     package let message: String
     /// Whether the database itself is out of reach: no later statement can succeed.
     package let isConnectionLost: Bool
+    /// Whether nothing has run, and a JavaScript engine may understand the statement.
+    package private(set) var mayBeScript: Bool = false
 
     /// An error with the code that the native protocol gives it (specification, section 9).
     package init(code: Int32, message: String) {
@@ -49,6 +51,12 @@ package struct ShellError: Error, Sendable, Equatable, CustomStringConvertible {
 
     /// A statement that is well-formed but cannot be run as written.
     package static func usage(_ message: String) -> ShellError { ShellError(name: "InvalidInput", message: message) }
+
+    var orScript: ShellError {
+        var copy: ShellError = self
+        copy.mayBeScript = true
+        return copy
+    }
 
     package var description: String { "\(name): \(message)" }
 

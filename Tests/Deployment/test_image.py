@@ -49,7 +49,7 @@ def test_a_mounted_file_overrides_the_images_defaults(new_container, tmp_path):
 
 def test_init_scripts_take_effect_once_or_not_at_all(new_container, tmp_path):
     node = new_container("db", LOGIN)
-    scripts = {"1.cql": "CREATE ROLE app;", "2 b.js": "use shop\ndb.orders.insertOne({})", "3.sh": "sleep 300"}
+    scripts = {"1.cql": "CREATE ROLE app;", "2 b.js": "db = connect('shop')\ndb.orders.insertOne({})", "3.sh": "sleep 300"}
     node.mounts[SCRIPTS] = volume(tmp_path / "scripts", scripts)
     process = node.start()
     process.wait_for_line("3.sh")

@@ -75,7 +75,7 @@ def test_a_failure_ends_a_script_with_its_line(tools):
     assert errors.removeprefix("Created a new database in data\n").startswith("standard input:2: DuplicateKey:")
     assert "Documents written: 1" in errors
     assert tools.query("db.c.countDocuments()") == [1]
-    for statement in ["db.c.find({a: })", "db.c.find({$no: 1})", "db.runCommand({no: 1})", "db.c.find({", "var a = 1"]:
+    for statement in ["db.c.find({a: })", "db.c.find({$no: 1})", "db.runCommand({no: 1})", "db.c.find({", "var a = b"]:
         assert tools.shell("-e", statement, code=1).stderr
 
 

@@ -142,7 +142,7 @@ def test_a_terminal_shows_and_remembers_no_password(secure, tmp_path):
             "db = connect('mongodb://eve:hunter2@host')",
         ]:
             error = enter(statement + "\n")
-            assert ("Syntax" in error or "expected" in error) and "hunter2" not in error, statement
+            assert any(word in error for word in ["Syntax", "Reference", "expected"]) and "hunter2" not in error, statement
         enter("LOGIN test.bob\n", until="Password for test.bob: ")
         enter("hunter2\n")
         assert "test.bob" in enter("LIST ROLES;\n")

@@ -54,11 +54,13 @@ final class RemoteBackend: MessageBackend {
             first = try await Connections(settings, documentPort: documentPort, timeout: timeout)
         } catch {
             let isRefused = error.message.contains("Connection refused")
+            let isOtherProtocol: Bool = port == documentPort || error.message.contains("sent no CQL response")
+            let hint: String = "\n--port is the node's CQL port; give its port for MongoDB's protocol with --document-port"
             throw ShellError(
                 connection: isRefused
                     ? "cannot connect to \(place): nothing listens there\nStart a node with `tholos "
                         + "serve`, or open a database without one: tholos shell --embedded FOLDER"
-                    : error.message
+                    : error.message + (isOtherProtocol ? hint : "")
             )
         }
         connections = Mutex(first)

@@ -11,51 +11,103 @@ internal import TextFormat
 /// The document half of a shell session: runs `db.…`, `it`, `show dbs` and `show collections`, and shows their results.
 final class DocumentSession {
     /// The database of `db`.
-    var database = OperationRunner.defaultDatabase
+    var database: String = OperationRunner.defaultDatabase { didSet { isDatabaseReplaced = false } }
+    /// Whether a script has set `db` to what only the engine knows, such as the database of a session.
+    var isDatabaseReplaced: Bool = false
+    /// The first reply with an error since this was reset.
+    var failedReply: Document?
     /// Top-level field names of the results shown so far, for completion.
     private(set) var fieldNames: Set<String> = []
 
     private unowned let shell: ShellSession
-    private let constructors: Constructors
+    private(set) lazy var constructors: Constructors = Constructors(clock: shell.clock, random: SystemRandom()) { [unowned self] in
+        nextPassword()
+    }
+    private var passwords: [String?] = []
+    private var passwordsUsed: Int = 0
     /// The cursor that `it` continues.
     private var open: DocumentCursor?
-    private var transaction: ShellTransaction?
+    var transaction: ShellTransaction?
 
     private static let pageSize = 20
     private static let fieldNamesMax = 1000
 
-    init(_ shell: ShellSession) {
-        self.shell = shell
-        constructors = Constructors(clock: shell.clock, random: SystemRandom()) { [console = shell.console] in
-            console.flush()
-            return PasswordPrompt.read(for: nil)
-        }
-    }
+    init(_ shell: ShellSession) { self.shell = shell }
+
+    /// Chooses the database for both languages.
+    func use(_ name: String) { (shell.settings.keyspace, database) = (name, name) }
 
     /// Runs a statement and returns whether it succeeded; nil if it is not a statement about documents.
-    func run(_ statement: String, place: ScriptPlace?) async -> Bool? {
+    ///
+    /// With `echoes`, the value of any expression is shown; otherwise only that of a call on the database.
+    func run(_ input: InputSplitter.Statement, place: ScriptPlace?, echoes: Bool) async -> Bool? {
+        let statement: String = input.text
         let words = Self.words(of: statement)
         let topic = words.count == 2 && words[0].lowercased() == "show" ? words[1].lowercased() : ""
-        let isListing = ["dbs", "databases", "collections", "tables"].contains(topic)
-        guard isListing || StatementScanner.begins(in: Array(statement.utf8.prefix(16))) else { return nil }
+        let isListing = ["dbs", "databases", "collections", "tables", "users", "roles"].contains(topic)
+        guard isListing || (input.isJavaScript && Self.usedName(in: statement) == nil) else { return nil }
+        let first: String = InputLanguage.word(statement.utf8)
+        let isVariable: Bool = first == "db" ? isDatabaseReplaced : shell.scripts.variables.contains(first)
         let started = shell.clock.monotonicNanoseconds()
+        var place: ScriptPlace? = place
+        defer { (passwords, passwordsUsed) = ([], 0) }
         do throws(ShellError) {
             guard shell.settings.format != .csv else { throw .usage("documents have no CSV form; choose the format table or json") }
-            if isListing {
+            if topic == "users" || topic == "roles" {
+                try await perform(topic == "users" ? "db.getUsers().users" : "db.getRoles({showBuiltinRoles: true}).roles")
+            } else if isListing {
                 try await topic.hasPrefix("d") ? showDatabases() : showCollections()
-            } else if words == ["it"] {
+            } else if words == ["quit()"] || words == ["exit()"] {
+                shell.hasQuit = true
+            } else if words == ["it"], !isVariable {
                 if let open { try await show(open, pauses: true) } else { shell.console.writeError("no cursor\n") }
-            } else if statement.hasPrefix("session") {
+            } else if statement.hasPrefix("session."), !isVariable {
                 try await perform(ShellTransaction.Action(statement))
             } else {
-                try await perform(statement)
+                try await evaluate(statement, mayBePlain: first == "db" && !isVariable, place: &place, echoes: echoes)
             }
         } catch {
-            if !statement.hasPrefix("session") { transaction?.hasFailed = true }
+            if first != "session" { transaction?.hasFailed = true }
             return shell.report(error, of: statement, place: place)
         }
         shell.showTime(since: started)
         return true
+    }
+
+    /// Runs a call with literal arguments directly, and all else in the engine. After an error, `place` is where it arose.
+    private func evaluate(_ statement: String, mayBePlain: Bool, place: inout ScriptPlace?, echoes: Bool) async throws(ShellError) {
+        var plainError: ShellError?
+        do throws(ShellError) {
+            if mayBePlain { return try await perform(statement) }
+        } catch {
+            guard error.mayBeScript else { throw error }
+            if !error.message.contains("no JavaScript") { plainError = error }
+        }
+        passwordsUsed = 0
+        let first: String = InputLanguage.word(statement.utf8)
+        let rest: Substring.UTF8View = statement.utf8.drop { $0.isIdentifierPart || " .".utf8.contains($0) }
+        let isAssignment: Bool = rest.starts(withAny: ["="]) && !rest.starts(withAny: ["=="])
+        let isWanted: Bool = isAssignment ? echoes && shell.console.isInteractive : echoes || ["db", "rs", "sh"].contains(first)
+        let isShown: Bool = isWanted && !["do", "for", "while"].contains(first)
+        guard let failure = await shell.scripts.run(statement, place: place, isShown: isShown) else { return }
+        // The shell's own parser points at the column.
+        if let plainError, statement.hasPrefix("db.") {
+            if failure.error.name == "SyntaxError", !statement.contains("=>") { throw plainError }
+            if plainError.message.hasSuffix(failure.error.message) { throw plainError }
+            if failure.error.name == "MissingLibrary" {
+                throw ShellError(name: plainError.name, message: plainError.message + "\n" + failure.error.message)
+            }
+        }
+        place = failure.place
+        throw failure.error
+    }
+
+    /// Asks once for each `passwordPrompt()`, even if the engine takes over a statement that was parsed in part.
+    private func nextPassword() -> String? {
+        shell.console.flush()
+        if passwordsUsed == passwords.count { passwords.append(PasswordPrompt.read(for: nil)) }
+        passwordsUsed += 1
+        return passwords[passwordsUsed - 1]
     }
 
     /// The name in mongosh's `use NAME` or `use('NAME')`.
@@ -93,11 +145,12 @@ final class DocumentSession {
         defer { watch?.cancel() }
         let reply = try await work.value.mapError { ShellError($0, place: endpoint.place) }.get()
         shell.hasLostConnection = false
+        if failedReply == nil, ServerFailure(reply) != nil || !ServerFailure.ofWrites(in: reply).isEmpty { failedReply = reply }
         if let failure = ServerFailure(reply) { throw ShellError(failure) }
         return reply
     }
 
-    private var runner: OperationRunner {
+    var runner: OperationRunner {
         OperationRunner { [self] (command, database) throws(ShellError) in
             let reads = ["find", "count", "distinct", "getMore", "killCursors"]
             if !reads.contains(command.first?.name ?? "") { shell.catalog.isStale = true }
@@ -112,7 +165,7 @@ final class DocumentSession {
     }
 
     /// Starts, commits or aborts the transaction.
-    private func perform(_ action: ShellTransaction.Action) async throws(ShellError) {
+    func perform(_ action: ShellTransaction.Action) async throws(ShellError) {
         guard (transaction == nil) == (action == .start) else {
             throw .usage(action == .start ? "a transaction is open; commit or abort it first" : "no transaction is open")
         }
@@ -158,7 +211,7 @@ final class DocumentSession {
     private var isJSON: Bool { shell.settings.format == .json }
     private var text: DocumentText { DocumentText(colour: shell.paints, width: shell.console.width) }
 
-    private func show(_ value: Value) {
+    func show(_ value: Value) {
         let values = value.asArray ?? [value]
         note(values.compactMap(\.asDocument))
         if isJSON { return shell.writeResult(values.map { ExtendedJSON.text($0) + "\n" }.joined()) }
@@ -166,7 +219,7 @@ final class DocumentSession {
     }
 
     /// Shows a page to a person, and everything to a script or a file.
-    private func show(_ start: DocumentCursor, pauses: Bool) async throws(ShellError) {
+    func show(_ start: DocumentCursor, pauses: Bool) async throws(ShellError) {
         var cursor = start
         if open?.id != cursor.id { await runner.discard(open) }
         open = nil
@@ -237,6 +290,7 @@ extension DocumentSession {
             use NAME             choose a database; it is created by the first write
             show dbs             list the databases
             show collections     list the collections of the database
+            show users           list its users; also show roles
             db.NAME.method(…)    ends with its line, once all brackets are closed
             it                   show the next page of the last result
 
@@ -247,8 +301,8 @@ extension DocumentSession {
             db.help(), db.NAME.help() and db.NAME.find().help() list the methods.
             Values are JavaScript literals, /regex/, arithmetic on numbers, ObjectId(),
             ISODate(), new Date(), NumberInt(), NumberLong(), NumberDecimal(), Double(),
-            UUID(), BinData(), Timestamp() and passwordPrompt(). There are no variables,
-            loops or functions.
+            UUID(), BinData(), Timestamp() and passwordPrompt(). Scripts have all of
+            JavaScript, with print(), load(), sleep(), quit(), EJSON and process.env.
             """,
         examples: """
             db.orders.insertOne({ customer: 'ada', total: 12.5, at: new Date() })

@@ -28,6 +28,8 @@ struct ShellTransaction {
     var hasFailed: Bool = false
     /// Whether the server has been sent a command of it.
     private(set) var isStarted: Bool = false
+    /// Its `readConcern` and `writeConcern`, if a script has set them.
+    var options: Document = Document()
     private let fields: Document
 
     /// Each transaction has a session of its own.
@@ -39,6 +41,11 @@ struct ShellTransaction {
     /// The same command as a part of the transaction.
     mutating func adopt(_ command: Document) -> Document {
         defer { isStarted = true }
+        var command: Document = command
+        if !isStarted, let concern = options["readConcern"] { command = command.merging(["readConcern": concern]) }
+        if command.first?.name == "commitTransaction", let concern = options["writeConcern"] {
+            command = command.merging(["writeConcern": concern])
+        }
         return command.merging(isStarted ? fields : fields.merging(["startTransaction": true]))
     }
 }

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// Finds the end of a statement in MongoDB's shell syntax, line by line.
+/// Finds the end of a JavaScript statement, line by line.
 ///
-/// `DocumentParser` judges what it contains.
+/// `DocumentParser` or the engine judges what it contains.
 struct StatementScanner {
     private enum Mode: Equatable {
         case plain
@@ -11,69 +11,130 @@ struct StatementScanner {
         case blockComment
     }
 
-    /// First words of JavaScript that the shell doesn't run.
-    ///
-    /// They are scanned so that the whole statement can be refused.
-    private static let scriptWords = ["const", "for", "function", "if", "let", "load", "print", "printjson", "var", "while"]
-    private static let firstWords = (["db", "it", "session"] + scriptWords).map { Array($0.utf8) }
+    /// What the last token lets follow.
+    private enum Expectation {
+        /// An operand or a body: the statement cannot end, and a slash begins a regular expression.
+        case operand
+        /// A name behind a dot, which is no keyword there.
+        case member
+        /// An operator, or the end.
+        case anything
+    }
 
-    private var mode = Mode.plain
-    /// The brackets that are still expected, innermost last.
-    private var closers: [UInt8] = []
-    /// The last byte outside of comments that is not a blank.
-    private var last: UInt8 = 0
+    /// The keywords whose parentheses are followed by a body.
+    static let headWords: Set<String> = ["catch", "for", "function", "if", "switch", "while", "with"]
+    /// The keywords that something must follow.
+    static let keywords: Set<String> = headWords.union([
+        "async", "await", "case", "class", "const", "do", "else", "finally", "in", "instanceof", "let", "new", "return", "throw",
+        "try", "typeof", "var", "void", "import", "export",
+    ])
+    private static let backtick: UInt8 = UInt8(ascii: "`")
+
+    private var mode: Mode = .plain
+    /// The brackets that are still expected, innermost last, and whether a body follows. A backtick stands for the end of `${`.
+    private var closers: [(byte: UInt8, endsHead: Bool)] = []
+    private var expected: Expectation = .operand
+    private var isInHead: Bool = false
+    /// The words that may continue the statement where it could end, such as `else`.
+    private var sequels: Set<String> = []
     /// Whether no further input can make the statement valid.
-    private var isBroken = false
+    private var isBroken: Bool = false
+    private let isFunction: Bool
 
-    /// Whether such a statement begins with these bytes.
-    ///
-    /// No CQL statement begins with one of these words.
-    static func begins(in bytes: some RandomAccessCollection<UInt8>) -> Bool {
-        let word = bytes.prefix(16).prefix(while: \.isIdentifierPart)
-        return firstWords.contains { $0.elementsEqual(word) }
+    init(startingWith bytes: ArraySlice<UInt8>) { isFunction = Self.declaresFunction(bytes) }
+
+    static func declaresFunction(_ bytes: some Collection<UInt8>) -> Bool {
+        bytes.starts(withAny: ["function ", "function*", "async function"])
     }
 
     /// Whether the statement can end with the line that was scanned last.
-    var isComplete: Bool { isBroken || (mode == .plain && closers.isEmpty && last != UInt8(ascii: ".")) }
+    var isComplete: Bool {
+        isBroken || (mode == .plain && closers.isEmpty && expected == .anything && sequels.isDisjoint(with: ["while", "catch"]))
+    }
+
+    /// Whether the next line belongs to the statement even if that is complete.
+    func isContinued(by line: [UInt8]) -> Bool {
+        let start: ArraySlice<UInt8> = line.drop { $0 <= 0x20 }
+        // In the first column, a question mark is HELP.
+        return mayHaveSequel(in: start) || start.starts(withAny: [".", ",", ":", "(", "{", "+", "- ", "*", "/ ", "&&", "||", "="])
+            || (start.first == UInt8(ascii: "?") && start.startIndex > 0)
+    }
+
+    private func mayHaveSequel(in rest: ArraySlice<UInt8>) -> Bool {
+        rest.isEmpty || rest.starts(withAny: sequels.isEmpty ? ["//"] : ["//", "/*"]) || sequels.contains(InputLanguage.word(rest))
+    }
 
     /// Scans the rest of a line.
     ///
-    /// Returns the index of the semicolon that ends the statement, if there is one.
+    /// Returns the index behind the statement if it ends there, before a semicolon or with the body of its function.
     mutating func scan(_ line: [UInt8], from start: Int) -> Int? {
         var index = start
         while index < line.count {
             let byte = Unicode.Scalar(line[index])
             let next = index + 1 < line.count ? Unicode.Scalar(line[index + 1]) : "\n"
             switch (mode, byte, next) {
-            case (.plain, ";", _) where closers.isEmpty: return index
+            case (.plain, ";", _) where closers.isEmpty:
+                guard !sequels.isEmpty, mayHaveSequel(in: line[(index + 1)...].drop { $0 <= 0x20 }) else { return index }
+                expected = .anything
+            case (.plain, "}", _) where isFunction && closers.count == 1: return index + 1
             case (.plain, "/", "/"): index = line.count
+            case (.plain, "#", "!"): (expected, index) = (.anything, line.count)
             case (.plain, "/", "*"): (mode, index) = (.blockComment, index + 1)
+            case (.plain, "+", "+"), (.plain, "-", "-"): index += 1
+            case (.plain, _, _) where line[index].isIdentifierPart:
+                let word: ArraySlice<UInt8> = line[index...].prefix(while: \.isIdentifierPart)
+                take(word: String(decoding: word, as: UTF8.self))
+                index = word.endIndex - 1
             case (.plain, _, _): take(byte)
             case (.blockComment, "*", "/"): (mode, index) = (.plain, index + 1)
+            case (.string, "\\", "\n"), (.string, "\\", "\r"): return nil
             case (.string, "\\", _), (.regex, "\\", _): index += 1
-            case (.string(line[index]), _, _), (.regex(isInClass: false), "/", _): (mode, last) = (.plain, UInt8(ascii: "'"))
+            case (.string(Self.backtick), "$", "{"):
+                closers.append((Self.backtick, false))
+                (mode, expected, index) = (.plain, .operand, index + 1)
+            case (.string(line[index]), _, _), (.regex(isInClass: false), "/", _): (mode, expected) = (.plain, .anything)
             case (.regex, "[", _), (.regex, "]", _): mode = .regex(isInClass: byte == "[")
             default: break
             }
             index += 1
         }
         // Of the literals, only a template string spans lines.
-        if ![.plain, .blockComment, .string(quote: UInt8(ascii: "`"))].contains(mode) { isBroken = true }
+        if ![.plain, .blockComment, .string(quote: Self.backtick)].contains(mode) { isBroken = true }
         return nil
     }
 
+    private mutating func take(word: String) {
+        guard expected != .member, Self.keywords.contains(word) else { return expected = .anything }
+        (expected, isInHead) = (.operand, isInHead || Self.headWords.contains(word))
+        guard closers.isEmpty else { return }
+        switch word {
+        case "if": sequels.insert("else")
+        case "do": sequels.insert("while")
+        case "try": sequels.formUnion(["catch", "finally"])
+        case "catch", "finally": sequels.remove("catch")
+        case "while": isInHead = sequels.remove("while") == nil
+        default: break
+        }
+    }
+
     private mutating func take(_ byte: Unicode.Scalar) {
+        var following: Expectation = .operand
         switch byte {
         case " ", "\t", "\r": return
         case "'", "\"", "`": mode = .string(quote: UInt8(ascii: byte))
-        case "/" where "(,:[{=".utf8.contains(last): mode = .regex(isInClass: false)
-        case "(": closers.append(UInt8(ascii: ")"))
-        case "[": closers.append(UInt8(ascii: "]"))
-        case "{": closers.append(UInt8(ascii: "}"))
-        case ")", "]", "}": if closers.popLast() != UInt8(ascii: byte) { isBroken = true }
+        case "/" where expected == .operand: mode = .regex(isInClass: false)
+        case ".": following = .member
+        case "(": closers.append((UInt8(ascii: ")"), isInHead))
+        case "[": closers.append((UInt8(ascii: "]"), false))
+        case "{": closers.append((UInt8(ascii: "}"), false))
+        case "}" where closers.last?.byte == Self.backtick: mode = .string(quote: closers.removeLast().byte)
+        case ")", "]", "}":
+            if closers.last?.endsHead != true { following = .anything }
+            if closers.popLast()?.byte != UInt8(ascii: byte) { isBroken = true }
+        case "\\", "@", "#": following = .anything
         default: break
         }
-        last = UInt8(truncatingIfNeeded: byte.value)
+        (expected, isInHead) = (following, false)
     }
 }
 

@@ -7,7 +7,7 @@
 /// end of their line, too. Each byte is looked at once, however many lines a statement has.
 ///
 /// A statement in MongoDB's syntax ends at a semicolon, or with the line that closes its brackets. In that case it is held
-/// until the next line shows that no `.method(…)` continues it, or until `release`.
+/// until the next line shows that no `.method(…)` or `else` continues it, or until `release`.
 package struct InputSplitter {
     /// A complete statement and where it stood.
     package struct Statement: Equatable, Sendable {
@@ -15,6 +15,7 @@ package struct InputSplitter {
         package let text: String
         /// The line of its first character, from 1.
         package let line: Int
+        var isJavaScript: Bool = false
     }
 
     /// What an incomplete statement waits for.
@@ -56,6 +57,7 @@ package struct InputSplitter {
     private var words = Words()
     /// Nil unless the statement is in MongoDB's syntax.
     private var scanner: StatementScanner?
+    private var language: InputLanguage = .cql
 
     package init() {}
 
@@ -92,21 +94,21 @@ package struct InputSplitter {
     private mutating func append(bytes: [UInt8], followsReturn: Bool) -> [Statement] {
         lineCount += 1
         var found: [Statement] = []
-        let start = bytes.drop { $0 <= UInt8(ascii: " ") }
-        if !start.isEmpty, !start.starts(with: ".".utf8), !start.starts(with: "//".utf8) { found = release() }
+        if scanner?.isComplete == true, scanner?.isContinued(by: bytes) == false { found = release() }
         let isQuoted = ![.plain, .blockComment].contains(mode)
         if !statement.isEmpty { statement.append(followsReturn && isQuoted ? 0x0D : 0x0A) }
         var index = 0
         while index < bytes.count {
-            if mode == .plain, !hasBegun, StatementScanner.begins(in: bytes[index...]) {
+            if mode == .plain, !hasBegun, bytes[index] > 0x20 { language = InputLanguage(bytes[index...]) }
+            if !hasBegun, language == .javaScript {
                 begin()
-                scanner = StatementScanner()
+                scanner = StatementScanner(startingWith: bytes[index...])
             }
             index += scanner == nil ? take(bytes, index, &found) : scan(bytes, index, &found)
         }
         if mode == .lineComment { mode = .plain }
         words.finishWord()
-        if mode == .plain, !statement.isEmpty, words.endsWithLine { finish(&found) }
+        if language == .neither || (mode == .plain && !statement.isEmpty && words.endsWithLine) { finish(&found) }
         return found
     }
 
@@ -142,6 +144,7 @@ package struct InputSplitter {
         mode = .plain
         words = Words()
         scanner = nil
+        language = .cql
     }
 
     /// Takes the bytes of a statement in MongoDB's syntax from `index` on, and returns how many.
@@ -150,7 +153,7 @@ package struct InputSplitter {
         statement += bytes[index..<(end ?? bytes.count)]
         guard let end else { return bytes.count - index }
         finish(&found)
-        return end + 1 - index
+        return end - index
     }
 
     /// Handles the byte at `index` and returns how many bytes it took.
@@ -250,7 +253,7 @@ package struct InputSplitter {
         }
         if !statement.isEmpty {
             let text = String(decoding: statement, as: UTF8.self)
-            found.append(Statement(text: text, line: startLine))
+            found.append(Statement(text: text, line: startLine, isJavaScript: scanner != nil))
         }
         cancel()
     }

@@ -19,6 +19,17 @@ enum SecretText {
         return text.contains(signs.ignoresCase().anchorsMatchLineEndings().wordBoundaryKind(.simple))
     }
 
+    /// A message of the JavaScript engine about such a statement, without the source text that it quotes.
+    static func redacted(engineMessage message: String, name: String) -> String {
+        let hidden: String = "(not shown, as it may contain a password)"
+        switch name {
+        case "SyntaxError": return "invalid syntax \(hidden)"
+        case "ReferenceError": return "unknown name \(hidden)"
+        default:
+            return String(message[..<(message.firstRange(of: #/ \((?:In|evaluating|near) '/#)?.lowerBound ?? message.endIndex)])
+        }
+    }
+
     /// The error of such a statement, without what the shell's own parser has quoted of it.
     ///
     /// The server quotes no passwords.

@@ -36,6 +36,7 @@ package final class ShellSession {
     package var settings: ShellSettings
     var catalog = Catalog()
     private(set) lazy var documents = DocumentSession(self)
+    private(set) lazy var scripts: ScriptEngine = ScriptEngine(self)
     /// Where results go instead of the console, and its name.
     var capture: (path: String, stream: OutputStream)?
     private(set) lazy var copier: CopyRunner = CopyRunner(self)
@@ -47,6 +48,10 @@ package final class ShellSession {
     private var isInterrupted = false
     /// Whether `EXIT` was entered.
     var isLeaving = false
+    /// Whether `quit()` was called. Unlike `EXIT`, it ends the shell from within any file.
+    var hasQuit: Bool = false { didSet { isLeaving = hasQuit } }
+    /// The argument of `quit()`.
+    var chosenExitCode: Int32?
     /// Whether no later statement can succeed.
     var hasLostConnection = false
     /// Whether the person knows that the server records no traces.
@@ -65,8 +70,8 @@ package final class ShellSession {
     }
 
     /// Talks with a person until they leave; the process's exit code.
-    package func runInteractive() async -> Int32 {
-        await showBanner()
+    package func runInteractive(isQuiet: Bool = false) async -> Int32 {
+        if !isQuiet { await showBanner() }
         var splitter = InputSplitter()
         while !isLeaving {
             await refreshCatalog()
@@ -141,8 +146,9 @@ package final class ShellSession {
         var statements = splitter.append(text: text)
         if let rest = splitter.finishRest() { statements.append(rest) }
         var isRunThrough = true
-        for statement in statements where !isLeaving {
-            let succeeded = await run(statement, place: nil)
+        scripts.hoisted = { [statements] in statements.filter(\.isFunction) }
+        for (index, statement) in statements.enumerated() where !isLeaving {
+            let succeeded = await run(statement, place: nil, echoes: index == statements.count - 1)
             isRunThrough = isRunThrough && succeeded
             if !goesOn(after: succeeded) { break }
         }
@@ -166,7 +172,12 @@ package final class ShellSession {
             return fail("SOURCE: files are nested more than 16 deep, at '\(path)'")
         }
         sources.append(path)
-        defer { sources.removeLast() }
+        let outer: (() -> [InputSplitter.Statement])? = scripts.hoisted
+        scripts.hoisted = { ScriptFile.functions(at: path) }
+        defer {
+            sources.removeLast()
+            scripts.hoisted = outer
+        }
         do throws(InputError) {
             let reader = try LineReader(path: path)
             return await runLines(named: path) { () throws(InputError) in try reader.next() }
@@ -182,7 +193,7 @@ package final class ShellSession {
     ) async -> Bool {
         // EXIT in a file ends the file: whoever has it read goes on, and so does the next file.
         let outer = nextScriptLine
-        defer { (isLeaving, nextScriptLine) = (false, outer) }
+        defer { (isLeaving, nextScriptLine) = (hasQuit, outer) }
         var splitter = InputSplitter()
         nextScriptLine = { () throws(InputError) in
             splitter.skipLine()
@@ -199,7 +210,7 @@ package final class ShellSession {
                     if takeInterrupt() || isInterrupted {
                         return fail(place.prefix() + "interrupted; the rest of the file was not run")
                     }
-                    let succeeded = await run(statement, place: place)
+                    let succeeded = await run(statement, place: place, echoes: sources.isEmpty)
                     isRunThrough = isRunThrough && succeeded
                     if !goesOn(after: succeeded) { return isRunThrough }
                 }
@@ -245,8 +256,8 @@ package final class ShellSession {
     }
 
     /// Runs one statement or command; whether it succeeded.
-    private func run(_ statement: InputSplitter.Statement, place: ScriptPlace?) async -> Bool {
-        if let succeeded = await documents.run(statement.text, place: place) { return succeeded }
+    private func run(_ statement: InputSplitter.Statement, place: ScriptPlace?, echoes: Bool = true) async -> Bool {
+        if let succeeded = await documents.run(statement, place: place, echoes: echoes) { return succeeded }
         if let directive = Directive.parse(statement.text) {
             return await carryOut(directive, statement: statement.text, place: place)
         }

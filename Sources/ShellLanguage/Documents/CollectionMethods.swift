@@ -63,10 +63,8 @@ enum CollectionMethods {
     }
 
     private static let management: [Method] = [
-        Method("createIndex", "keys, options?") { (call) throws(ShellError) in
-            let (command, names) = try createIndexes(call, [try call.arguments.document(0)])
-            return call.operation(command, .reply { _ in names[0] })
-        },
+        Method("createIndex", "keys, options?", build: createIndex),
+        Method("ensureIndex", "keys, options?", build: createIndex),
         Method("createIndexes", "[keys, …], options?") { (call) throws(ShellError) in
             let (command, names) = try createIndexes(call, try call.arguments.documents(0))
             return call.operation(command, .reply { _ in .array(names) })
@@ -94,8 +92,14 @@ enum CollectionMethods {
         Method("validate", "options?") { (call) throws(ShellError) in
             call.operation(call.command("validate", try call.arguments.optionalDocument(0)))
         },
+        Method("exists") { call in call.operation(["listCollections": 1, "filter": ["name": .string(call.collection)]], .first) },
         Method("getName") { call in Operation(constant: .string(call.collection)) },
     ]
+
+    private static func createIndex(_ call: Call) throws(ShellError) -> Operation {
+        let (command, names) = try createIndexes(call, [try call.arguments.document(0)])
+        return call.operation(command, .reply { _ in names[0] })
+    }
 
     private static func createIndexes(_ call: Call, _ patterns: [Document]) throws(ShellError) -> (Document, names: [Value]) {
         let options = try call.arguments.optionalDocument(1)
@@ -154,6 +158,7 @@ enum DatabaseMethods {
         },
         Method("stats", "scale?") { call in call.operation((["dbStats": 1] as Document).merging(call.scale)) },
         Method("hello") { call in call.operation(["hello": 1]) },
+        Method("isMaster") { call in call.operation(["isMaster": 1]) },
         Method("serverStatus") { _ in Operation(database: "admin", commands: [["serverStatus": 1]]) },
         Method("version") { call in call.operation(["buildInfo": 1], .reply { $0["version"] ?? .null }) },
         Method("getName") { call in Operation(constant: .string(call.database)) },

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import BSON
+package import BSON
 internal import Bytes
 package import Environment
 internal import Model
@@ -32,6 +32,19 @@ package final class Constructors {
         return ObjectID(seconds: UInt32(truncatingIfNeeded: now / 1000), rest: counter)
     }
 
+    /// Calls a constructor such as `ObjectId`.
+    package func call(_ name: String, with values: [Value]) throws(ShellError) -> Value {
+        guard let construct = Self.table[name] else { throw .usage("unknown constructor \(name)") }
+        return try construct(self, Arguments(method: name, values: values))
+    }
+
+    /// The value of a text such as `ObjectId('…')`; nil unless it begins with a call of a constructor.
+    package func value(ofCall text: String) throws(ShellError) -> Value? {
+        guard let end = text.firstIndex(of: "("), Self.table[String(text[..<end])] != nil else { return nil }
+        let steps: [MethodChain.Step] = try DocumentParser.parse("db.value(\(text))", constructors: self)
+        return steps.count == 1 && steps[0].arguments?.count == 1 ? steps[0].arguments?.first : nil
+    }
+
     static let constants: [String: Value] = [
         "true": true, "false": false, "null": .null, "undefined": .null, "NaN": .double(.nan), "Infinity": .double(.infinity),
         "MinKey": .minKey, "MaxKey": .maxKey,
@@ -44,6 +57,15 @@ package final class Constructors {
         "BinData": { (_, arguments) throws(ShellError) in try binary(arguments, textAt: 1, subtype: try arguments.integer(0)) },
         "Binary.createFromBase64": { (_, arguments) throws(ShellError) in
             try binary(arguments, textAt: 0, subtype: arguments[1] == nil ? 0 : try arguments.integer(1))
+        },
+        "HexData": { (_, arguments) throws(ShellError) in
+            let text: String = try arguments.string(1)
+            let digits: [UInt8] = text.compactMap(\.hexDigitValue).map { UInt8($0) }
+            guard digits.count == text.utf8.count, digits.count % 2 == 0 else {
+                throw arguments.mismatch(1, expected: "pairs of hexadecimal digits")
+            }
+            let bytes: [UInt8] = stride(from: 0, to: digits.count, by: 2).map { digits[$0] << 4 | digits[$0 + 1] }
+            return binary(bytes, subtype: try arguments.integer(0))
         },
         "passwordPrompt": { (owner, _) throws(ShellError) in
             guard let password = owner.readPassword() else { throw .usage("no password was entered") }
@@ -140,6 +162,10 @@ package final class Constructors {
     private static func binary(_ arguments: Arguments, textAt index: Int, subtype: UInt8) throws(ShellError) -> Value {
         try arguments.limit(to: 2)
         guard let bytes = Base64.decode(try arguments.string(index)) else { throw arguments.mismatch(index, expected: "base64") }
+        return binary(bytes, subtype: subtype)
+    }
+
+    private static func binary(_ bytes: [UInt8], subtype: UInt8) -> Value {
         // The old subtype 2 repeats its length.
         let length = subtype == 2 ? withUnsafeBytes(of: Int32(clamping: bytes.count).littleEndian, Array.init) : []
         return .binary(subtype: subtype, length + bytes)

@@ -14,7 +14,10 @@ struct DocumentLexer {
     private subscript(ahead: Int) -> Unicode.Scalar? { offset + ahead < text.count ? text[offset + ahead] : nil }
 
     /// A syntax error in the form that `ErrorReport` puts a caret under.
-    func error(_ message: String, at place: Int? = nil) -> ShellError {
+    func error(_ message: String, at place: Int? = nil) -> ShellError { refusal(message, at: place).orScript }
+
+    /// The same for a likely mistake that JavaScript would accept.
+    func refusal(_ message: String, at place: Int?) -> ShellError {
         let before = text.prefix(place ?? offset)
         let column = before.count - (before.lastIndex(of: "\n").map { $0 + 1 } ?? 0)
         return ShellError(name: "SyntaxError", message: "line \(before.count { $0 == "\n" } + 1):\(column) \(message)")
@@ -83,11 +86,11 @@ struct DocumentLexer {
         var units: [UInt16] = []
         offset += 1
         while let scalar = self[0], scalar != "\n" || quote == "`" {
-            if quote == "`", scalar == "$", self[1] == "{" { throw error("${…} needs JavaScript, which the shell doesn't run") }
+            if quote == "`", scalar == "$", self[1] == "{" { throw error("${…} is a template, and no JavaScript runs here") }
             offset += 1
             guard scalar != quote else {
                 guard let string = String(validating: units, as: UTF16.self) else {
-                    throw error("the string has half of a surrogate pair", at: start)
+                    throw refusal("the string has half of a surrogate pair", at: start)
                 }
                 return string
             }
@@ -102,7 +105,7 @@ struct DocumentLexer {
         offset += 1
         let controls: [Unicode.Scalar: UInt16] = ["0": 0, "b": 8, "t": 9, "n": 10, "v": 11, "f": 12, "r": 13]
         if ("0"..."9").contains(letter), letter != "0" || ("0"..."9").contains(self[0] ?? " ") {
-            throw error("octal escapes are not supported; write \\xHH, or \\\\ for a backslash", at: start)
+            throw refusal("octal escapes are not supported; write \\xHH, or \\\\ for a backslash", at: start)
         }
         if let control = controls[letter] { return [control] }
         if letter == "u", self[0] == "{" {
@@ -138,13 +141,14 @@ struct DocumentLexer {
         if let radix {
             if let whole = Int64(digits.dropFirst(2), radix: radix) { return .scriptNumber(whole) }
         } else if digits.hasPrefix("0"), digits.dropFirst().first?.isNumber == true {
-            throw error("\(literal) has a leading zero; remove it, or put the digits in quotes", at: start)
+            throw refusal("\(literal) has a leading zero; remove it, or put the digits in quotes", at: start)
         } else if let whole = Int64(digits) {
             return .scriptNumber(whole)
         } else if let number = Double(digits), number.isFinite {
             return .scriptNumber(number)
         }
-        throw error("\(literal) is not a number in the range of a double", at: start)
+        let failure: ShellError = refusal("\(literal) is not a number in the range of a double", at: start)
+        throw Double(digits) == nil ? failure.orScript : failure
     }
 
     /// Reads the `/pattern/flags` that comes next.

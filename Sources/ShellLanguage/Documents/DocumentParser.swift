@@ -6,18 +6,13 @@ internal import BSON
 ///
 /// Arguments are JavaScript literals, constructors and arithmetic on numbers.
 struct DocumentParser {
-    /// One link of the chain behind `db`.
-    struct Step {
-        let name: String
-        /// Nil unless it is a call.
-        var arguments: [Value]?
-    }
+    typealias Step = MethodChain.Step
 
     private var lexer: DocumentLexer
     private let constructors: Constructors
     private var depth = 0
 
-    private static let noScripts = "the shell runs no JavaScript: no variables, loops or functions; see HELP DOCUMENTS"
+    private static let noScripts = "no JavaScript runs here; tholos shell has variables, loops and functions"
 
     static func parse(_ text: String, constructors: Constructors) throws(ShellError) -> [Step] {
         var parser = DocumentParser(lexer: DocumentLexer(text), constructors: constructors)
@@ -37,8 +32,8 @@ struct DocumentParser {
                 steps.append(Step(name: name))
             } else if let last = steps.last, last.arguments == nil, lexer.take("(") {
                 steps[steps.count - 1].arguments = last.name == "forEach" ? try printCallback() : try list(until: ")")
-            } else if sign == "-", steps.last?.arguments == nil {
-                throw lexer.error("write a name with '-' as db.getCollection('my-name')")
+            } else if sign == "-", steps.allSatisfy({ $0.arguments == nil }) {
+                throw lexer.refusal("write a name with '-' as db.getCollection('my-name')", at: nil)
             } else {
                 throw lexer.unexpected("'.' or the end of the statement")
             }
@@ -70,7 +65,7 @@ struct DocumentParser {
             guard let name = try lexer.string() ?? lexer.name() else { throw lexer.unexpected("a field name or '}'") }
             guard !name.utf8.contains(0) else { throw lexer.error("a field name cannot contain NUL", at: start) }
             // JavaScript would keep the last one, and so drop half of {n: {$gt: 1}, n: {$lt: 9}}.
-            guard names.insert(Array(name.utf8)).inserted else { throw lexer.error("duplicate field '\(name)'", at: start) }
+            guard names.insert(Array(name.utf8)).inserted else { throw lexer.refusal("duplicate field '\(name)'", at: start) }
             if lexer.peek() == "." { throw lexer.error("a field name with a dot needs quotes", at: start) }
             try lexer.expect(":")
             builder.append(name, try expression())

@@ -6,6 +6,15 @@ internal import TextFormat
 
 /// Turns the steps behind `db` into an operation: the database, the collection, a method, and the methods of its cursor.
 package enum MethodChain {
+    /// One link of the chain behind `db`.
+    package struct Step {
+        let name: String
+        /// Nil unless it is a call.
+        var arguments: [Value]?
+
+        package init(name: String, arguments: [Value]? = nil) { (self.name, self.arguments) = (name, arguments) }
+    }
+
     /// Cursor methods that set the field of the same name in a `find` command.
     private static let findOptions = ["limit", "max", "min", "projection", "skip", "sort"]
     /// The same, for `aggregate` too.
@@ -25,7 +34,15 @@ package enum MethodChain {
     }
 
     static func operation(_ statement: String, database: String, constructors: Constructors) throws(ShellError) -> Operation {
-        var (database, path, rest) = (database, [String](), try DocumentParser.parse(statement, constructors: constructors)[...])
+        try operation(
+            try DocumentParser.parse(statement, constructors: constructors),
+            database: database,
+            constructors: constructors
+        )
+    }
+
+    static func operation(_ steps: [Step], database: String, constructors: Constructors) throws(ShellError) -> Operation {
+        var (database, path, rest) = (database, [String](), steps[...])
         var explain: Arguments?
         while let step = rest.popFirst() {
             guard let values = step.arguments else {
@@ -39,6 +56,8 @@ package enum MethodChain {
             case ("explain", false): explain = arguments
             case ("help", let isDatabase):
                 return Operation(result: .help(isDatabase ? DocumentHelp.database : DocumentHelp.collection))
+            case ("getMongo", _), ("getDB", _), ("getFullName", _), ("toString", _):
+                throw .usage("\(step.name) is for scripts, and no JavaScript runs here").orScript
             case (let name, let isDatabase):
                 let methods = isDatabase ? DatabaseMethods.all : CollectionMethods.all
                 guard let method = methods.first(where: { $0.name == name }) else {
@@ -66,7 +85,7 @@ package enum MethodChain {
     private static func apply(_ step: DocumentParser.Step, to operation: Operation) throws(ShellError) -> Operation {
         var operation = operation
         let arguments = Arguments(method: step.name, values: step.arguments ?? [])
-        try arguments.limit(to: 1)
+        do { try arguments.limit(to: 1) } catch { throw error.orScript }
         switch (operation.result, step.name, step.arguments != nil) {
         case (_, "pretty", true): break
         case (.all, "length", false), (.cursor, "itcount", true): operation.result = .length
@@ -77,7 +96,7 @@ package enum MethodChain {
         case (.cursor, _, false): throw .usage("\(step.name) needs parentheses; a cursor has only methods")
         case (.replies(let value), let name, false): operation.result = .replies { member(name, of: value($0)) }
         case (.collected(let value), let name, false): operation.result = .collected { member(name, of: value($0)) }
-        default: throw .usage("\(step.name) cannot follow here: the result before it is not a cursor")
+        default: throw .usage("\(step.name) cannot follow here: the result before it is not a cursor").orScript
         }
         return operation
     }
@@ -85,6 +104,11 @@ package enum MethodChain {
     /// A field of a result, as in `db.stats().objects`, or the length of an array.
     private static func member(_ name: String, of value: Value) -> Value {
         if name == "length", let array = value.asArray { return .integer(array.count) }
+        if name == "length", let text = value.asString { return .integer(text.utf16.count) }
+        if name == "str", case .objectID(let id) = value { return .string("\(id)") }
+        if case .timestamp(let seconds, let increment) = value, let part = ["t": seconds, "i": increment][name] {
+            return .scriptNumber(Int64(part))
+        }
         return value.asDocument?[name] ?? .undefined
     }
 
@@ -111,10 +135,12 @@ package enum MethodChain {
             let stage: Value = arguments.method == "next" ? ["$limit": 1] : ["$" + arguments.method: arguments[0] ?? .null]
             change = ["pipeline": .array((command["pipeline"]?.asArray ?? []) + [stage])]
             if arguments.method == "next" { operation.result = .first }
-        case ("allowDiskUse", _): change = ["allowDiskUse": arguments[0] ?? true]
+        case ("allowDiskUse", _), ("noCursorTimeout", true): change = [arguments.method: arguments[0] ?? true]
         case (let name, _) where sharedOptions.contains(name) || (isFind && findOptions.contains(name)):
             guard let value = arguments[0] else { throw arguments.mismatch(0, expected: "a value") }
             change = [name: value]
+        case ("close", _), ("hasNext", _), ("isClosed", _), ("isExhausted", _), ("objsLeftInBatch", _), ("tryNext", _):
+            throw .usage("\(arguments.method) is for scripts, and no JavaScript runs here").orScript
         default: throw .usage("this cursor has no method \(arguments.method); db.NAME.find().help() lists the methods")
         }
         operation.commands = [command.merging(change)]

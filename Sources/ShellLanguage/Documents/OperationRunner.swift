@@ -33,6 +33,16 @@ package struct OperationRunner {
     ) async throws(ShellError) -> Outcome {
         var operation: Operation = try MethodChain.operation(statement, database: database, constructors: constructors)
         if explains, operation.commands.first?.first?.name != "explain" { operation = try operation.explained(nil) }
+        return try await run(operation)
+    }
+
+    /// Runs a call whose arguments a script has computed.
+    package func run(_ steps: [MethodChain.Step], database: String, constructors: Constructors) async throws(ShellError) -> Outcome
+    {
+        try await run(try MethodChain.operation(steps, database: database, constructors: constructors))
+    }
+
+    private func run(_ operation: Operation) async throws(ShellError) -> Outcome {
         let replies: [Document] = try await replies(to: operation)
         switch operation.result {
         case .help(let text): return .help(text)

@@ -30,6 +30,9 @@ enum UserMethods {
                 .reply { $0["users"]?.asArray?.first ?? .null }
             )
         },
+        Method("getRoles", "options?") { (call) throws(ShellError) in
+            call.operation((["rolesInfo": 1] as Document).merging(try call.arguments.optionalDocument(0)))
+        },
         Method("getUsers", "options?") { (call) throws(ShellError) in
             call.operation((["usersInfo": 1] as Document).merging(try call.arguments.optionalDocument(0)))
         },

@@ -8,6 +8,8 @@ enum WriteMethods {
         case operators, replacement, either
     }
 
+    private static let batchCountMax: Int = 100_000
+
     static let all: [Method] = [
         Method("insertOne", "document, options?") { (call) throws(ShellError) in
             let (command, ids) = try insert(call, [try call.arguments.document(0)])
@@ -61,9 +63,20 @@ enum WriteMethods {
     }
 
     private static func insertMany(_ call: Call, _ documents: [Document]) throws(ShellError) -> Operation {
-        let (command, ids) = try insert(call, documents)
-        let numbered = Document(ids.enumerated().map { (String($0), $1) })
-        return call.operation(command, .reply { _ in ["acknowledged": true, "insertedIds": .document(numbered)] })
+        // As drivers do, it splits what one command cannot hold. Each document has room for an id and its place in the array.
+        var (batches, size): ([[Document]], Int) = ([[]], 0)
+        for document in documents {
+            if size > 0, size + document.size > Document.sizeMax || batches.last?.count == batchCountMax {
+                batches.append([])
+                size = 0
+            }
+            batches[batches.count - 1].append(document)
+            size += document.size + 24
+        }
+        let inserts: [(Document, ids: [Value])] = try batches.map { (batch) throws(ShellError) in try insert(call, batch) }
+        let numbered = Document(inserts.flatMap(\.ids).enumerated().map { (String($0), $1) })
+        let result: Operation.Result = .reply { _ in ["acknowledged": true, "insertedIds": .document(numbered)] }
+        return Operation(database: call.database, commands: inserts.map(\.0), result: result)
     }
 
     /// The second argument.

@@ -1,0 +1,118 @@
+// SPDX-License-Identifier: Apache-2.0
+
+// Runs statements and reports their errors, with the functions for output, files and the process.
+({ ask, display, decode, reports, Cursor, follow }, evaluate) => {
+  const plain = (value) => (value instanceof Cursor ? value.toArray() : value);
+  const text = (value) => (Object(value) === value ? display("render", plain(value)) : String(value));
+  const wellFormed = (line) => line.replace(/\p{Surrogate}/gu, "\ufffd");
+  const formats = { s: text, o: text, O: text, d: Number, i: Number.parseInt, f: Number.parseFloat, j: JSON.stringify };
+
+  function write(action, values) {
+    ask(action, { text: wellFormed(values.map(text).join(" ")) });
+  }
+
+  function formatted(values) {
+    const [first, ...rest] = values;
+    if (typeof first !== "string") return values;
+    return [first.replace(/%([soOdifj])/g, (sign, letter) => (rest.length > 0 ? formats[letter](rest.shift()) : sign)), ...rest];
+  }
+
+  // As in mongosh, a top-level name may be declared again, and `const db = db.getSiblingDB(...)` works.
+  function execute({ source, line }, file) {
+    return evaluate(source.replace(/^(const|let)(?=[\s[{])/, "var"), file, line);
+  }
+
+  function hoist(functions, file) {
+    for (const declaration of functions) {
+      try {
+        execute(declaration, file);
+      } catch {
+        // A syntax error is reported when the script gets there.
+      }
+    }
+  }
+
+  let depth = 0;
+  function load(name) {
+    if (depth >= 16) throw new Error(`load: files are nested more than 16 deep, at '${name}'`);
+    const { functions, statements } = ask("load", { name });
+    const outer = globalThis.__filename;
+    depth++;
+    try {
+      enter(name);
+      hoist(functions, name);
+      for (const statement of statements) execute(statement, name);
+    } finally {
+      depth--;
+      enter(outer);
+    }
+    return true;
+  }
+
+  function enter(file) {
+    Object.assign(globalThis, { __filename: file, __dirname: file.match(/^(.*)\//)?.[1] ?? "." });
+  }
+
+  function readFileSync(name, options) {
+    const encoding = typeof options === "string" ? options : (options?.encoding ?? "utf8");
+    if (!/^utf-?8$/i.test(encoding)) throw new TypeError(`readFileSync reads only utf8, not ${encoding}`);
+    return ask("read", { name });
+  }
+
+  const fs = { readFileSync, existsSync: (name) => ask("exists", { name }) };
+  const quit = (code) => ask("quit", { value: code });
+  const log = (...values) => write("print", formatted(values));
+  const warn = (...values) => write("warn", formatted(values));
+  const environment = {};
+  Object.assign(globalThis, {
+    load, fs, quit, exit: quit, cat: readFileSync, global: globalThis,
+    print: (...values) => write("print", values),
+    // An array's forEach passes the index and the array too.
+    printjson: (value) => write("print", [value]),
+    printjsononeline: (value) => write("print", [globalThis.EJSON.stringify(value)]),
+    tojson: text,
+    sleep: (milliseconds) => ask("sleep", { value: milliseconds }),
+    console: { log, info: log, debug: log, warn, error: warn },
+    process: { env: environment, exit: quit },
+    _getEnv: (name) => environment[name] ?? "",
+    assert(condition, message = "assertion failed") {
+      if (!condition) throw new Error(message);
+    },
+    require(name) {
+      if (name === "fs" || name === "node:fs") return fs;
+      throw new Error(`cannot find the module '${name}': the shell has only fs.readFileSync and fs.existsSync`);
+    },
+  });
+
+  function fail(error) {
+    const { name, message } = reports.get(error) ?? (error instanceof Error ? error : { name: "Uncaught", message: text(error) });
+    // The library has no file name, so the first frame with one is the user's.
+    const frame = /@(.+):(\d+):\d+$/m.exec(error?.stack) ?? [];
+    const [file, line] = error?.sourceURL ? [error.sourceURL, error.line] : [frame[1], Number(frame[2])];
+    ask("fail", { name: String(name), text: wellFormed(String(message)), file, line, isFromShell: reports.has(error) });
+  }
+
+  function show(value) {
+    if (value instanceof Promise) value.then(show);
+    else if (value instanceof Cursor) Cursor.show(value);
+    else if (value !== undefined) display("show", value);
+  }
+
+  function run(message) {
+    const { statement, functions, file, database, variables, isShown } = decode(JSON.parse(message));
+    try {
+      Object.assign(environment, variables);
+      if (database) follow(database);
+      depth = 0;
+      enter(file);
+      hoist(functions, file);
+      const value = execute(statement, file);
+      if (isShown) show(value);
+    } catch (error) {
+      fail(error);
+    }
+    ask("done", { values: ["it", "session"].filter((name) => evaluate(`typeof ${name}`, "", 1) !== "undefined") });
+  }
+
+  return [run, (_, reason) => fail(reason)];
+};

@@ -1,0 +1,205 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Scripts for mongosh in `tholos shell`."""
+
+import os
+import pathlib
+import pty
+import random
+import select
+import signal
+import subprocess
+
+import bson
+from bson.raw_bson import RawBSONDocument
+from nodes import BINARY
+
+
+def run(tools, script, *options, code=0):
+    (tools.folder / "script.js").write_text(script.replace("NAME", tools.database))
+    return tools.shell(*options, "-f", "script.js", code=code)
+
+
+def test_an_init_script_runs(tools, monkeypatch):
+    monkeypatch.setenv("STATUS", "new")
+    (tools.folder / "more.js").write_text("const count = 3\nfunction twice(n) { return 2 * n }")
+    script = """#!/usr/bin/env mongosh
+        'use strict';
+        const db = db.getSiblingDB('NAME');
+        load('more.js'); load(__dirname + '/more.js')
+        for (let i = 0; i < count; i++) { add(i) }
+        function add(i) { db.orders.insertOne({_id: twice(i), status: process.env.STATUS}) }
+        db.orders.find()
+          .sort({_id: -1})
+          .forEach(order => print(order._id, order.status))
+        db.orders.countDocuments()
+        try { add(0) } catch (error) { console.log('%s %d', error.name, error.code, error.keyValue) }
+        db.orders.find().sort({_id: 1}).toArray()[0]
+        const unread = db.orders.aggregate([{$limit: count - 1}, {$out: 'copy'}])
+        printjson(db.getCollectionNames())
+        use('other'); print(db); use NAME
+        print(db.copy.find().map(order => order.status).toArray(), ObjectId('000000010000000000000000').getTimestamp())
+        try { quit(7) } finally { print('not reached') }
+    """
+    assert run(tools, script, code=7).stdout.splitlines() == [
+        *["4 new", "2 new", "0 new", "3", "MongoServerError 11000 { _id: 0 }", "{ _id: 0, status: 'new' }"],
+        *["[ 'copy', 'orders' ]", "other", "[ 'new', 'new' ] ISODate('1970-01-01T00:00:01.000Z')"],
+    ]
+
+
+# Each prints 1.
+STATEMENTS = [
+    "if (false) print(0);\nelse print(1);",
+    "if (false)\n  print(0)\n// or\nelse\n  print(1)",
+    "if (false) { print(0) }\n/* or */\nelse if (true)\n{ print(1) }",
+    "try { throw 1 }\ncatch (e) { x = e }\nfinally { print(x) }",
+    "x = 0; do x++; while (x < 1)\nprint(x)",
+    "for (const n of [1])\n  print(n)",
+    "let a = 3,\n  b =\n  a\n  - 2\nprint(b)",
+    "x = false\n  ? 0\n  : 1\nprint(x)",
+    "print(`${[`;}`].length}\n`.trim())",
+    "function f(s)\n{ return /['(]/.test(s) } print(+f('('))",
+    "list = [];\nlist.push(1)\nprint(list[0])",
+    "x = {a: 0, if: 1}; delete x.a; x = x.a ?? x.if\nprint(x)",
+    "x = 4\nx--\nprint(x / 3) // it's /",
+    ";(async () => print(await 1))()",
+    "print\n(\n'\\\n1'\n)",
+    "USE system; print(1)",
+]
+
+
+def test_statements_end_where_javascript_ends_them(remote_tools):
+    chosen = random.Random(1).choices(STATEMENTS, k=300)
+    for ending in ["\n", "\r\n"]:
+        assert run(remote_tools, "\n".join(chosen).replace("\n", ending)).stdout == "1\n" * len(chosen)
+
+
+def test_a_document_that_is_read_and_written_keeps_its_bytes(remote_tools, node):
+    generator = random.Random(2)
+    scalars = [1, 1.0, -0.0, 1e300, 2.0**40, float("inf"), bson.Int64(1), bson.Int64(2**63 - 1), bson.Decimal128("1.50")]
+    scalars += [None, True, "a\0\u2028😀", "array", bson.ObjectId(), bson.Timestamp(1, 2), bson.MinKey(), bson.MaxKey()]
+    scalars += [bson.DatetimeMS(-1), bson.DatetimeMS(2**62), bson.Regex("a/b", "im"), bson.Regex("(?#c) a", "x")]
+    scalars += [bson.Binary(b"\xff" * 16, kind) for kind in (0, 2, 4, 128)] + [bson.Code("f"), bson.Code("f", {"a": 1})]
+
+    def value(depth):
+        names = generator.sample(["b", "10", "2", "__proto__", "$date", "toJSON", "length", ""], 3)
+        if depth == 0:
+            return generator.choice(scalars)
+        return {name: value(depth - 1) for name in names} if generator.random() < 0.6 else [value(depth - 1) for _ in names]
+
+    documents = [{"_id": n, "v": value(n % 3)} for n in range(150)]
+    with node.connect() as client:
+        database = client.get_database(remote_tools.database, bson.CodecOptions(RawBSONDocument))
+        database.a.insert_many(documents)
+        run(remote_tools, "use NAME\ndb.b.insertMany(db.a.find().toArray())")
+        assert [found.raw for found in database.b.find().sort("_id")] == [bson.encode(document) for document in documents]
+
+
+def test_values_are_as_in_statements_without_javascript(remote_tools, monkeypatch):
+    monkeypatch.setenv("TZ", "Asia/Tokyo")
+    values = "[1, 1.5, Double(1), NumberInt('2'), NumberLong('9007199254740993'), NumberDecimal('1.0'), /a/gi, MinKey, "
+    values += "new Date(2024, 0, 2), ISODate('2024-01-02'), HexData(0, 'ff'), Timestamp(1, 2), undefined]"
+    script = f"""db.c.insertOne({{v: {values}}}); v = {values}; db.c.insertOne({{v}})
+        db.c.find().map(found => EJSON.serialize(found.v, {{relaxed: false}}))"""
+    plain, computed = remote_tools.query(script)[2:]
+    assert plain == computed and plain[2] == {"$numberDouble": "1.0"}
+
+
+def test_an_insert_may_exceed_the_size_of_a_command(remote_tools):
+    script = "r = db.c.insertMany([1, 2, 3].map(_id => ({_id, s: 'x'.repeat(6e6)}))); db.c.countDocuments(); r.insertedIds"
+    assert remote_tools.query(script) == [3, {"0": 1, "1": 2, "2": 3}]
+
+
+def test_without_the_library_only_javascript_fails(remote_tools, monkeypatch):
+    for version in ["4.1.so.0", "6.0.so.1", "4.0.so.18"]:
+        (remote_tools.folder / f"libjavascriptcoregtk-{version}").touch()
+    monkeypatch.setenv("LD_LIBRARY_PATH", str(remote_tools.folder), prepend=":")
+    done = run(remote_tools, "use NAME\nprint(1)\ndb.c.countDocuments()\nquit()", "--keep-going", code=1)
+    assert done.stdout == "0\n" and done.stderr.count("install the package libjavascriptcoregtk-4.1-0") == 1
+
+
+def test_sessions_have_transactions(tools):
+    script = """use NAME
+        const session = db.getMongo().startSession(), c = session.getDatabase('NAME').c
+        session.withTransaction(() => c.insertOne({_id: 1}), {writeConcern: {w: 'majority'}})
+        try { session.withTransaction(() => { c.insertOne({_id: 2}); throw 'no' }) } catch (e) { print(e) }
+        session.startTransaction({readConcern: {level: 'snapshot'}})
+        c.insertOne({_id: 3})
+        print(c.countDocuments(), db.c.countDocuments())
+        session.commitTransaction()
+        session.startTransaction()
+        db = session.getDatabase('NAME')
+        db.c.insertOne({_id: 4}).insertedId
+    """
+    done = run(tools, script, code=1)
+    assert done.stdout == "no\n2 1\n4\n" and "transaction was aborted" in done.stderr
+    assert tools.query("db.c.distinct('_id')") == [1, 3]
+
+
+def test_errors_name_their_line_and_swallow_nothing(remote_tools):
+    lines = [
+        ("use NAME", None),
+        ("what's this", "SyntaxError"),
+        ("SELEC * FROM t", "SyntaxException"),
+        ("nothing.status()", "ReferenceError"),
+        ("for (const _id of [1, 1]) {", None),
+        ("  db.c.insertOne({_id}) }", "DuplicateKey"),
+        ("db.c.insertOne({at: new Date('soon')})", "TypeError"),
+        ("db.c.find({a: 1, a: 2})", "SyntaxError"),
+        ("x = db.c.fnid()", "InvalidInput"),
+        ("x = (async () => { throw new RangeError('\\x1b') })()", "RangeError"),
+        ("x = {}; x.x = x; db.c.insertOne(x)", "TypeError"),
+        ("db.c.deleteMany(x.missing)", "InvalidInput"),
+        ("load('missing.js')", "InvalidInput"),
+        ("print(db.c.countDocuments())", None),
+    ]
+    done = run(remote_tools, "\n".join(line for line, _ in lines), "--keep-going", code=1)
+    reported = [line.split(": ")[:2] for line in done.stderr.splitlines() if line.startswith("script.js")]
+    assert reported == [[f"script.js:{n}", name] for n, (_, name) in enumerate(lines, 1) if name]
+    assert done.stdout == "1\n" and "\x1b" not in done.stderr
+
+
+def test_an_address_gives_the_host_the_port_and_the_database(remote_tools, node):
+    address = f"mongodb://127.0.0.1:{node.port}/shop"
+    shell = [BINARY, "shell", "--port", str(node.cql_port), "--quiet", "--eval"]
+    script = f"db; x = 5; x; print(connect('{address}2'), new Mongo().getDB('b')); show users; x + 1"
+    assert remote_tools.run([*shell, script, address]).stdout == "shop\nshop2 b\n[]\n6\n"
+    assert "readWrite" in remote_tools.run([*shell, "show roles; exit(); nothing", address]).stdout
+    assert "option w" in remote_tools.run([*shell, "db", address + "?w=0"], code=2).stderr
+    assert "only the connection" in remote_tools.shell("-e", f"Mongo('127.0.0.1:{node.cql_port}')", code=1).stderr
+    assert "--document-port" in remote_tools.run([BINARY, "shell", f"127.0.0.1:{node.port}"], code=2).stderr
+
+
+def test_the_engine_loads_on_demand_and_ctrl_c_ends_a_loop(remote_tools, node):
+    main, terminal = pty.openpty()
+    environment = os.environ | {"THOLOS_HISTORY": "", "TERM": "dumb"}
+    command = [BINARY, "shell", *remote_tools.shell_place]
+    process = subprocess.Popen(command, stdin=terminal, stdout=terminal, stderr=terminal, env=environment)
+
+    def enter(line, until="tholos> "):
+        os.write(main, line.encode())
+        shown = b""
+        while until.encode() not in shown:
+            assert select.select([main], [], [], 60)[0], shown
+            shown += os.read(main, 65536)
+        return shown.decode()
+
+    def has_engine(pid):
+        return "javascriptcore" in pathlib.Path(f"/proc/{pid}/maps").read_text()
+
+    try:
+        enter("")
+        enter("db.c.findOne()\n")
+        assert not has_engine(process.pid)
+        assert "\x1b[2J" not in enter("x = 6; print('\\x1b[2J')\n")
+        assert has_engine(process.pid) and not has_engine(node.process.pid)
+        for body in ["{}", "try { sleep(1e6) } catch {}", "try { db.c.findOne() } catch {}"]:
+            enter(f"{{ print(x * 7); while (true) {body} }}\n", until="42")
+            process.send_signal(signal.SIGINT)
+            assert "Ctrl-C stopped the script" in enter("")
+        os.write(main, b"quit(x)\n")
+        assert process.wait(60) == 6
+    finally:
+        process.kill()
+        process.wait()
+        os.close(main)
+        os.close(terminal)
