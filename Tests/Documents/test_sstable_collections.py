@@ -47,3 +47,40 @@ def test_collections_are_merged_queried_and_ranked_beside_a_running_node(new_nod
     for options in [("--json",), ("-F", "json")]:
         text = tholos(*admin, "tablestats", *options, "db")
         assert text.isascii() and json.dumps(NAME) in json.dumps(json.loads(text))
+
+
+def test_reports_speak_of_collections_indexes_and_ids(tmp_path):
+    def sstable(*arguments, code=0):
+        done = subprocess.run([BINARY, "sstable", *arguments], capture_output=True, text=True, timeout=120, check=False)
+        assert done.returncode == code, done.stdout + done.stderr
+        return done
+
+    data, key = tmp_path / "db", f"ObjectId('{ObjectId()}')"
+    script = f"""use shop
+        db.orders.createIndex({{customer: 1, n: -1}}, {{unique: true}})
+        db.orders.insertMany([{{_id: {key}, customer: 'ada', n: 7}}, {{_id: 2, customer: 'bob', n: 8}}])
+        db.orders.deleteOne({{_id: 2}})"""
+    tholos("shell", "--embedded", data, "-e", script)
+    for options in [[], ["--merged"]]:
+        done = sstable("dump", *options, "--key", key, "--key", "absent", data / "data/shop")
+        assert "ada" in done.stdout and "nothing was found for --key absent\n" in done.stderr
+    assert 'customer_1_n_-1 on {"customer":1,"n":-1}' in sstable("info", data).stdout
+    for command in ["ls", "info", "top", "why-kept", "diagram"]:
+        assert "shop.orders (unique index customer_1_n_-1)" in sstable(command, data / "data/shop").stdout, command
+    assert 'value="ada", 7' in sstable("top", data / "data/shop").stdout
+
+    (tmp_path / "nb-1-big-Data.db").write_bytes(bytes(200))
+    assert "tholos import --format cassandra" in sstable("dump", tmp_path / "nb-1-big-Data.db", code=1).stderr
+
+    def damage(offset):
+        copy.write_bytes(intact[:offset] + bytes([intact[offset] ^ 1]) + intact[offset + 1 :])
+
+    # The index block follows the only data block.
+    intact, copy = max((file.read_bytes() for file in data.glob("data/shop/orders*/*.sst")), key=len), tmp_path / "1.sst"
+    damage(50)
+    assert "no rows are lost" not in sstable("verify", copy, code=1).stdout
+    block = json.loads(sstable("verify", "--json", copy, code=1).stdout)["problems"][0]
+    damage(block["offset"] + block["length"] + 20)
+    for command in [["verify"], ["dump"], ["dump", "--merged"], ["query", "SELECT * FROM orders"]]:
+        done = sstable(*command, copy, code=1)
+        assert "no rows are lost" in done.stdout + done.stderr and ", keys " not in done.stdout + done.stderr

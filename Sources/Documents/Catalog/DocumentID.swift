@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import BSON
+package import BSON
 internal import Bytes
 package import Model
 
@@ -9,10 +9,13 @@ package enum DocumentID {
     /// The `_id` as Extended JSON; nil for other tables, and for rare types of `_id`, which are shown in hexadecimal.
     package static func text(_ key: KeyText.Decoded, in table: TableSchema?) -> String? {
         guard let table, table.collection != nil, !CollectionTables.isHidden(table), let encoded = key.partition.first?.value,
-            let id = guess(encoded), OrderedKey.encode(id) == encoded
+            let id = value(ofKey: encoded)
         else { return nil }
         return ExtendedJSON.text(id)
     }
+
+    /// The value with this ordered key; nil for rare types.
+    package static func value(ofKey key: [UInt8]) -> Value? { guess(key).flatMap { OrderedKey.encode($0) == key ? $0 : nil } }
 
     private static func guess(_ key: [UInt8]) -> Value? {
         let payload: [UInt8] = Array(key.dropFirst())

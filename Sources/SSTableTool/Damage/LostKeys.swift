@@ -36,9 +36,17 @@ struct LostKeys {
         let trial: SSTableSalvage = SSTableSalvager.salvage(fileSystem: fileSystem, path: path, to: nil, identity: 0) {
             SchemaSearch.beside(path, fileSystem)
         }
+        if trial.failure == nil, trial.lost.isEmpty, trial.stated?.entryCount == trial.entryCount {
+            return ["no rows are lost: 'tholos sstable salvage --output' writes a complete copy"]
+        }
         return trial.lost.flatMap { run in
             ["lost: offset \(run.offset), \(run.length) bytes"] + LostKeys(run, of: trial).lines.map { "  " + $0 }
         }
+    }
+
+    /// An error's text without the index's key prefixes, which mean nothing to a reader.
+    static func withoutPrefixes(_ message: String) -> String {
+        message.replacing(#/, keys [^()]*\): expected/#, with: "): expected")
     }
 
     var lines: [String] {

@@ -40,7 +40,8 @@ struct DumpCommand: ParsableCommand {
         parsing: .unconditionalSingleValue,
         help: ArgumentHelp(
             "Print only this partition; repeat it for more. A composite key takes one --key per column, in order. "
-                + "For a collection, give the _id in Extended JSON. Tables that cannot have the key are skipped.",
+                + "For a collection, give the _id as the shell prints it, or in Extended JSON. "
+                + "Tables that cannot have the key are skipped.",
             valueName: "value"
         )
     )
@@ -104,15 +105,20 @@ struct DumpCommand: ParsableCommand {
                 run.output,
                 options,
                 keys: keys,
-                subject: ("table", table.name),
+                subject: ("table", options.isJSON ? table.name : table.title),
                 hasTitle: hasTitles
             )
             for bounds in ranges {
                 let cursor: MergeCursor = table.merge(bounds, now: options.now, keepsTombstones: options.isTombstonesOnly)
-                while !printer.isDone, try cursor.next() { printer.add(key: cursor.key, value: cursor.value) }
+                while try cursor.next() {
+                    selection.markFound(cursor.key)
+                    if !printer.isDone { printer.add(key: cursor.key, value: cursor.value) }
+                    if printer.isDone { break }
+                }
             }
             if !printer.isSound { run.fail() }
         }
+        if run.isSound, let note = selection.missingNote { run.errors.note(note) }
         if let problem = selection.problem { throw SSTableLocator.Failure(description: problem) }
     }
 }

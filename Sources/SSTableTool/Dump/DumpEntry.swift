@@ -43,7 +43,8 @@ struct DumpEntry {
     /// The partition key and its token.
     var partitionText: String {
         let id = DocumentID.text(key, in: keys.table) ?? documentID
-        return (id.map { "_id=" + $0 } ?? key.partition.map(\.text).joined(separator: ", ")) + "  (token \(key.token))"
+        let named: String? = id.map { "_id=" + $0 } ?? keys.claimedValues(key).map { "value=" + $0 }
+        return (named ?? key.partition.map(\.text).joined(separator: ", ")) + "  (token \(key.token))"
     }
 
     private var documentID: String? {

@@ -51,8 +51,8 @@ package final class DumpReport {
             var hasAllBlocks = true
             do throws(StorageError) {
                 let cursor = SSTableCursor(reader, source: SequentialBlocks())
-                for bounds in selection.bounds(in: keys.table) where !printer.isDone {
-                    try show(bounds, cursor, &printer, &hasAllBlocks)
+                for bounds in selection.bounds(in: keys.table) where !printer.isDone || !options.key.isEmpty {
+                    try show(bounds, cursor, &printer, &selection, &hasAllBlocks)
                 }
             } catch {
                 isSound = false
@@ -61,6 +61,7 @@ package final class DumpReport {
             if !hasAllBlocks, !options.isJSON { for line in LostKeys.lines(ofFile: path, fileSystem) { output.line("# " + line) } }
             isSound = isSound && hasAllBlocks && printer.isSound
         }
+        if isSound, let note = selection.missingNote { ReportOutput(descriptor: 2).note(note) }
         guard let problem = selection.problem else { return isSound }
         hasUsageError = true
         output.flush()
@@ -72,13 +73,15 @@ package final class DumpReport {
         _ bounds: KeyBounds,
         _ cursor: SSTableCursor,
         _ printer: inout DumpPrinter,
+        _ selection: inout KeySelection,
         _ isSound: inout Bool
     ) throws(StorageError) {
         try move(cursor, &isSound) { () throws(StorageError) in
             try bounds.lower.withView { (view) throws(StorageError) in try cursor.seek(atOrAfter: view) }
         }
         while cursor.isValid, bounds.upper.isEmpty || bounds.upper.withView({ cursor.key.compare($0) < 0 }) {
-            printer.add(key: cursor.key, value: cursor.value)
+            selection.markFound(cursor.key)
+            if !printer.isDone { printer.add(key: cursor.key, value: cursor.value) }
             if printer.isDone { return }
             try move(cursor, &isSound) { () throws(StorageError) in try cursor.next() }
         }

@@ -9,6 +9,9 @@ struct KeySelection {
     private let tokens: [TokenRange]
     /// The positions in `values` that were part of a key of some table.
     private var used: Set<Int> = []
+    /// The positions in `values` of each partition of the last table, and those whose partition was found in some table.
+    private var sought: [[UInt8]: [Int]] = [:]
+    private var found: Set<Int> = []
     /// Why values did not fit, once for each table and value.
     private var problems: [(positions: Range<Int>, message: String)] = []
 
@@ -46,18 +49,30 @@ struct KeySelection {
         guard values.count.isMultiple(of: columns.count) else {
             return note(values.indices, "\(key): give --key \(columns.count) times for each partition, not \(values.count)")
         }
-        var partitions: Set<[UInt8]> = []
+        sought = [:]
         for start in stride(from: 0, to: values.count, by: columns.count) {
             let positions: Range<Int> = start..<start + columns.count
             do {
-                partitions.insert(try table.partition(ofArguments: Array(values[positions])))
+                let partition: [UInt8] = try table.partition(ofArguments: Array(values[positions]))
+                sought[partition, default: []] += positions
                 used.formUnion(positions)
             } catch {
                 _ = note(positions, "\(key): \(error)")
             }
         }
-        return partitions.filter { partition in tokens.contains { $0.contains(partition.withView(Key.token)) } }
+        return sought.keys.filter { partition in tokens.contains { $0.contains(partition.withView(Key.token)) } }
             .sorted { $0.lexicographicallyPrecedes($1) }.map { $0.withView { KeyBounds(partition: $0) } }
+    }
+
+    /// Records that the last table has an entry with this key.
+    mutating func markFound(_ key: ByteView) {
+        if found.count < values.count { found.formUnion(sought[Key.partition(of: key).array] ?? []) }
+    }
+
+    /// A remark that names the keys that matched nothing; nil if there are none.
+    var missingNote: String? {
+        let missing: [String] = used.subtracting(found).sorted().map { "--key \(values[$0])" }
+        return missing.isEmpty ? nil : "note: nothing was found for " + missing.joined(separator: " ")
     }
 
     private mutating func note(_ positions: Range<Int>, _ message: String) -> [KeyBounds] {

@@ -38,6 +38,13 @@ final class DataFolders {
         return nil
     }
 
+    /// The name for reports of the table that a file belongs to.
+    func title(of table: TableSchema, file: String) -> String {
+        table.title(
+            among: owner(of: FilePath.parent(of: file) ?? ".").flatMap { self[$0.root] }.map { Array($0.schema.tables) } ?? []
+        )
+    }
+
     subscript(root: String) -> FolderContents? { contents[root] ?? reload(root) }
 
     /// Reads a data folder again, after a running node has changed it.

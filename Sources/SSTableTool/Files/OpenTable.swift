@@ -44,6 +44,8 @@ struct OpenFile {
 /// The SSTables of one table, as of one moment.
 struct OpenTable {
     let schema: TableSchema
+    /// The name for people; JSON has `name`.
+    let title: String
     var files: [OpenFile] = []
     /// The paths of files that belong, or may belong, to the table and cannot be opened.
     var unreadable: [String] = []

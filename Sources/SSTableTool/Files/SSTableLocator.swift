@@ -23,10 +23,14 @@ package enum SSTableLocator {
         for path in paths {
             switch try fileSystem.kind(path) {
             case nil: throw Failure(description: "no such file or folder: \(path)")
+            case .file where path.hasSuffix("-Data.db"): throw ForeignFile(path: path)
             case .file: files.append(path)
             case .directory:
                 let found = try below(path, fileSystem, withSnapshots)
                 if found.isEmpty {
+                    if let name = try fileSystem.list(path).first(where: { $0.hasSuffix("-Data.db") }) {
+                        throw Failure(description: ForeignFile(path: FilePath.join(path, name)).description)
+                    }
                     let left = withSnapshots ? "" : ", apart from snapshots"
                     throw Failure(description: "no SSTables (files named *.sst) below \(path)\(left)")
                 }
@@ -34,6 +38,12 @@ package enum SSTableLocator {
             }
         }
         return files
+    }
+
+    private struct ForeignFile: Error, CustomStringConvertible {
+        let path: String
+
+        var description: String { "\(path) is a Cassandra SSTable; load it with `tholos import --format cassandra`" }
     }
 
     /// What the process ends with after an error of `files`: 2 for wrong arguments, 1 for what can't be read.

@@ -30,7 +30,7 @@ struct SSTableOpening {
         if isJSON {
             output.line(JSON.object([("file", .text(path)), ("error", error.json)]))
         } else {
-            output.line("\(path): \(error)")
+            output.line("\(path): " + LostKeys.withoutPrefixes(error.description))
         }
     }
 }

@@ -61,6 +61,8 @@ final class TableLocator {
     /// The tables, ordered by name.
     var tables: [TableSchema] { byID.values.map(\.schema).sorted { ($0.keyspace, $0.name, $0.id) < ($1.keyspace, $1.name, $1.id) } }
 
+    func title(of table: TableSchema) -> String { table.title(among: dataFolders.all.flatMap(\.schema.tables) + tables) }
+
     /// The newest schema sorts last: the counters only grow with ALTER TABLE and CREATE INDEX.
     static func revision(of table: TableSchema, in reader: SSTableReader) -> [Int64] {
         [Int64(table.nextColumnID), Int64(table.droppedColumns.count), Int64(table.nextIndexID), reader.statistics.createdAt]
@@ -100,7 +102,7 @@ final class TableLocator {
     ///
     /// With `withSiblings`, the other live files of a data folder are opened beside those that were named.
     func open(_ schema: TableSchema, withSiblings: Bool = false) -> OpenTable {
-        var table: OpenTable = OpenTable(schema: schema)
+        var table: OpenTable = OpenTable(schema: schema, title: title(of: schema))
         var seen: [UInt64: [TokenRange]] = [:]
         for source in byID[schema.id]?.sources ?? [] {
             var opened: [(path: String, result: Result<OpenFile, StorageError>)] = open(source, withSiblings)

@@ -15,7 +15,7 @@ final class TableRun {
     let isJSON: Bool
     let locator: TableLocator
     private let opening: SSTableOpening
-    private var isSound: Bool = true
+    private(set) var isSound: Bool = true
     private var hasNotedUnflushed: Bool = false
 
     private init(_ paths: [String], isJSON: Bool) throws {
@@ -66,7 +66,9 @@ final class TableRun {
     /// Reports an error; `subject` names the place if the error does not.
     func report(_ error: StorageError, in subject: String) {
         isSound = false
-        if case .corruption(let damage) = error { opening.report(damage.path, error) } else { opening.report(subject, error) }
+        guard case .corruption(let damage) = error else { return opening.report(subject, error) }
+        opening.report(damage.path, error)
+        if !isJSON, damage.keys != nil { for line in LostKeys.lines(ofFile: damage.path, fileSystem) { output.line("# " + line) } }
     }
 
     /// Whether a merge of the table's files gives correct rows.

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import BSON
 internal import Model
 internal import Storage
 internal import TextFormat
@@ -22,8 +23,9 @@ struct IndexFacts {
         return indexes.entries.sorted { $0.index < $1.index }.map { entry in
             let index = table?.indexes.first { $0.id == entry.index }
             return IndexFacts(
-                name: index?.name,
-                target: index.flatMap { index in table?.target(of: index) { $0 } },
+                name: index?.title,
+                target: index?.specification?["key"].map { ExtendedJSON.text($0) }
+                    ?? index.flatMap { index in table?.target(of: index) { $0 } },
                 id: entry.index,
                 termCount: entry.termCount,
                 postingCount: entry.postingCount,

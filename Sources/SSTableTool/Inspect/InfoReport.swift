@@ -45,7 +45,8 @@ package struct InfoReport {
         let keys = KeyText(reader)
         var lines: [(String, String)] = []
         if let table = keys.table {
-            lines.append(("table", "\(table.qualifiedName), id \(table.id)"))
+            let title: String = DataFolders(fileSystem, errors: ReportOutput()).title(of: table, file: reader.path)
+            lines.append(("table", "\(title), id \(table.id)"))
         } else {
             lines.append(("table", "unknown: the schema in the file cannot be read"))
         }

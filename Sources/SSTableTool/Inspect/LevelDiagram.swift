@@ -39,7 +39,8 @@ struct LevelDiagram {
     private var maxOverlap: Int { depths.map(\.files).max() ?? 0 }
 
     func lines(width: Int) -> [String] {
-        let title: String = "\(table.name): \(Text.count(files.count, "file")), \(Text.size(size)), at most \(maxOverlap) per token"
+        let title: String =
+            "\(table.title): \(Text.count(files.count, "file")), \(Text.size(size)), at most \(maxOverlap) per token"
         var rows: [[String]] = [["LEVEL", "FILE", "SIZE"]]
         for (index, file) in files.enumerated() {
             let startsLevel: Bool = index == 0 || Self.level(files[index - 1]) != Self.level(file)

@@ -25,6 +25,7 @@ package struct ListReport {
     /// Lists `files`; false when one can't be read.
     package func run(_ files: [String]) -> Bool {
         let opening = SSTableOpening(fileSystem: fileSystem, output: output, isJSON: isJSON)
+        let folders: DataFolders = DataFolders(fileSystem, errors: ReportOutput())
         var isSound = true
         var rows = [ListReport.head]
         var total = SSTableStatistics()
@@ -32,7 +33,7 @@ package struct ListReport {
         for path in files {
             guard let reader = opening.open(path, isSound: &isSound) else { continue }
             let statistics = reader.statistics
-            let table = KeyText(reader).table.map { "\($0.keyspace).\($0.name)" } ?? "?"
+            let table = KeyText(reader).table.map { isJSON ? $0.qualifiedName : folders.title(of: $0, file: path) } ?? "?"
             if isJSON {
                 output.line(json(path, table, reader))
                 continue

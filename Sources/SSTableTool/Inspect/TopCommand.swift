@@ -48,18 +48,19 @@ struct TopCommand: ParsableCommand {
                     for (index, totals) in ranking.partitions.enumerated() { run.output.line(json(totals, list, rank: index + 1)) }
                 }
             } else {
-                let lines: [String] = ["Largest partitions"] + lines(largest) + ["", "Most tombstones"] + lines(deleted)
+                let lines: [String] =
+                    ["Largest partitions"] + lines(largest, run.locator) + ["", "Most tombstones"] + lines(deleted, run.locator)
                 for line in lines { run.output.line(line) }
             }
         }
     }
 
-    private func lines(_ ranking: PartitionRanking) -> [String] {
+    private func lines(_ ranking: PartitionRanking, _ locator: TableLocator) -> [String] {
         guard !ranking.partitions.isEmpty else { return ["  none"] }
         let rows: [[String]] = ranking.partitions.map { totals in
             [
                 Text.size(totals.size), totals.liveRows.map(\.grouped) ?? "?", totals.tombstones.grouped,
-                totals.expired.grouped, totals.files.grouped, totals.table.qualifiedName,
+                totals.expired.grouped, totals.files.grouped, locator.title(of: totals.table),
                 KeyText(table: totals.table).show(totals.partition),
             ]
         }

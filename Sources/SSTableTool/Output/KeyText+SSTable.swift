@@ -4,7 +4,9 @@ internal import BSON
 internal import Bytes
 internal import CQL
 internal import Documents
+internal import Environment
 internal import Model
+internal import ShellLanguage
 internal import Storage
 internal import TextFormat
 
@@ -17,8 +19,9 @@ extension KeyText {
 
     /// Like `describe`, but a document's key is shown as its `_id`.
     func show(_ key: [UInt8]) -> String {
-        let id = decode(partition: key.withView { Key.partition(of: $0).array }).flatMap { DocumentID.text($0, in: table) }
-        return id.map { "_id=" + $0 } ?? describe(key)
+        guard let decoded = decode(partition: key.withView { Key.partition(of: $0).array }) else { return describe(key) }
+        return DocumentID.text(decoded, in: table).map { "_id=" + $0 } ?? claimedValues(decoded).map { "value=" + $0 }
+            ?? describe(key)
     }
 
     /// The JSON members that name a key's partition.
@@ -32,6 +35,7 @@ extension TableSchema {
     /// The partition part of the keys with these values of the partition key; for a collection, with this `_id`.
     func partition(ofArguments values: [String]) throws -> [UInt8] {
         guard collection != nil, !isHiddenFromCQL else { return try partition(of: values) }
-        return try partition(of: [OrderedKey.encode(try IDText.parse(values[0])).withView(CQLType.hex)])
+        let called: Value? = try Constructors(clock: SystemClock(), random: SystemRandom()).value(ofCall: values[0])
+        return try partition(of: [OrderedKey.encode(try called ?? IDText.parse(values[0])).withView(CQLType.hex)])
     }
 }

@@ -3,6 +3,7 @@
 internal import ArgumentParser
 internal import CQL
 internal import CQLProtocol
+internal import Environment
 internal import Model
 internal import Node
 internal import Storage
@@ -43,7 +44,9 @@ struct QueryCommand: ParsableCommand {
                 try database.select(statement) { printer.add($0) }
             } catch {
                 if case .invalid = error.kind { throw SSTableLocator.Failure(description: error.message) }
-                throw ReadFailure(description: error.message)
+                let damaged: OpenFile? = table.files.first { error.message.contains(FilePath.name(of: $0.path)) }
+                for line in damaged.map({ LostKeys.lines(ofFile: $0.path, run.fileSystem) }) ?? [] { run.errors.note(line) }
+                throw ReadFailure(description: LostKeys.withoutPrefixes(error.message))
             }
             printer.finish()
         }

@@ -51,7 +51,7 @@ struct WhyKeptCommand: ParsableCommand {
 
     private static func report(_ table: OpenTable, oldestLogged: Int64, _ run: TableRun) {
         let explainer: KeepReasons = KeepReasons(table, now: run.now)
-        if !run.isJSON { run.output.line(table.name) }
+        if !run.isJSON { run.output.line(table.title) }
         var cleanCount: Int = 0
         for file in table.files where file.isSelected {
             do throws(StorageError) {
