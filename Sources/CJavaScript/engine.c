@@ -13,6 +13,9 @@
 static const char values_js[] = {
 #embed "library/values.js" suffix(, 0)
 };
+static const char bulk_js[] = {
+#embed "library/bulk.js" suffix(, 0)
+};
 static const char database_js[] = {
 #embed "library/database.js" suffix(, 0)
 };
@@ -100,7 +103,7 @@ static void *serve(void *unused) {
     while (sem_wait(&engine_turn)) {}
     Ref context = JSGlobalContextCreate(NULL);
     // Each script is a function of what the one before returns, and of `evaluate`.
-    const char *scripts[] = {values_js, database_js, statements_js};
+    const char *scripts[] = {values_js, bulk_js, database_js, statements_js};
     Ref arguments[] = {JSObjectMakeFunctionWithCallback(context, NULL, exchange),
                        JSObjectMakeFunctionWithCallback(context, NULL, evaluate)};
     for (size_t index = 0; index < sizeof scripts / sizeof scripts[0]; index++) {

@@ -94,14 +94,27 @@ extension ShellCommand {
         let text = host ?? hostArgument ?? ShellCommand.variable("THOLOS_HOST") ?? "127.0.0.1"
         guard let address = HostAddress(text) else { throw ShellError(connection: "expected HOST or HOST:PORT, got '\(text)'") }
         let security: ConnectionSecurity
-        do { security = try self.security.load() } catch { throw ShellError(connection: error.message) }
+        if addressPassword != nil { hideAddress() }
+        do { security = try self.security.load(password: addressPassword) } catch { throw ShellError(connection: error.message) }
         return try await RemoteBackend(
             host: address.host,
             port: try ShellCommand.port(port ?? portArgument ?? address.port, or: "THOLOS_PORT") ?? 9042,
             documentPort: try ShellCommand.port(documentPort, or: "THOLOS_DOCUMENT_PORT") ?? DocumentClient.defaultPort,
             timeout: requestTimeout,
-            security: security
+            security: security,
+            defersCQL: hasAddress && port == nil && portArgument == nil
         )
+    }
+
+    /// Takes an address with a password off the process list.
+    private func hideAddress() {
+        for index in 1..<Int(CommandLine.argc) {
+            if let argument = CommandLine.unsafeArgv[index], let address = strstr(argument, "mongodb://") {
+                memset(address, 0, strlen(address))
+            }
+        }
+        guard !quiet else { return }
+        ShellCommand.say("Warning: other users may see a password in the arguments; prefer --password-file or THOLOS_PASSWORD.")
     }
 
     private static func say(_ text: String) {

@@ -86,8 +86,10 @@ package struct ShellCommand: AsyncParsableCommand {
     @Flag(help: "Start without the greeting.")
     var quiet: Bool = false
 
-    /// The database of a `mongodb://` address.
+    /// Whether the node was given as a `mongodb://` address, and that address's database and password.
+    var hasAddress: Bool = false
     var database: String?
+    var addressPassword: String?
 
     @Option(help: ArgumentHelp("How long to wait for each statement.", valueName: "seconds"))
     var requestTimeout: Int = 30
@@ -131,9 +133,10 @@ package struct ShellCommand: AsyncParsableCommand {
         }
         if address.database != nil, keyspace != nil { throw ValidationError("The database is given twice; omit --keyspace.") }
         if address.user != nil, security.user != nil { throw ValidationError("The user is given twice; omit one.") }
+        if address.password != nil, address.user == nil { throw ValidationError("The address has a password but no user.") }
         (host, hostArgument, documentPort, database) = (address.host, nil, address.port ?? documentPort, address.database)
         security.user = (address.user ?? security.user).map(address.role(of:))
-        security.password = security.password ?? address.password
+        (hasAddress, addressPassword) = (true, address.password)
     }
 
     package func run() async throws {

@@ -64,6 +64,15 @@ STATEMENTS = [
     ";(async () => print(await 1))()",
     "print\n(\n'\\\n1'\n)",
     "USE system; print(1)",
+    "x = {a: 0}\ndelete x.a // from x\nprint(x.a ?? 1)",
+    "const source = [1]\nsource\n  .forEach(n => print(n))",
+    "function select(n) { print(n) }\nselect(1)",
+    "let update = 1\nupdate *= 2\n--update;\n--update is done\nprint(update)",
+    "x = [0]\n/* a\n*/\n/* b */ .length /* c */ * 1\n/* d */ /* e */ USE system; print(x)",
+    "const {p, q} = await Promise.resolve({p: 3, q: 2}), r = p - q\nprint(r)",
+    "x = 0; await (async () => { await 0; x = 1 })()\nprint(x)",
+    "try { for await (const n of [1]) var last = n } finally {}\nprint(last)",
+    "print(+tojson({'\\0': '😀'.slice(0, 1)}).includes('\\ufffd'))",
 ]
 
 
@@ -109,6 +118,32 @@ def test_an_insert_may_exceed_the_size_of_a_command(remote_tools):
     assert remote_tools.query(script) == [3, {"0": 1, "1": 2, "2": 3}]
 
 
+def test_bulks_write_and_report_each_error(remote_tools):
+    script = """let bulk = db.c.initializeOrderedBulkOp(), reused = {}
+        for (reused._id of [1, 2, 3]) bulk.insert(reused)
+        bulk.find({}).update({$set: {a: [1, 2]}})
+        bulk.find({_id: 1}).arrayFilters([{n: 2}]).updateOne({$set: {'a.$[n]': 5}})
+        bulk.find({_id: 4}).upsert().replaceOne({b: 1})
+        bulk.find({_id: 3}).deleteOne()
+        print(Object.values(bulk.execute({w: 'majority'})))
+        db.c.find().sort({_id: 1})
+        for (bulk of [db.c.initializeOrderedBulkOp(), db.c.initializeUnorderedBulkOp()]) {
+          for (const _id of [5, 1, 6, 7]) bulk.insert({_id})
+          try { bulk.execute() } catch (e) { print([e.name, e.result.insertedCount, e.writeErrors.map(each => each.index)]) }
+        }"""
+    assert remote_tools.query(script) == [
+        *[[True, 3, 4, 4, 1, 1], {"_id": 1, "a": [1, 5]}, {"_id": 2, "a": [1, 2]}, {"_id": 4, "b": 1}],
+        *[["MongoBulkWriteError", 1, [1]], ["MongoBulkWriteError", 2, [0, 1]]],
+    ]
+
+
+def test_async_callbacks_run_in_turn(remote_tools):
+    script = """await db.c.insertMany([{}, {}, {}])
+        await db.c.find().forEach(async () => db.numbers.insertOne({_id: await db.numbers.countDocuments()}))
+        await db.numbers.distinct('_id')"""
+    assert remote_tools.query(script) == [0, 1, 2]
+
+
 def test_without_the_library_only_javascript_fails(remote_tools, monkeypatch):
     for version in ["4.1.so.0", "6.0.so.1", "4.0.so.18"]:
         (remote_tools.folder / f"libjavascriptcoregtk-{version}").touch()
@@ -149,6 +184,13 @@ def test_errors_name_their_line_and_swallow_nothing(remote_tools):
         ("x = (async () => { throw new RangeError('\\x1b') })()", "RangeError"),
         ("x = {}; x.x = x; db.c.insertOne(x)", "TypeError"),
         ("db.c.deleteMany(x.missing)", "InvalidInput"),
+        ("const late = await Promise.reject(new RangeError('no'))", "RangeError"),
+        ("await new Promise(() => {})", "Uncaught"),
+        ("SELEC", "SyntaxException"),
+        ("INSRT INTO t (p) VALUES ('", "SyntaxException"),
+        ("db.c.drop(); ');", None),
+        ("EXPLAN", "SyntaxException"),
+        ("  DELETE FROM t WHERE p = 1;", None),
         ("load('missing.js')", "InvalidInput"),
         ("print(db.c.countDocuments())", None),
     ]

@@ -8,6 +8,7 @@ import pty
 import select
 import socket
 import subprocess
+import urllib.parse
 
 import pytest
 from certificates import Authority
@@ -68,10 +69,31 @@ def test_files_from_windows_editors_are_read(secure, tmp_path):
 
 
 def test_passwords_are_not_taken_from_arguments(secure):
-    for arguments in [["-u", "ann", "-p", "hunter2"], ["--password=hunter2"], ["mongodb://ann:hunter2@127.0.0.1"]]:
+    for arguments in [["-u", "ann", "-p", "hunter2"], ["--password=hunter2"], ["ann:hunter2@127.0.0.1"]]:
         refusal = secure.tool("shell", *arguments, options=[], code=2)
         assert "--password-file" in refusal and "hunter2" not in refusal
     assert "no password was given for ann" in secure.tool("shell", "-u", "ann", options=[], code=2)
+
+
+def test_an_address_logs_in_at_the_document_port_alone(secure):
+    def shell(password, script, cql_port):
+        address = f"mongodb://cassandra:{urllib.parse.quote(password)}@127.0.0.1:{secure.port}/app?authSource=admin"
+        command, variables = [BINARY, "shell", address, *secure.tls], os.environ | {"THOLOS_PORT": str(cql_port)}
+        return subprocess.run(command, input=script, env=variables, capture_output=True, text=True, timeout=120, check=False)
+
+    script = f"""print(db, db.c.countDocuments(), cat('/proc/self/cmdline').includes('@127'))
+        try {{ db.auth('nobody', 'wrong') }} catch {{ print('refused') }}
+        db.getSiblingDB('admin').auth('cassandra', '{secure.password}')
+        use system
+        SELECT key FROM local;"""
+    with socket.socket() as closed:
+        closed.bind(("127.0.0.1", 0))
+        done = shell(secure.password, script, closed.getsockname()[1])
+    assert (done.returncode, done.stdout) == (2, "app 0 false\nrefused\n{ ok: 1 }\n")
+    assert "Warning" in done.stderr and ":5: ConnectionError" in done.stderr and "--port" in done.stderr
+    assert "local" in shell(secure.password, script, secure.cql_port).stdout
+    done = shell("hunter2", "", secure.cql_port)
+    assert done.returncode == 2 and "cannot log in" in done.stderr and "hunter2" not in done.stderr
 
 
 def test_nodetools_password_leaves_the_process_list():

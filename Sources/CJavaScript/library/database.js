@@ -60,7 +60,17 @@
     }
 
     forEach(visit) {
-      for (const document of this) if (visit(document) === false) break;
+      for (const document of this) {
+        const result = visit(document);
+        if (result instanceof Promise) return this.#visitInTurn(result, visit);
+        if (result === false) break;
+      }
+    }
+
+    // An async callback ends before the next begins, so that it reads what the earlier ones wrote.
+    async #visitInTurn(first, visit) {
+      let result = await first;
+      while (result !== false && this.hasNext()) result = await visit(this.next());
     }
 
     itcount() {
@@ -93,6 +103,9 @@
 
   const database = (name, session) => path({ database: checkedName(name), session, steps: [] });
 
+  const bulk = (ordered) => (owner, options) =>
+    new shell.Bulk((operations, more) => call(owner, "bulkWrite", [operations, { ...options, ...more, ordered }]));
+
   // The methods that send no command.
   const navigation = {
     __proto__: null,
@@ -100,11 +113,22 @@
     getCollection: (owner, name) => path(extended(owner, checkedName(name))),
     getDB: (owner) => database(owner.database, owner.session),
     getMongo: () => Mongo(),
+    initializeOrderedBulkOp: bulk(true),
+    initializeUnorderedBulkOp: bulk(false),
     getFullName: fullName,
     toString: fullName,
     toJSON: fullName,
     explain: (owner, ...values) => path({ ...extended(owner, "explain", values), explains: true }),
   };
+
+  function writeMany(target) {
+    try {
+      return request("call", target);
+    } catch (error) {
+      if (error.writeErrors) error.name = "MongoBulkWriteError";
+      throw error;
+    }
+  }
 
   function call(owner, name, values) {
     if (name in navigation) return navigation[name](owner, ...values);
@@ -115,6 +139,7 @@
       values.push(options);
     }
     const isCursor = name === "find" || (name === "aggregate" && !values[1]?.explain);
+    if (["bulkWrite", "insert", "insertMany"].includes(name)) return writeMany(target);
     if (!isCursor || owner.explains) return request("call", target);
     const cursor = new Cursor(target);
     // A pipeline that writes must run even if nothing reads its cursor.

@@ -1,10 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
 // Runs statements and reports their errors, with the functions for output, files and the process.
-({ ask, display, decode, reports, Cursor, follow }, evaluate) => {
+({ ask, display, decode, reports, wellFormed, Cursor, follow }, evaluate) => {
   const plain = (value) => (value instanceof Cursor ? value.toArray() : value);
   const text = (value) => (Object(value) === value ? display("render", plain(value)) : String(value));
-  const wellFormed = (line) => line.replace(/\p{Surrogate}/gu, "\ufffd");
   const formats = { s: text, o: text, O: text, d: Number, i: Number.parseInt, f: Number.parseFloat, j: JSON.stringify };
 
   function write(action, values) {
@@ -18,8 +17,32 @@
   }
 
   // As in mongosh, a top-level name may be declared again, and `const db = db.getSiblingDB(...)` works.
-  function execute({ source, line }, file) {
-    return evaluate(source.replace(/^(const|let)(?=[\s[{])/, "var"), file, line);
+  const redeclarable = (source) => source.replace(/^(const|let)(?=[\s[{])/, "var");
+  const execute = ({ source, line }, file) => evaluate(redeclarable(source), file, line);
+  const AsyncFunction = (async () => {}).constructor;
+
+  function compiles(kind, source) {
+    try {
+      return !!kind(source);
+    } catch {
+      return false;
+    }
+  }
+
+  // Whether it has an `await` outside of functions. Without the `!`, `await (x)` would compile as a call.
+  function awaits({ source }) {
+    if (!/\bawait\b/.test(source)) return false;
+    const plainly = source.replace(/(\bfor\s+|\.)?\bawait(?=\s*[([])/g, (all, before) => (before ? all : "await !"));
+    return !compiles(Function, plainly) && compiles(AsyncFunction, source);
+  }
+
+  // Code that never runs declares the variables globally, and `with` makes the function assign those instead of its own.
+  function executeAsync({ source, line }, file) {
+    const body = redeclarable(source);
+    const isExpression = !body.startsWith("{") && compiles(AsyncFunction, `(${body}\n)`);
+    if (isExpression) return evaluate(`(async () => (${body}\n))()`, file, line);
+    evaluate(`if (false) { ${body.replace(/(\.?)\bawait\b(?!\s*:)/g, (all, dot) => (dot ? all : ""))}\n}`, file, line);
+    return evaluate(`(async () => { with (globalThis) { ${body}\n} })()`, file, line);
   }
 
   function hoist(functions, file) {
@@ -41,6 +64,8 @@
     try {
       enter(name);
       hoist(functions, name);
+      const waiting = statements.find(awaits);
+      if (waiting) throw new SyntaxError(`${name}:${waiting.line}: in a loaded file, await needs an async function`);
       for (const statement of statements) execute(statement, name);
     } finally {
       depth--;
@@ -106,11 +131,17 @@
       depth = 0;
       enter(file);
       hoist(functions, file);
+      // The engine runs all pending promise jobs before the next statement.
+      if (awaits(statement)) return executeAsync(statement, file).then(isShown ? show : undefined).catch(fail).then(finish);
       const value = execute(statement, file);
       if (isShown) show(value);
     } catch (error) {
       fail(error);
     }
+    finish();
+  }
+
+  function finish() {
     ask("done", { values: ["it", "session"].filter((name) => evaluate(`typeof ${name}`, "", 1) !== "undefined") });
   }
 

@@ -16,6 +16,7 @@
     return value;
   };
   const wrap = (name, wire) => remember(Object.create(types[name].prototype), wire);
+  const wellFormed = (text) => text.replace(/\p{Surrogate}/gu, "\ufffd");
   const isInt32 = (number) => Object.is(number, number | 0);
   const double = (number) => ({ $numberDouble: Object.is(number, -0) ? "-0.0" : String(number) });
 
@@ -32,7 +33,7 @@
 
   // What BSON cannot hold is an error, or a description if the value is only shown.
   function encode(value, isShown = false, parents = []) {
-    const scalar = encodeScalar(value);
+    const scalar = isShown && typeof value === "string" ? wellFormed(value) : encodeScalar(value);
     if (scalar !== undefined) return scalar;
     const refuse = (what) => {
       if (isShown) return what;
@@ -51,7 +52,8 @@
     if (Array.isArray(value) || value instanceof Set) return ["array"].concat(Array.from(value, member));
     const keys = [...new Set([...(layout?.keys ?? []), ...Object.keys(value)])].filter((key) => Object.hasOwn(value, key));
     const entries = value instanceof Map ? [...value] : keys.map((key) => [key, value[key]]);
-    return ["document"].concat(entries.flatMap(([key, item]) => [String(key), member(item, key)]));
+    const name = (key) => (isShown ? wellFormed(key).replaceAll("\0", "\ufffd") : key);
+    return ["document"].concat(entries.flatMap(([key, item]) => [name(String(key)), member(item, key)]));
   }
 
   function decode(wire) {
@@ -87,8 +89,24 @@
     }
   }
 
+  // What the commands of a failed call wrote, and their errors, numbered as the call's operations.
+  function outcome(writes) {
+    const result = { insertedCount: 0, matchedCount: 0, modifiedCount: 0, deletedCount: 0, upsertedCount: 0 };
+    const writeErrors = [];
+    let offset = 0;
+    for (const { name, count, reply } of writes) {
+      const upserted = reply.upserted?.length ?? 0;
+      result[{ insert: "insertedCount", update: "matchedCount", delete: "deletedCount" }[name]] += reply.n - upserted;
+      result.upsertedCount += upserted;
+      result.modifiedCount += reply.nModified ?? 0;
+      for (const error of reply.writeErrors ?? []) writeErrors.push({ ...error, index: offset + error.index });
+      offset += count;
+    }
+    return { ...result, result, writeErrors, index: writeErrors[0]?.index };
+  }
+
   function send(request) {
-    const { value, error } = decode(JSON.parse(exchange(JSON.stringify(request))));
+    const { value, error, writes } = decode(JSON.parse(exchange(JSON.stringify(request))));
     if (!error) return value;
     const { reply, name, message } = error;
     const thrown = Object.assign(new Error(message), { name, hasErrorLabel: (text) => !!reply?.errorLabels?.includes(text) });
@@ -96,6 +114,7 @@
       const first = reply.writeErrors?.[0] ?? reply.writeConcernError ?? reply;
       Object.assign(thrown, reply, first, { name: "MongoServerError", codeName: name, message: first.errmsg });
     }
+    if (writes.length > 0) Object.assign(thrown, outcome(writes));
     reports.set(thrown, { name, message });
     throw thrown;
   }
@@ -198,5 +217,6 @@
 
   const aliases = { NumberInt: types.Int32, NumberLong: types.Long, NumberDecimal: types.Decimal128, ObjectID: types.ObjectId };
   Object.assign(globalThis, types, aliases, { EJSON, bsonsize: (value) => ask("size", { value }) });
-  return { ask, display, decode, label, reports };
+  const snapshot = (value) => remember({}, encode(value));
+  return { ask, display, decode, label, reports, snapshot, wellFormed };
 };

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import BSON
 internal import CQLProtocol
 internal import Client
 internal import Import
@@ -12,21 +13,27 @@ final class RemoteBackend: MessageBackend {
     /// What changes with a login.
     private struct Connections {
         let settings: ClientSettings
-        var client: CQLClient
+        /// Nil while CQL is deferred.
+        var client: CQLClient?
         let documents: DocumentClient
 
         /// - Parameter timeout: in seconds.
-        init(_ settings: ClientSettings, documentPort: Int, timeout: Int) async throws(ClientError) {
+        init(_ settings: ClientSettings, documentPort: Int, timeout: Int, defersCQL: Bool) async throws(ClientError) {
             self.settings = settings
-            client = try await CQLClient.connect(settings)
+            if !defersCQL { client = try await CQLClient.connect(settings) }
             var security = settings.security
             // The document port would refuse a login that the node doesn't need.
-            if !client.isLoggedIn { security.credentials = nil }
+            if client?.isLoggedIn == false { security.credentials = nil }
             documents = DocumentClient(host: settings.hosts[0], port: documentPort, timeoutSeconds: timeout, security: security)
+            guard defersCQL else { return }
+            do throws(ClientError) { _ = try await documents.run(["ping": 1], in: "admin") } catch {
+                await documents.close()
+                throw error
+            }
         }
 
         func close() async {
-            await client.close()
+            await client?.close()
             await documents.close()
         }
     }
@@ -34,14 +41,19 @@ final class RemoteBackend: MessageBackend {
     private let connections: Mutex<Connections>
     private let documentPort: Int
     private let timeout: Int
-    let place: String
 
-    /// Connects to a node.
+    /// Connects to a node, with `defersCQL` only to its document port. A statement may take `timeout` seconds.
     ///
-    /// - Parameter timeout: how many seconds it may take for a statement.
     /// - Throws: `ShellError` that says where it tried and why it failed.
-    init(host: String, port: Int, documentPort: Int, timeout: Int, security: ConnectionSecurity) async throws(ShellError) {
-        place = ConnectionSecurity.place(host, port)
+    init(
+        host: String,
+        port: Int,
+        documentPort: Int,
+        timeout: Int,
+        security: ConnectionSecurity,
+        defersCQL: Bool
+    ) async throws(ShellError) {
+        let place: String = ConnectionSecurity.place(host, defersCQL ? documentPort : port)
         self.documentPort = documentPort
         self.timeout = timeout
         var settings = ClientSettings(hosts: [host], port: port, security: security)
@@ -51,10 +63,10 @@ final class RemoteBackend: MessageBackend {
         settings.driverName = "tholos shell"
         let first: Connections
         do throws(ClientError) {
-            first = try await Connections(settings, documentPort: documentPort, timeout: timeout)
+            first = try await Connections(settings, documentPort: documentPort, timeout: timeout, defersCQL: defersCQL)
         } catch {
             let isRefused = error.message.contains("Connection refused")
-            let isOtherProtocol: Bool = port == documentPort || error.message.contains("sent no CQL response")
+            let isOtherProtocol: Bool = !defersCQL && (port == documentPort || error.message.contains("sent no CQL response"))
             let hint: String = "\n--port is the node's CQL port; give its port for MongoDB's protocol with --document-port"
             throw ShellError(
                 connection: isRefused
@@ -66,7 +78,9 @@ final class RemoteBackend: MessageBackend {
         connections = Mutex(first)
     }
 
-    private var client: CQLClient { connections.withLock { $0.client } }
+    var place: String { ConnectionSecurity.place(settings.hosts[0], defersCQL ? documentPort : settings.port) }
+    var defersCQL: Bool { client == nil }
+    private var client: CQLClient? { connections.withLock { $0.client } }
     private var settings: ClientSettings { connections.withLock { $0.settings } }
     var documents: (any DocumentEndpoint)? { connections.withLock { $0.documents } }
 
@@ -75,11 +89,11 @@ final class RemoteBackend: MessageBackend {
         settings.credentials = ClientSettings.Credentials(user: user, password: password)
         let fresh: Connections
         do {
-            fresh = try await Connections(settings, documentPort: documentPort, timeout: timeout)
+            fresh = try await Connections(settings, documentPort: documentPort, timeout: timeout, defersCQL: defersCQL)
         } catch {
             throw ShellError(error, place: place)
         }
-        guard fresh.client.isLoggedIn else {
+        guard fresh.client?.isLoggedIn != false else {
             await fresh.close()
             throw .usage("\(place) needs no login: its setting authenticator is off")
         }
@@ -88,11 +102,12 @@ final class RemoteBackend: MessageBackend {
         await former.close()
     }
 
-    var protocolVersion: Int? { Int(client.version.rawValue) }
+    var protocolVersion: Int? { client.map { Int($0.version.rawValue) } }
 
     func respond(to statement: String, options: StatementOptions) async throws(ShellError) -> ResponseMessage {
+        let connected: CQLClient = try await connectedClient()
         do throws(ClientError) {
-            try await follow(options.keyspace)
+            let client: CQLClient = try await follow(options.keyspace, with: connected)
             // The client follows USE with all of its connections.
             return try await client.query(statement, options.parameters, isTraced: options.isTraced)
         } catch {
@@ -104,19 +119,31 @@ final class RemoteBackend: MessageBackend {
         try await RemoteImportTarget(host: settings.hosts[0], port: settings.port, security: settings.security)
     }
 
-    /// Follows a `use` of a database that had no keyspace at that time.
-    private func follow(_ keyspace: String?) async throws(ClientError) {
-        guard let keyspace, keyspace != client.keyspace else { return }
+    private func connectedClient() async throws(ShellError) -> CQLClient {
+        if let client { return client }
+        let fresh: CQLClient
+        do throws(ClientError) { fresh = try await CQLClient.connect(settings) } catch {
+            throw ShellError(connection: "\(error.message)\nThe statement was read as CQL, which needs the node's CQL port: --port")
+        }
+        connections.withLock { $0.client = fresh }
+        return fresh
+    }
+
+    /// Follows a `use` of a database that had no keyspace at that time, and returns the client to go on with.
+    private func follow(_ keyspace: String?, with client: CQLClient) async throws(ClientError) -> CQLClient {
+        guard let keyspace, keyspace != client.keyspace else { return client }
         do {
             try await client.use(keyspace)
         } catch {
             guard case .server = error.kind else { throw error }
-            guard client.keyspace != nil else { return }
+            guard client.keyspace != nil else { return client }
             // Statements must not reach the former keyspace's tables, and only a new connection is in none.
             let (former, fresh) = (client, try await CQLClient.connect(settings))
             connections.withLock { $0.client = fresh }
             await former.close()
+            return fresh
         }
+        return client
     }
 
     func close() async { await connections.withLock { $0 }.close() }

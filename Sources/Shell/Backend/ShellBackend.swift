@@ -20,6 +20,9 @@ package protocol ShellBackend: AnyObject, Sendable {
     /// Where MongoDB's commands go; nil if the database has no documents.
     var documents: (any DocumentEndpoint)? { get }
 
+    /// Whether no statement has needed the CQL port yet. It may be unreachable, so the shell sends no queries of its own.
+    var defersCQL: Bool { get }
+
     /// Runs one statement, without its final semicolon, and returns one page of what it yields. If the task is cancelled, it
     /// may stop to wait for that.
     ///
@@ -45,6 +48,8 @@ package protocol ShellBackend: AnyObject, Sendable {
 }
 
 extension ShellBackend {
+    package var defersCQL: Bool { false }
+
     package func logIn(user: String, password: String) async throws(ShellError) {
         throw .usage("an embedded database needs no login")
     }

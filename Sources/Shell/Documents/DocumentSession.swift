@@ -16,6 +16,8 @@ final class DocumentSession {
     var isDatabaseReplaced: Bool = false
     /// The first reply with an error since this was reset.
     var failedReply: Document?
+    /// The name, number of operations and reply of each write of a script's running call; nil outside of one.
+    var writes: [Value]?
     /// Top-level field names of the results shown so far, for completion.
     private(set) var fieldNames: Set<String> = []
 
@@ -147,6 +149,10 @@ final class DocumentSession {
         shell.hasLostConnection = false
         if failedReply == nil, ServerFailure(reply) != nil || !ServerFailure.ofWrites(in: reply).isEmpty { failedReply = reply }
         if let failure = ServerFailure(reply) { throw ShellError(failure) }
+        if writes != nil, let name = command.first?.name, ["insert", "update", "delete"].contains(name) {
+            let count: Int = command["documents"]?.asArray?.count ?? 1
+            writes?.append(["name": .string(name), "count": .integer(count), "reply": .document(reply)])
+        }
         return reply
     }
 
@@ -272,9 +278,13 @@ final class DocumentSession {
         return "\(hundredths / 100).\(hundredths / 10 % 10)\(hundredths % 10) \(["KiB", "MiB", "GiB", "TiB"][power - 1])"
     }
 
-    private func showCollections() async throws(ShellError) {
+    func collections() async throws(ShellError) -> [Document] {
         let plain: OperationRunner = OperationRunner(send: send)
-        let found = try await plain.collect(try await send(["listCollections": 1, "nameOnly": true], to: database))
+        return try await plain.collect(try await send(["listCollections": 1, "nameOnly": true], to: database))
+    }
+
+    private func showCollections() async throws(ShellError) {
+        let found: [Document] = try await collections()
         for collection in found.sorted(by: { ($0["name"] ?? .null).compare($1["name"] ?? .null) < 0 }) {
             let name = ValueText.escaped(collection["name"]?.asString ?? "")
             shell.writeResult((isJSON ? ExtendedJSON.text(.document(collection)) : name) + "\n")

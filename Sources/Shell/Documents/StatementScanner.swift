@@ -40,6 +40,11 @@ struct StatementScanner {
     /// Whether no further input can make the statement valid.
     private var isBroken: Bool = false
     private let isFunction: Bool
+    /// Whether a block comment has begun a line behind a complete statement, so that what follows it decides.
+    private var isBehindComment: Bool = false
+    private var lastWord: String = ""
+    /// The variables and functions that the statement declares or assigns outside of brackets.
+    private(set) var names: [String] = []
 
     init(startingWith bytes: ArraySlice<UInt8>) { isFunction = Self.declaresFunction(bytes) }
 
@@ -53,15 +58,17 @@ struct StatementScanner {
     }
 
     /// Whether the next line belongs to the statement even if that is complete.
-    func isContinued(by line: [UInt8]) -> Bool {
+    func isContinued(by line: ArraySlice<UInt8>) -> Bool {
         let start: ArraySlice<UInt8> = line.drop { $0 <= 0x20 }
+        // The rest of a broken statement's string or comment is unknown.
+        if isBroken, start.starts(withAny: ["/*"]) { return false }
         // In the first column, a question mark is HELP.
         return mayHaveSequel(in: start) || start.starts(withAny: [".", ",", ":", "(", "{", "+", "- ", "*", "/ ", "&&", "||", "="])
             || (start.first == UInt8(ascii: "?") && start.startIndex > 0)
     }
 
     private func mayHaveSequel(in rest: ArraySlice<UInt8>) -> Bool {
-        rest.isEmpty || rest.starts(withAny: sequels.isEmpty ? ["//"] : ["//", "/*"]) || sequels.contains(InputLanguage.word(rest))
+        rest.isEmpty || rest.starts(withAny: ["//", "/*"]) || sequels.contains(InputLanguage.word(rest))
     }
 
     /// Scans the rest of a line.
@@ -69,6 +76,7 @@ struct StatementScanner {
     /// Returns the index behind the statement if it ends there, before a semicolon or with the body of its function.
     mutating func scan(_ line: [UInt8], from start: Int) -> Int? {
         var index = start
+        if mode == .plain { isBehindComment = isComplete && line[start...].drop { $0 <= 0x20 }.starts(withAny: ["/*"]) }
         while index < line.count {
             let byte = Unicode.Scalar(line[index])
             let next = index + 1 < line.count ? Unicode.Scalar(line[index + 1]) : "\n"
@@ -86,7 +94,10 @@ struct StatementScanner {
                 take(word: String(decoding: word, as: UTF8.self))
                 index = word.endIndex - 1
             case (.plain, _, _): take(byte)
-            case (.blockComment, "*", "/"): (mode, index) = (.plain, index + 1)
+            case (.blockComment, "*", "/"):
+                let rest: ArraySlice<UInt8> = line[(index + 2)...].drop { $0 <= 0x20 }
+                if isBehindComment, !isContinued(by: rest) { return index + 2 }
+                (mode, index, isBehindComment) = (.plain, index + 1, isBehindComment && rest.starts(withAny: ["/*"]))
             case (.string, "\\", "\n"), (.string, "\\", "\r"): return nil
             case (.string, "\\", _), (.regex, "\\", _): index += 1
             case (.string(Self.backtick), "$", "{"):
@@ -104,6 +115,8 @@ struct StatementScanner {
     }
 
     private mutating func take(word: String) {
+        if closers.isEmpty, ["const", "function", "let", "var"].contains(lastWord) { names.append(word) }
+        lastWord = expected == .member ? "" : word
         guard expected != .member, Self.keywords.contains(word) else { return expected = .anything }
         (expected, isInHead) = (.operand, isInHead || Self.headWords.contains(word))
         guard closers.isEmpty else { return }
@@ -123,6 +136,7 @@ struct StatementScanner {
         case " ", "\t", "\r": return
         case "'", "\"", "`": mode = .string(quote: UInt8(ascii: byte))
         case "/" where expected == .operand: mode = .regex(isInClass: false)
+        case "=" where closers.isEmpty && !lastWord.isEmpty: names.append(lastWord)
         case ".": following = .member
         case "(": closers.append((UInt8(ascii: ")"), isInHead))
         case "[": closers.append((UInt8(ascii: "]"), false))
@@ -134,7 +148,7 @@ struct StatementScanner {
         case "\\", "@", "#": following = .anything
         default: break
         }
-        (expected, isInHead) = (following, false)
+        (expected, isInHead, lastWord) = (following, false, "")
     }
 }
 

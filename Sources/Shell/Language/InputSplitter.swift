@@ -58,6 +58,8 @@ package struct InputSplitter {
     /// Nil unless the statement is in MongoDB's syntax.
     private var scanner: StatementScanner?
     private var language: InputLanguage = .cql
+    /// The names that the JavaScript statements so far have defined.
+    private var names: Set<String> = []
 
     package init() {}
 
@@ -70,8 +72,10 @@ package struct InputSplitter {
         case .blockComment: .comment(line: modeLine)
         case .plain, .lineComment:
             statement.isEmpty
-                ? .nothing : words.isOpenBatch ? .batch(line: startLine)
-                : words.isOpenTransaction ? .transaction(line: startLine) : .semicolon
+                ? .nothing
+                : words.isOpenBatch
+                    ? .batch(line: startLine)
+                    : words.isOpenTransaction ? .transaction(line: startLine) : .semicolon
         }
     }
 
@@ -94,12 +98,12 @@ package struct InputSplitter {
     private mutating func append(bytes: [UInt8], followsReturn: Bool) -> [Statement] {
         lineCount += 1
         var found: [Statement] = []
-        if scanner?.isComplete == true, scanner?.isContinued(by: bytes) == false { found = release() }
+        if scanner?.isComplete == true, scanner?.isContinued(by: bytes[...]) == false { found = release() }
         let isQuoted = ![.plain, .blockComment].contains(mode)
         if !statement.isEmpty { statement.append(followsReturn && isQuoted ? 0x0D : 0x0A) }
         var index = 0
         while index < bytes.count {
-            if mode == .plain, !hasBegun, bytes[index] > 0x20 { language = InputLanguage(bytes[index...]) }
+            if mode == .plain, !hasBegun, bytes[index] > 0x20 { language = InputLanguage(bytes[index...], names: names) }
             if !hasBegun, language == .javaScript {
                 begin()
                 scanner = StatementScanner(startingWith: bytes[index...])
@@ -108,7 +112,8 @@ package struct InputSplitter {
         }
         if mode == .lineComment { mode = .plain }
         words.finishWord()
-        if language == .neither || (mode == .plain && !statement.isEmpty && words.endsWithLine) { finish(&found) }
+        let endsWithLine: Bool = language == .misspelt || words.endsWithLine
+        if language == .neither || (mode == .plain && !statement.isEmpty && endsWithLine) { finish(&found) }
         return found
     }
 
@@ -254,6 +259,7 @@ package struct InputSplitter {
         if !statement.isEmpty {
             let text = String(decoding: statement, as: UTF8.self)
             found.append(Statement(text: text, line: startLine, isJavaScript: scanner != nil))
+            names.formUnion(scanner?.names ?? [])
         }
         cancel()
     }

@@ -53,18 +53,21 @@ final class ScriptEngine {
         let interruption: ShellError = ShellError(interrupted: "Ctrl-C stopped the script")
         // After quit() the engine gets no answer, so that nothing can catch it.
         while !shell.hasQuit, let request = tholos_javascript_exchange(ScriptMessage.text(message)) {
-            shell.documents.failedReply = nil
+            (shell.documents.failedReply, shell.documents.writes) = (nil, [])
+            defer { shell.documents.writes = nil }
             do throws(ShellError) {
                 guard !Interrupts.isPressed else { throw interruption }
                 message = ["value": try await answer(try ScriptMessage.parse(String(cString: request)), to: statement, at: place)]
             } catch {
                 let reply: Value = shell.documents.failedReply.map(Value.document) ?? .null
-                message = ["error": ["name": .string(error.name), "message": .string(error.message), "reply": reply]]
+                let details: Value = ["name": .string(error.name), "message": .string(error.message), "reply": reply]
+                message = ["error": details, "writes": .array(shell.documents.writes ?? [])]
             }
         }
         if shell.takeInterrupt() { return Failure(error: interruption, place: place) }
         guard failure == nil, !isDone, !shell.hasQuit else { return failure }
-        return Failure(error: ShellError(name: "Uncaught", message: "an exception that cannot be shown"), place: place)
+        let reason: String = "the statement awaits a promise that nothing resolves, or threw what cannot be shown"
+        return Failure(error: ShellError(name: "Uncaught", message: reason), place: place)
     }
 
     private func answer(_ request: Document, to statement: String, at place: ScriptPlace?) async throws(ShellError) -> Value {

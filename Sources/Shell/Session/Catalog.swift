@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import BSON
 internal import CQLProtocol
 internal import Model
 internal import TextFormat
@@ -20,6 +21,10 @@ extension ShellSession {
         guard catalog.isStale, !hasLostConnection else { return }
         catalog = Catalog()
         catalog.isStale = false
+        guard !backend.defersCQL else {
+            let names: [String] = (try? await documents.collections())?.compactMap { $0["name"]?.asString } ?? []
+            return catalog.names.tables[documents.database] = names
+        }
         for row in await schemaRows("SELECT keyspace_name FROM system_schema.keyspaces", 1) {
             catalog.names.tables[row[0]] = []
         }

@@ -29,7 +29,9 @@ extension ShellSession {
             answer("EXPAND set to AUTO")
         case .source(let path):
             let note = ShellSession.lookalikeNote(in: statement)
-            guard note.isEmpty || FileNames.matches(of: path).contains(path) else { return fail(prefix + "cannot open \(path)" + note) }
+            guard note.isEmpty || FileNames.matches(of: path).contains(path) else {
+                return fail(prefix + "cannot open \(path)" + note)
+            }
             return await source(path)
         case .capture(let change): return setCapture(change)
         case .show(let topic): return await show(topic)
@@ -166,7 +168,7 @@ extension ShellSession {
     private func local() async -> [String: String] {
         let names = ["cluster_name", "release_version", "cql_version"]
         let query = "SELECT \(names.joined(separator: ", ")) FROM system.local"
-        guard let result = try? await backend.execute(query, options: StatementOptions()),
+        guard !backend.defersCQL, let result = try? await backend.execute(query, options: StatementOptions()),
             case .rows(let rows) = result.body, let row = rows.rows.first
         else { return [:] }
         let pairs = names.compactMap { name in rows.text(row, name).map { (name, $0) } }

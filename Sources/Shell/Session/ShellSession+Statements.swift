@@ -15,6 +15,10 @@ extension ShellSession {
         var options = options(for: kind)
         let isTraced = options.isTraced
         let database = DocumentSession.usedName(in: statement)
+        if backend.defersCQL {
+            catalog.isStale = true
+            if let database { return use(database) }
+        }
         let traceID: UUID?
         do throws(ShellError) {
             let first = try await execute(statement, options: options)
@@ -39,13 +43,18 @@ extension ShellSession {
                 if let hint = await suggestion(for: error.message, in: statement) { note(hint) }
                 return false
             }
-            (settings.keyspace, documents.database) = (database, database)
-            if console.isInteractive { console.write("switched to db \(ValueText.escaped(database))\n") }
-            return true
+            return use(database)
         }
         showTime(since: started)
         if kind == .schema { catalog.isStale = true }
         if isTraced { await showTrace(of: traceID) }
+        return true
+    }
+
+    /// Chooses a database without asking the node; always true.
+    private func use(_ database: String) -> Bool {
+        documents.use(database)
+        if console.isInteractive { console.write("switched to db \(ValueText.escaped(database))\n") }
         return true
     }
 

@@ -56,7 +56,8 @@ package enum MethodChain {
             case ("explain", false): explain = arguments
             case ("help", let isDatabase):
                 return Operation(result: .help(isDatabase ? DocumentHelp.database : DocumentHelp.collection))
-            case ("getMongo", _), ("getDB", _), ("getFullName", _), ("toString", _):
+            case ("getMongo", _), ("getDB", _), ("getFullName", _), ("toString", _), ("initializeOrderedBulkOp", false),
+                ("initializeUnorderedBulkOp", false):
                 throw .usage("\(step.name) is for scripts, and no JavaScript runs here").orScript
             case (let name, let isDatabase):
                 let methods = isDatabase ? DatabaseMethods.all : CollectionMethods.all
