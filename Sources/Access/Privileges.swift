@@ -41,6 +41,7 @@ package final class Privileges: Sendable {
     /// The permissions on a resource, including those granted on its parents and through built-in roles.
     package func permissions(on resource: Resource) -> Permissions {
         if hasEveryPermission { return .all }
+        if case .table(let keyspace, let name) = resource, isBarred(from: name, in: keyspace) { return [] }
         var found: Permissions = []
         for role in roles {
             var next: Resource? = role.grants.isEmpty ? nil : resource
@@ -51,6 +52,11 @@ package final class Privileges: Sendable {
             for builtIn in role.builtInRoles { found.formUnion(builtIn.permissions(on: resource)) }
         }
         return found
+    }
+
+    /// Whether a collection is closed to it in spite of its grants. A restore keeps password verifiers and future users there.
+    package func isBarred(from collection: String, in database: String) -> Bool {
+        database == "admin" && (collection == "tempusers" || collection == "temproles") && !hasEveryPermission && !restoresDumps
     }
 
     /// Whether it has all of `needed`.

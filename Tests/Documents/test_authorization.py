@@ -304,6 +304,12 @@ def test_scram_sha_1_is_for_users_who_were_given_it(node, db):
     db.command("updateUser", "old", mechanisms=["SCRAM-SHA-256"])
     assert logins("q") == [18, 0, 0]
     assert code(db, "updateUser", "old", mechanisms=["SCRAM-SHA-1"]) == 2
+    both = ["SCRAM-SHA-1", "SCRAM-SHA-256"]
+    db.command("updateUser", "old", mechanisms=both)
+    assert logins("q") == [18, 0, 0]
+    wait_for(lambda: f"{db.name}.old is stored without SCRAM-SHA-1" in node.read_log(), "the notice")
+    db.client.admin.command("updateUser", f"{db.name}.old", pwd="r", mechanisms=both)
+    assert logins("r") == [0, 0, 0]
 
 
 def test_user_commands_and_their_errors(node, db):

@@ -6,6 +6,9 @@ import hashlib
 import hmac
 
 import pytest
+from cassandra import Unauthorized
+from cassandra.auth import PlainTextAuthProvider
+from cassandra.cluster import Cluster
 from pymongo.errors import OperationFailure
 
 RESTRICTED = {"authenticationRestrictions": [{"clientSource": ["192.0.2.1"]}]}
@@ -79,3 +82,34 @@ def test_users_are_restored_with_no_more_than_they_had(new_node):
         assert (user_names(boss), boss.shop.command("rolesInfo")["roles"]) == ({"boss", "app"}, [])
     with node.connect(username="app", password="q", authSource="shop") as app:
         assert app.shop.c.count_documents({}) == 2
+
+
+def test_a_restore_lends_no_permissions(new_node):
+    node = new_node().start()
+    with node.connect() as client:
+        same = [role("heir", "wide"), role("same", actions=["find"])]
+        staff = [user("any", "readWriteAnyDatabase", db="admin"), user("loader", "restore", db="admin")]
+        staff.append(user("boss", "root", db="admin"))
+        assert merge(client, staff, [role("wide", actions=["find", "remove"]), *same]) == []
+        warnings = merge(client, [user("app", "wide", "heir", "same")], [role("wide", actions=["find"]), *same])
+        assert sum("loses the role" in warning for warning in warnings) == 2
+        assert client.shop.command("usersInfo", "app")["users"][0]["roles"] == [{"role": "same", "db": "shop"}]
+    node.kill()
+    node.settings |= {"authenticator": "PasswordAuthenticator", "authorizer": "CassandraAuthorizer"}
+    node.start()
+    with node.connect(username="any", password="p") as client:
+        client.admin.c.insert_one({})
+        for command in [
+            {"find": "tempusers"},
+            {"insert": "temproles", "documents": [{}]},
+            {"create": "v", "viewOn": "tempusers", "pipeline": []},
+            {"renameCollection": "admin.c", "to": "admin.tempusers", "dropTarget": True},
+            *({"aggregate": "c", "pipeline": [{stage: "tempusers"}], "cursor": {}} for stage in ("$unionWith", "$out")),
+        ]:
+            with pytest.raises(OperationFailure, match="without the role restore"):
+                client.admin.command(command)
+    cql = Cluster(["127.0.0.1"], port=node.cql_port, auth_provider=PlainTextAuthProvider("any", "p"), protocol_version=4)
+    with cql, pytest.raises(Unauthorized):
+        cql.connect().execute("SELECT * FROM admin.tempusers")
+    with node.connect(username="loader", password="p") as loader:
+        assert merge(loader, [user("new", "same")]) == []

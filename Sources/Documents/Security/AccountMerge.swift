@@ -75,7 +75,13 @@ struct AccountMerge {
             schema.apply(.putRole(account.role), version: old.version)
             placed.insert(account.role.id)
         }
-        for account in restorable {
+        let wider: Set<String> = widerRoles(than: restorable.filter { !placed.contains($0.role.id) })
+        for var account in restorable {
+            for name in account.granted where placed.contains(account.role.id) && wider.contains(name.storedName) {
+                let title: String = ExtendedJSON.excerpt(.string(name.description))
+                warnings.append("\(account.title) loses the role \(title), which exists and grants what the dump's does not")
+                account.granted.removeAll { $0 == name }
+            }
             let existing: RoleSchema? = old.roles.conflict(withNew: account.role.name)
             let role: RoleSchema = resolve(account, replacing: existing)
             if placed.contains(account.role.id) {
@@ -89,6 +95,20 @@ struct AccountMerge {
     private mutating func apply(_ edit: SchemaEdit) {
         edits.append(edit)
         schema.apply(edit, version: schema.version)
+    }
+
+    /// The names of the existing roles that grant more than their definitions in the dump, or that inherit from such a role.
+    private func widerRoles(than kept: [Account]) -> Set<String> {
+        var names: Set<String> = []
+        for account in kept where !account.role.canLogin {
+            guard let role = schema.roles[account.role.name] else { continue }
+            let isCovered: Bool = role.actionGrants.allSatisfy { grant in
+                grant.actions.isSubset(of: account.role.actionGrants.filter { $0.scope == grant.scope }.flatMap(\.actions))
+            }
+            if !isCovered || role.isManagedInCQL || !Set(role.roleNames).isSubset(of: account.granted) { names.insert(role.name) }
+        }
+        let heirs: [RoleSchema] = schema.roles.all.filter { schema.roles.inherited(by: $0).contains { names.contains($0.name) } }
+        return names.union(heirs.map(\.name))
     }
 
     /// A role's restrictions also bind its members, so those are left out with it.

@@ -67,6 +67,9 @@ struct PermissionCheck {
         in database: String,
         or names: @autoclosure () -> Set<String>? = nil
     ) throws(DocumentError) {
+        if database == "admin", action != .inspect, let name = collection(), privileges.isBarred(from: name, in: database) {
+            try require(false, to: "\(action.rawValue) admin.\(name) without the role restore or root", resource: "admin.\(name)")
+        }
         guard !privileges.allows(action, on: collection(), in: database) else { return }
         let name: String? = collection()
         if privileges.actions(on: name, in: database).isSuperset(of: names() ?? action.names(for: command)) { return }

@@ -2,6 +2,8 @@
 
 internal import Access
 internal import BSON
+internal import Bytes
+internal import Cluster
 internal import Environment
 internal import Model
 internal import Node
@@ -42,7 +44,7 @@ enum UserCommands {
         let roles: [RoleName] = try arguments.require("roles", invocation.roleNames())
         role.canLogin = true
         role.customData = try customData(arguments)
-        role.verifier = try await verifier(invocation, for: mechanisms(arguments) ?? [.sha256])
+        role.verifier = try await verifier(invocation, user: user, for: mechanisms(arguments) ?? [.sha256])
         guard role.verifier != nil else { throw DocumentError(.badValue, "createUser needs a password in the field pwd") }
         try await invocation.changeSchema(.roleChange) { [role] (schema) throws(DocumentError) in
             var role: RoleSchema = role
@@ -52,21 +54,25 @@ enum UserCommands {
             }
             return [.putRole(role)]
         }
+        noteMissingMechanisms(of: role, invocation)
         return Document()
     }
 
     private static func update(_ invocation: Invocation) async throws(DocumentError) -> Document {
         let (roles, customData) = try (invocation.roleNames(), customData(invocation.arguments))
         let asked: [SCRAMMechanism]? = try mechanisms(invocation.arguments)
-        let old: PasswordVerifier? = (try? existing(invocation, in: invocation.service.node.schema))?.verifier
+        let given: String = try name(invocation)
+        let old: RoleSchema? = try? existing(invocation, in: invocation.service.node.schema)
+        // In admin, the name "shop.ann" finds the user who logs in to shop as "ann".
         let verifier: PasswordVerifier? = try await verifier(
             invocation,
-            for: asked ?? (old?.sha1 == nil ? [.sha256] : [.sha1, .sha256])
+            user: old?.documentUser.user ?? given,
+            for: asked ?? (old?.verifier?.sha1 == nil ? [.sha256] : [.sha1, .sha256])
         )
         guard roles != nil || customData != nil || verifier != nil || asked != nil else {
             throw DocumentError(.badValue, "updateUser needs at least one of pwd, roles and customData")
         }
-        try await invocation.changeSchema(.roleChange) { (schema) throws(DocumentError) in
+        let changed: Schema = try await invocation.changeSchema(.roleChange) { (schema) throws(DocumentError) in
             var user: RoleSchema = try existing(invocation, in: schema)
             try invocation.permissions?.requireControl(of: user)
             user.verifier = verifier ?? user.verifier
@@ -76,7 +82,18 @@ enum UserCommands {
             for role in roles ?? [] { try user.grant(role, among: invocation.grantableRoles(in: schema)) }
             return try putting(user, invocation, in: schema)
         }
+        if let user = try? existing(invocation, in: changed) { noteMissingMechanisms(of: user, invocation) }
         return Document()
+    }
+
+    private static func noteMissingMechanisms(of user: RoleSchema, _ invocation: Invocation) {
+        for mechanism in (try? mechanisms(invocation.arguments)) ?? [] where user.verifier?.credentials[mechanism] == nil {
+            let needs: String = mechanism == .sha1 ? ", once all nodes are upgraded and OpenSSL allows MD5" : ""
+            invocation.service.settings.notice(
+                TerminalText.escaped("User \(user.name) is stored without \(mechanism.rawValue); ")
+                    + "add it with pwd and mechanisms in updateUser\(needs)"
+            )
+        }
     }
 
     private static func drop(_ invocation: Invocation) async throws(DocumentError) -> Document {
@@ -172,15 +189,17 @@ enum UserCommands {
         to kept: [SCRAMMechanism]
     ) throws(DocumentError) -> PasswordVerifier? {
         let credentials: [SCRAMMechanism: SCRAMCredential] = verifier?.credentials ?? [:]
-        if let missing = kept.first(where: { credentials[$0] == nil }) {
+        if let missing = kept.first, kept.allSatisfy({ credentials[$0] == nil }) {
             throw DocumentError(.badValue, "adding the mechanism \(missing.rawValue) needs the password in the field pwd")
         }
+        if credentials.keys.allSatisfy(kept.contains) { return verifier }
         return PasswordVerifier(credentials: credentials.filter { kept.contains($0.key) })
     }
 
     /// Checks the fields about logging in, and hashes the password if there is one.
     private static func verifier(
         _ invocation: Invocation,
+        user: String,
         for mechanisms: [SCRAMMechanism]
     ) async throws(DocumentError) -> PasswordVerifier? {
         let arguments: Arguments = invocation.arguments
@@ -193,9 +212,11 @@ enum UserCommands {
         guard !mechanisms.contains(.sha256) || PasswordVerifier.passesSASLprep(password) else {
             throw DocumentError(50692, "the password has a character that SASLprep (RFC 4013) prohibits")
         }
-        let sha1User: String? = mechanisms.contains(.sha1) ? try name(invocation) : nil
+        // Earlier releases accept both mechanisms and store SCRAM-SHA-256, so that request must not fail during an upgrade.
+        let isUpgraded: Bool = invocation.operation.proxy.featureLevel >= ClusterFeature.documentRoles.level
+        let sha1User: String? = mechanisms.contains(.sha1) && (isUpgraded || !mechanisms.contains(.sha256)) ? user : nil
         switch await invocation.service.node.logins.makeVerifier(password: password, sha1User: sha1User) {
-        case .success(let verifier) where sha1User != nil && verifier.sha1 == nil:
+        case .success(let verifier) where !mechanisms.contains(.sha256) && verifier.sha1 == nil:
             throw DocumentError(
                 .mechanismUnavailable,
                 "SCRAM-SHA-1 needs MD5, which this node's OpenSSL forbids; use SCRAM-SHA-256"
