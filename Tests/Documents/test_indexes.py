@@ -144,3 +144,17 @@ def test_ttl_deletes_only_expired_documents(db, direction):
         wait_for(lambda: ids(db.c.find()) == [4, 5, 6, 7], "the shorter TTL to apply")
     finally:
         db.client.admin.command("setParameter", ttlMonitorSleepSecs=60)
+
+
+def test_an_existing_index_needs_no_commit_quorum(cluster):
+    command = {"createIndexes": "c", "indexes": [index("a", {"a": 1})], "commitQuorum": "votingMembers"}
+    with cluster[0].connect() as client:
+        client.voting.command(command)
+        cluster[2].kill()
+        try:
+            assert client.voting.command(command)["note"] == "all indexes already exist"
+        finally:
+            cluster[2].start()
+            for each in cluster:
+                wait_for(lambda each=each: each.admin("status").count("\nUN ") == 3, "three nodes that are up")
+        client.drop_database("voting")

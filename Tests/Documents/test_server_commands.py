@@ -191,3 +191,32 @@ def test_an_application_can_count_its_clients(node, client):
         second.admin.command("ping")
         assert count() == 2
     wait_for(lambda: count() == 0, "the connections to close")
+
+
+def test_idle_connections_are_listed_on_request(node, client):
+    def listed(**options):
+        return list(client.admin.aggregate([{"$currentOp": options}, {"$match": {"client": address}}]))
+
+    with socket.create_connection(("127.0.0.1", node.port)) as idle:
+        address = f"127.0.0.1:{idle.getsockname()[1]}"
+        [entry] = wait_for(lambda: listed(idleConnections=True), "the connection")
+        assert not entry["active"] and not listed()
+        assert client.admin.command({"currentOp": 1, "$all": True, "client": address})["inprog"] == [entry]
+    wait_for(lambda: not listed(idleConnections=True), "the connection to close")
+
+
+def test_long_commands_are_truncated_on_request(client):
+    for wanted in (True, False):
+        stages = [{"$currentOp": {"truncateOps": wanted}}, {"$match": {"command.comment": f"{wanted}", "x" * 2000: None}}]
+        [own] = client.admin.aggregate(stages, comment=f"{wanted}")
+        assert ("$truncated" in own["command"]) == wanted
+
+
+@pytest.mark.parametrize("stage", ["$out", "$merge"])
+def test_an_unacknowledged_pipeline_stops_at_a_write_error(db, stage):
+    db.c.insert_many([{"k": 1}, {"k": 1}])
+    db.target.create_index("k", unique=True)
+    db.target.insert_one({"k": "old"})
+    with pytest.raises(OperationFailure, match="E11000"):
+        db.command("aggregate", "c", pipeline=[{stage: "target"}], cursor={}, writeConcern={"w": 0})
+    assert db.target.count_documents({"k": "old"}) == 1

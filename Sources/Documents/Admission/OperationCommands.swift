@@ -19,6 +19,8 @@ enum OperationCommands {
 
     /// A longer command is shown as text that is cut short, so that the list fits one reply.
     private static let commandSizeMax: Int = 1024
+    /// With `$truncateOps: false`, commands are shown whole until the list has this size.
+    private static let untruncatedSizeMax: Int = 4 << 20
     private static let kinds: [String: String] = [
         "find": "query", "getMore": "getmore", "insert": "insert", "update": "update", "delete": "remove",
     ]
@@ -31,12 +33,27 @@ enum OperationCommands {
         }
         let filter: Filter = try await invocation.listingFilter(Document(conditions))
         var listed: [Document] = []
+        var room: Int = invocation.arguments.value("$truncateOps")?.isTruthy == false ? untruncatedSizeMax : 0
         for entry in invocation.service.admissionControl.running.all {
             let summary: RequestSummary = entry.request.summary
             guard !isOwnOnly || summary.requester.role == invocation.connection.principal.name else { continue }
-            listed.append(describe(entry, summary, invocation.service, showsValues: showsValues(of: entry, to: invocation)))
+            let sizeMax: Int = showsValues(of: entry, to: invocation) ? max(room, commandSizeMax) : 0
+            let described: Document = describe(entry, summary, invocation.service, sizeMax: sizeMax)
+            room -= described.size
+            listed.append(described)
         }
         if !isOwnOnly { listed += invocation.service.activity.monitors.all }
+        if invocation.arguments.value("$all")?.isTruthy == true {
+            let shown: Set<Int64> = Set(listed.compactMap { $0["connectionId"]?.asExactInt64 })
+            for connection in invocation.service.activity.connections where !shown.contains(Int64(connection.id)) {
+                guard !isOwnOnly || connection.principal.name == invocation.connection.principal.name else { continue }
+                listed.append([
+                    "type": "op", "host": .string(invocation.service.settings.process.host),
+                    "desc": .string("conn\(connection.id)"), "connectionId": .integer(connection.id),
+                    "client": .string(connection.client), "active": false,
+                ])
+            }
+        }
         return ["inprog": .array(try await invocation.operation.context.matches(of: filter, among: listed).map(Value.document))]
     }
 
@@ -73,7 +90,7 @@ enum OperationCommands {
         _ entry: RunningRequests.Entry,
         _ summary: RequestSummary,
         _ service: DocumentService,
-        showsValues: Bool
+        sizeMax: Int
     ) -> Document {
         let microseconds: Int = Int((service.clock.monotonicNanoseconds() - entry.start) / 1000)
         let transaction: Transaction? = entry.request as? Transaction
@@ -100,7 +117,7 @@ enum OperationCommands {
             return result.finish()
         }
         if let stream {
-            let opener: Value = .document(command(of: stream.opener, showsValues: showsValues))
+            let opener: Value = .document(command(of: stream.opener, sizeMax: sizeMax))
             let cursor: Value = ["tailable": true, "awaitData": true, "originatingCommand": opener]
             result.append(contentsOf: ["desc": "change stream", "op": "none", "command": opener, "cursor": cursor])
             return result.finish()
@@ -112,18 +129,19 @@ enum OperationCommands {
         result.append(contentsOf: [
             "desc": .string("conn\(invocation.connection.id)"), "connectionId": .integer(invocation.connection.id),
             "op": .string(kinds[invocation.arguments.owner] ?? "command"),
-            "command": .document(command(of: invocation, showsValues: showsValues)),
+            "command": .document(command(of: invocation, sizeMax: sizeMax)),
         ])
         if invocation.working.isKilled { result.append("killPending", true) }
         return result.finish()
     }
 
-    private static func command(of invocation: Invocation, showsValues: Bool) -> Document {
+    /// A command of more than `sizeMax` bytes is shown without its values.
+    private static func command(of invocation: Invocation, sizeMax: Int) -> Document {
         let body: Document = invocation.arguments.body
         guard invocation.isShown else {
             return Document([(invocation.arguments.owner, .int32(1)), ("$db", .string(invocation.database))])
         }
-        guard body.size > commandSizeMax || !showsValues else { return body }
+        guard body.size > sizeMax else { return body }
         let comment: [(String, Value)] =
             body["comment"]?.asString.map { [("comment", .string(StatementShape.shortened($0)))] } ?? []
         return Document([("$truncated", .string(invocation.summary.shape))] + comment)

@@ -24,7 +24,8 @@ struct IndexBuild {
         do throws(DocumentError) {
             try await checkDocuments(indexes.filter { new.contains($0.schema.id) }.map(\.definition), onlyLarge: false)
             for index in indexes { try await UniqueIndexBuild(index: index, collection: collection, operation: operation).run() }
-            for index in indexes { try await waitForPostings(of: index, at: level) }
+            // Naming an index that exists must not fail because one node is down.
+            for index in indexes { try await waitForPostings(of: index, at: new.contains(index.schema.id) ? level : .quorum) }
         } catch {
             // If this fails too, `IndexMaintenance` checks a unique index again, and any other is complete in time.
             try? await remove(new)

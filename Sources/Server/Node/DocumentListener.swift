@@ -93,7 +93,7 @@ private final class DocumentConnection: DocumentRequestHandler {
         self.latencies = latencies
         let requiresLogin = service.node.options.security.requiresLogin
         state = ConnectionState(id: Int(client.id), client: client.remoteAddress, requiresLogin: requiresLogin)
-        service.activity.connectionOpened()
+        service.activity.connectionOpened(state)
     }
 
     func run(_ request: CommandRequest) async -> Document {
@@ -137,6 +137,6 @@ private final class DocumentConnection: DocumentRequestHandler {
         service.activity.monitors.remove(state)
         service.quiesce.remove(state)
         service.releasePinned(to: state)
-        service.activity.connectionClosed()
+        service.activity.connectionClosed(state)
     }
 }

@@ -4,7 +4,6 @@ internal import BSON
 
 /// `$currentOp`: the result of the command `currentOp` as a pipeline's input.
 enum CurrentOpStage {
-    /// Idle connections are never listed, but shells ask for them with `db.currentOp(true)`, which must not fail.
     private static let options: Set<String> = [
         "allUsers", "idleConnections", "idleCursors", "idleSessions", "localOps", "truncateOps", "backtrace", "targetAllNodes",
     ]
@@ -28,12 +27,15 @@ enum CurrentOpStage {
             throw DocumentError(.notImplemented, "$currentOp: \(name) is not supported; leave it out")
         }
         let hidesSessions: Bool = given["idleSessions"] == false
-        let isOwnOnly: Bool = given["allUsers"] != true
+        let command: Document = [
+            "currentOp": 1, "$ownOps": .bool(given["allUsers"] != true), "$all": .bool(given["idleConnections"] == true),
+            "$truncateOps": .bool(given["truncateOps"] == true),
+        ]
         return SourceStage(needsCollection: false) { _, access in
             guard access.database == "admin" else {
                 throw DocumentError(.invalidNamespace, "$currentOp must run on the database admin, with {aggregate: 1}")
             }
-            let reply: Document = try await access.run(["currentOp": 1, "$ownOps": .bool(isOwnOnly)], in: "admin")
+            let reply: Document = try await access.run(command, in: "admin")
             let listed: [Document] = reply["inprog"]?.asArray?.compactMap(\.asDocument) ?? []
             return listed.filter { !hidesSessions || $0["type"] != "idleSession" }
         }

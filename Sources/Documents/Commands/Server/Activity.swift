@@ -24,7 +24,7 @@ package final class Activity: Sendable {
         var bytesIn = 0
         var bytesOut = 0
         var opened = 0
-        var closed = 0
+        var open: [Int: ConnectionState] = [:]
     }
 
     /// On the monotonic clock.
@@ -34,8 +34,16 @@ package final class Activity: Sendable {
 
     init(start: UInt64) { self.start = start }
 
-    package func connectionOpened() { counts.withLock { $0.opened += 1 } }
-    package func connectionClosed() { counts.withLock { $0.closed += 1 } }
+    package func connectionOpened(_ connection: ConnectionState) {
+        counts.withLock { counts in
+            counts.opened += 1
+            counts.open[connection.id] = connection
+        }
+    }
+
+    package func connectionClosed(_ connection: ConnectionState) { counts.withLock { $0.open[connection.id] = nil } }
+
+    var connections: [ConnectionState] { counts.withLock { Array($0.open.values) }.sorted { $0.id < $1.id } }
 
     /// Counts an answered request.
     ///
@@ -76,7 +84,7 @@ package final class Activity: Sendable {
     /// The sections about connections and requests.
     func sections(connectionLimit: Int) -> Document {
         let counts = counts.withLock { $0 }
-        let open = counts.opened - counts.closed
+        let open = counts.open.count
         let requests: Int = counts.byKind.reduce(0) { $0 + $1.total }
         func statements(_ kinds: Kind...) -> Value { .long(kinds.reduce(0) { $0 + counts.byKind[$1.rawValue].statements }) }
         func latency(_ kinds: Kind...) -> Value {

@@ -111,7 +111,9 @@ enum WriteCommands {
         var reply = DocumentBuilder()
         reply.append("n", .integer(total.count))
         if !upserted.isEmpty { reply.append("upserted", .array(upserted)) }
-        if !errors.isEmpty, invocation.writeConcern.isAcknowledged { reply.append("writeErrors", .array(errors)) }
+        // `$out` and `$merge` must see the errors of their writes, also with `w: 0`.
+        let reportsErrors: Bool = invocation.writeConcern.isAcknowledged || invocation.operation.outer != nil
+        if !errors.isEmpty, reportsErrors { reply.append("writeErrors", .array(errors)) }
         if invocation.arguments.owner == "update" { reply.append("nModified", .integer(total.modified)) }
         return reply.finishReply()
     }
