@@ -190,7 +190,8 @@ package struct ExportCommand: AsyncParsableCommand {
     }
 
     func style(isCollection: Bool) throws(ExportError) -> ExportStyle {
-        let name = format ?? namedFormat ?? (isCollection && !spreadsheet ? .json : .csv)
+        let named = NamedFormat(path: path ?? "", isCollection: isCollection)
+        let name = format ?? named.format ?? (isCollection && !spreadsheet ? .json : .csv)
         var style = ExportStyle()
         guard name == .csv || name == .tsv else {
             guard !spreadsheet, !noHeader, delimiter == nil, null == nil else {

@@ -21,10 +21,12 @@ struct NamedFormat {
         doc docx rtf geojson gpkg kml shp xz lzma lz lz4 lzo bz2 bzip2 br snappy sz zip 7z rar tar tgz tbz2 txz
         """.split(separator: " ")
 
-    init(path: String) {
+    init(path: String, isCollection: Bool = false) {
         var endings = FilePath.name(of: path).lowercased().split(separator: ".").dropFirst()
+        // These endings leave a collection in Extended JSON, which also has one document on each line and keeps the types.
+        let typed: [Substring] = isCollection ? ["jsonlines", "ldjson"] : []
         // One more ending may follow, as in orders.csv.tmp.
-        format = endings.suffix(2).compactMap { Self.formats[$0] }.last
+        format = endings.suffix(2).compactMap { typed.contains($0) ? .json : Self.formats[$0] }.last
         let packed = endings.last.flatMap { Self.compressions[$0] }
         if packed != nil { endings.removeLast() }
         compression = packed ?? (endings.last.flatMap { Self.formats[$0] } == nil ? nil : Compression.none)

@@ -56,7 +56,22 @@ LOADED = {
     "one column with numbers": ("tag1\na|1|x\nb|2|y\n", "", [{"tag1": "a|1|x"}, {"tag1": "b|2|y"}], ""),
     "one column of codes": ("list of tags\nx\na;b\nmp3;mp4\n", "", [{"list of tags": t} for t in ["x", "a;b", "mp3;mp4"]], ""),
     "units": ("price\n$1.50\n", "", [{"price": "$1.50"}], "because of the unit"),
-    "header after a hash": ("# id,name\nA,bolt\nB,nut\n", "--map '# id=id'", PARTS, ""),
+    "header after a hash": ("# id,name\nA,bolt\nB,nut\n", "--map '# id=id'", PARTS, "line 1 is read as the header"),
+    "hash above numbers": ("# n,v\n1,a\n", "", [{"# n": 1, "v": "a"}], "line 1 is read as the header"),
+    "comment with a comma": ("# Parts, Europe\nid,name\nA,bolt\nB,nut\n", "", PARTS, "--skip 0 if it is the header"),
+    "comment without spaces": ("# Parts,Europe\nid,name\nA,bolt\nB,nut\n", "", PARTS, "--skip 0 if it is the header"),
+    "copyright": ("# Copyright 2020, Acme\nid,name\nA,bolt\nB,nut\n", "", PARTS, "skipped line 1"),
+    "comment above one column": ("# allowlist\nemail\na@example.com\n", "", [{"email": "a@example.com"}], "skipped line 1"),
+    "title of two fields": ("Report,Sales\na,b,c,d\nw,x,y,z\n", "", [{"a": "w", "b": "x", "c": "y", "d": "z"}], "skipped line 1"),
+    "text like numbers": ('a,b\n" 12",1\n3,inf\n', "", [{"a": " 12", "b": "1"}, {"a": "3", "b": "inf"}], ""),
+    "records in a comment": ('/*\n{"a": 1}\n*/\n{"a": 2}', "", [{"a": 2}], "in:1: skipped a /"),
+    "part of a key": ('{"a": 1, "b": 1}\n{"a": 2}', "--upsert-fields a,b", [{"a": 1, "b": 1}, {"a": 2}], 'in:2: .* without "b"'),
+    "bare numbers": (
+        "{d: NumberDecimal(0.12345678901234567890123), n: NumberLong(9007199254740993), at: new Date(2024, 2, 5)}",
+        "",
+        [{"d": Decimal128("0.12345678901234567890123"), "n": Int64(9007199254740993), "at": DAY}],
+        "^(?!.*rounded)",
+    ),
     "title above text": ("List of parts\nid,name\nA,bolt\nB,nut\n", "", PARTS, "skipped line 1"),
     "title above years": ("GDP\nland,2019,2020\nChad,1,2\n", "", [{"land": "Chad", "2019": 1, "2020": 2}], "skipped line 1"),
     "respelled numbers": (
@@ -120,7 +135,8 @@ def test_a_refused_import_neither_drops_nor_writes(load, db):
     db.c.insert_one({"kept": True})
     for content, arguments, message in [
         (b"name\nAnn\nZo\xeb\n", "", "--encoding windows-1252"),
-        ("# part id, part name\nA,bolt\n", "", "--skip 0 if it is the header"),
+        ('{"a": 1, "b": 1}\nbroken', "--upsert-fields a,bb", 'no document has the field "bb"'),
+        ('{"a": 1}', "--map a=.", "has an empty part"),
         ("a.int32(),b.money()\n1,2\n", "", "unknown type"),
         ("a\n1\n", "--time-zone +01:00", "--time-zone has no effect"),
         ("a\n1\n", "--mode merge", 'no field "_id"'),
@@ -143,7 +159,12 @@ def test_rows_that_get_wider_are_rejected(load, db):
 
 def test_broken_json_is_not_taken_for_a_script(load, db):
     values = ["2024-12-25", "1 2", "1 + 2", r'"C:\dir"', "[1,,]", "ObjectId()", "word"]
-    assert "written 1 + rejected 8" in load("".join(f'{{"v": {v}}}\n' for v in values) + '/* open\n{"v": 1}', code=1)
+    values += ["new Date(2024-12-25)", "ISODate(2024 -12 -25)", "new Date(12/2/2)", "NumberInt(2*3)"]
+    assert "written 1 + rejected 12" in load("".join(f'{{"v": {v}}}\n' for v in values) + '/* open\n{"v": 1}', code=1)
+
+
+def test_a_damaged_line_opens_no_comment(load):
+    assert "written 4 + rejected 1" in load('{"a":1}\n/*"}\n{"a":2}\n{"h":"*/*"}\n{"a":4}\n', code=1)
 
 
 def test_random_strings_survive_shell_syntax_and_arrays(load, db):
@@ -202,3 +223,5 @@ def test_an_export_has_the_format_of_its_name(remote_tools, db):
     for arguments in ["out.parquet", "out.XLSX.gz", "out.csv --format json", "out.csv.gz --compression zstd"]:
         assert arguments.split()[0] in remote_tools.run(command + arguments.split(), code=2).stderr
     assert not list(remote_tools.folder.glob("out*"))
+    remote_tools.run([*command, "out.ldjson"])
+    assert "$oid" in (remote_tools.folder / "out.ldjson").read_text()

@@ -42,8 +42,6 @@ struct CSVColumn {
     /// The first sampled value that `--decimal` would make a number.
     private var numberWithComma: (line: Int, text: String)?
     private var hasDefaultNull = false
-    /// "Nan" and "INF" are numbers only among numbers.
-    private var hasNonFinite: Bool = false
     /// The first line behind the sample whose value did not fit, and was stored as a string.
     private var misfitLine: Int?
 
@@ -70,12 +68,8 @@ struct CSVColumn {
     /// A column of nothing but `NA` may be Namibia's.
     ///
     /// One without values may still get numbers.
-    var type: FieldType {
-        if let type = chosen ?? inherited { return type }
-        return exception != nil || (hasNonFinite && candidate != .number)
-            ? .string : candidate ?? (hasDefaultNull ? .string : .number)
-    }
-    var hasValues: Bool { candidate != nil || exception != nil || hasNonFinite }
+    var type: FieldType { chosen ?? inherited ?? (exception != nil ? .string : candidate ?? (hasDefaultNull ? .string : .number)) }
+    var hasValues: Bool { candidate != nil || exception != nil }
     var hasDefaultNulls: Bool { hasDefaultNull && type != .string }
 
     mutating func sample(_ field: ByteView, line: Int, nulls: NullValues) {
@@ -87,8 +81,6 @@ struct CSVColumn {
         }
         if nulls.contains(field) {
             hasDefaultNull = !nulls.areChosen
-        } else if FieldParser.nonFinite(field.trimmed) != nil {
-            hasNonFinite = true
         } else if let found = inferredType(of: field), found == candidate ?? found {
             candidate = found
         } else if exception == nil {

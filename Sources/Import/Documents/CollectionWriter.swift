@@ -65,11 +65,13 @@ struct CollectionWriter: Sendable {
         return isNew
     }
 
+    static func value(at path: String, in document: Document) -> Value? {
+        path.split(separator: ".").reduce(Optional(Value.document(document))) { $0?.asDocument?[String($1)] }
+    }
+
     /// The filter for the stored document with the same values of `fields`; nil if the document has none of them.
     static func filter(for document: Document, fields: [String]) -> Document? {
-        let values: [Value] = fields.map { path in
-            path.split(separator: ".").reduce(Value.document(document)) { $0.asDocument?[String($1)] ?? .null }
-        }
+        let values: [Value] = fields.map { value(at: $0, in: document) ?? .null }
         // Null would match any document that lacks the fields. Without $eq, a value could be an operator or a pattern.
         return values.allSatisfy(\.isNullish) ? nil : Document(zip(fields, values.map { ["$eq": $0] as Value }))
     }

@@ -11,7 +11,14 @@ extension DocumentImport {
         if options.drop, let file = files.first(where: \.isRejectFile) {
             throw .usage("\(file.path) is a reject file, so --drop would delete the documents of the first import; omit --drop")
         }
-        try checkFieldNames(in: files.filter { $0.header == nil && !$0.isRejectFile && !$0.isBlank }, job)
+        for (option, paths) in [("--map", values.fieldColumns.values.sorted()), ("--upsert-fields", options.upsertFields)] {
+            for path in paths where path.split(separator: ".", omittingEmptySubsequences: false).contains("") {
+                throw .usage("\(option): the path \(ExtendedJSON.quoted(path)) has an empty part; expected one such as a or a.b")
+            }
+        }
+        let headerless = files.filter { $0.header == nil && !$0.isRejectFile && !$0.isBlank }
+        try checkFieldNames(in: headerless, job)
+        if options.upsertFields != ["_id"] { try checkUpsertFields(in: headerless, job) }
         var pipes: [Int: any DocumentReader] = [:]
         var hasDates = options.fieldTypes.contains { $0.type == .date }
         for (index, file) in files.enumerated() {
@@ -31,6 +38,25 @@ extension DocumentImport {
             throw .usage("\(option) has no effect, because no field is read as a date; name one with --type FIELD=date")
         }
         return pipes
+    }
+
+    /// A misspelt field would make different documents overwrite each other, so one of the first documents must have it.
+    private static func checkUpsertFields(in files: [InputFile], _ job: ImportJob) throws(ImportError) {
+        let rules = try FieldRules(job)
+        var (missing, count, sizeLeft) = (job.options.upsertFields, 0, CSVDocumentReader.sampleSizeMax)
+        for file in files where !missing.isEmpty && sizeLeft > 0 {
+            let reader = try reader(of: file, job, at: ImportPosition(), again: true)
+            while !missing.isEmpty, reader.offset < sizeLeft, var record = try reader.next() {
+                rules.apply(to: &record, number: file.rowNumber)
+                guard case .success(let document) = record.content else { continue }
+                missing.removeAll { CollectionWriter.value(at: $0, in: document) != nil }
+                count += 1
+            }
+            sizeLeft -= reader.offset
+        }
+        guard count > 0, let path = missing.first else { return }
+        let sample = sizeLeft > 0 ? "no document" : "none of the first \(count) documents"
+        throw .usage("--upsert-fields: \(sample) has the field \(ExtendedJSON.quoted(path))")
     }
 
     /// Looks for the fields of `--type` and `--map` in the first documents. Larger inputs get a warning at their end instead.

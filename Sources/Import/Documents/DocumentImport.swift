@@ -36,6 +36,7 @@ final class DocumentImport {
     private let rules: FieldRules
     private var hasMadeIDs: Bool = false
     private var hasMissedKey: Bool = false
+    private var missedKeyParts: Set<String> = []
     /// Whether a remark has named an option, which invites a second import.
     private var hasAdvised: Bool
     private var inFlight: Task<Result<Batch, ImportError>, Never>?
@@ -191,11 +192,20 @@ final class DocumentImport {
         return false
     }
 
-    /// Warns of the first document that lacks them.
+    /// Warns of the first document that lacks them, and of the first that lacks each one.
     private func hasUpsertFields(_ record: DocumentRecord, in file: InputFile) -> Bool {
         guard job.options.mode != .insert, case .success(let document) = record.content else { return false }
         let fields = job.options.upsertFields
-        guard CollectionWriter.filter(for: document, fields: fields) == nil else { return true }
+        guard CollectionWriter.filter(for: document, fields: fields) == nil else {
+            for field in fields where CollectionWriter.value(at: field, in: document)?.isNullish != false {
+                guard missedKeyParts.insert(field).inserted else { continue }
+                say(
+                    "warning: \(file.path):\(record.line): documents without \(ExtendedJSON.quoted(field)) overwrite each other "
+                        + "if their other --upsert-fields are equal"
+                )
+            }
+            return true
+        }
         if !hasMissedKey {
             say("warning: \(file.path):\(record.line): documents without \(FieldName.list(fields)) are added; see --upsert-fields")
         }

@@ -24,14 +24,14 @@ package enum FieldType: String, CaseIterable, Sendable {
     /// Unless the type `isChosen` by the user, only text that stands for nothing else is converted.
     /// `decimal` is that of `--decimal`.
     func value(of field: ByteView, isChosen: Bool, decimal: UInt8?) -> Value? {
-        let field = self == .string ? field : field.trimmed
+        let field = self == .string || !isChosen ? field : field.trimmed
         if let decimal, isNumeric {
             return DecimalText.normalized(field, decimal: decimal)?.withView { value(of: $0, isChosen: isChosen, decimal: nil) }
         }
         let text = String(decoding: field.buffer, as: UTF8.self)
         switch self {
         case .string: return .string(text)
-        case .number: return Self.number(text) ?? FieldParser.nonFinite(field).map(Value.double)
+        case .number: return Self.number(text) ?? (isChosen ? FieldParser.nonFinite(field).map(Value.double) : nil)
         case .int, .long, .double, .date: return nil
         case .decimal: return Decimal128(text).map(Value.decimal)
         case .bool: return FieldParser.boolean(field).map(Value.bool)

@@ -35,7 +35,7 @@ final class JSONDocumentReader: DocumentReader {
 
     func takeRemarks(path: String, isAtEnd: Bool) -> [String] {
         defer { warnings.removeAll() }
-        return warnings.map { "warning: \(path):\($0.line): \($0.text)" }
+        return splitter.takeRemarks(path: path) + warnings.map { "warning: \(path):\($0.line): \($0.text)" }
     }
 
     private func parse(_ text: ByteView) throws(DocumentError) -> Value {
@@ -71,7 +71,7 @@ final class JSONDocumentReader: DocumentReader {
             let content = JSONTokens.isQuote(token[0]) && token.count > 1 ? token[1..<token.count - 1] : token
             defer { (beforePrevious, previous) = (previous, content) }
             if token.isText(":"), !previous.isText("$date") { name = previous }
-            guard token.count > 18 else { continue }
+            guard token.count > 18, !previous.isText("(") || !ShellSyntax.isExact(token, in: beforePrevious) else { continue }
             var text: String?
             if beforePrevious.isText("$date") || (previous.isText("(") && beforePrevious.text().hasSuffix("Date")) {
                 guard let time = TimeParser.dateTime(content)?.time, time % 1_000_000 != 0 else { continue }

@@ -36,8 +36,8 @@ struct ShellSyntax {
                 if following == UInt8(ascii: ":") || isDouble {
                     piece = [0x22] + piece + [0x22]
                 } else if following == UInt8(ascii: "(") || token.isText("new") {
-                    try skipCall(named: token, &tokens)
-                    piece = try translate(text[start..<tokens.offset])
+                    let call = try readCall(named: token, &tokens, in: text)
+                    piece = try call.withView { (view) throws(DocumentError) in try translate(view) }
                 } else if Self.constants.contains(token.text()) {
                     piece = try translate(token)
                 } else if FieldParser.isNumber(token) || token.isText("true") || token.isText("false") || token.isText("null") {
@@ -59,11 +59,28 @@ struct ShellSyntax {
         }
     }
 
-    private func skipCall(named name: ByteView, _ tokens: inout JSONTokens) throws(DocumentError) {
-        var (depth, name) = (0, name)
+    /// Whether a token is a number of which a constructor keeps more digits than a double has.
+    static func isExact(_ token: ByteView, in constructor: ByteView) -> Bool {
+        if constructor.isText("NumberDecimal") || constructor.isText("Decimal128") { return FieldParser.isNumber(token) }
+        return (constructor.isText("NumberLong") || constructor.isText("Long")) && FieldParser.integer(token) != nil
+    }
+
+    /// The text of a constructor's call, with exact numbers in quotes. Arithmetic in its arguments is refused.
+    private func readCall(named name: ByteView, _ tokens: inout JSONTokens, in text: ByteView) throws(DocumentError) -> [UInt8] {
+        var (depth, name, call, end, followsValue) = (0, name, name.array, tokens.offset, false)
+        if name.isText("new") { call.append(0x20) }
         while let token = tokens.next() {
+            call += Self.isExact(token, in: name) ? [0x22] + token.array + [0x22] : text[end..<tokens.offset].array
+            end = tokens.offset
+            let isValue = !"(){}[],:".utf8.contains(token[0]) && !token.isText("new")
+            let isFormula = "+-.0123456789".utf8.contains(token[0]) && !FieldParser.isNumber(token) && !token.isText("-Infinity")
+            guard !isFormula, !isValue || !followsValue else {
+                let start = call.withView { $0.text() }
+                throw DocumentError(.failedToParse, "invalid value \(start)…: expected a number, or text in quotes")
+            }
+            followsValue = isValue || token.isText(")")
             if token.isText(")") { depth -= 1 }
-            if token.isText(")"), depth <= 0 { return }
+            if token.isText(")"), depth <= 0 { break }
             guard token.isText("(") else {
                 name = token
                 continue
@@ -74,6 +91,7 @@ struct ShellSyntax {
                 throw DocumentError(.failedToParse, "\(name.text())() has no value; write one, or leave the field out")
             }
         }
+        return call
     }
 
     private func translate(_ literal: ByteView) throws(DocumentError) -> [UInt8] {

@@ -16,8 +16,6 @@ struct DialectDetector {
         /// The names of the fields, if the file turns out to have no header.
         var columns: [String]?
         var notes: [String] = []
-        /// Why the header cannot be found without the user.
-        var doubt: String?
     }
 
     private struct Row {
@@ -39,6 +37,8 @@ struct DialectDetector {
             return !numbers.isEmpty && areYears && !DialectDetector.isNumber(fields[0])
                 && (numbers == numbers.sorted() || numbers == numbers.sorted(by: >))
         }
+        /// For each field, whether its first letter is a capital.
+        var capitals: [Bool] { fields.map { $0.first(where: \.isLetter)?.isUppercase == true } }
         var hasNumber: Bool { fields.contains(where: DialectDetector.isNumber) }
     }
 
@@ -102,17 +102,7 @@ struct DialectDetector {
             if readings.contains(where: { $0.rows[0].fields.count == all.count }) { (columns, layout.columns) = (all, all) }
         }
         var reading = columns.map { byCount(readings, $0.count) } ?? named ?? byShape(readings)
-        if columns == nil, named == nil, let index = commentedHeader(reading) {
-            let (comment, next) = (reading.rows[index], reading.rows[reading.header])
-            let isProse = comment.isPadded == true && comment.fields.contains { $0.dropFirst(2).contains(" ") }
-            if index + 1 < reading.header || (!next.hasNumber && (isProse || comment.width == 1)) {
-                let (first, second) = (firstLine + comment.line - 1, firstLine + next.line - 1)
-                layout.doubt =
-                    "line \(first) may be the header or a comment; pass --skip \(first - 1) if it is the header, "
-                    + "or --skip \(second - 1) if line \(second) is"
-            }
-            reading.header = index
-        }
+        if columns == nil, named == nil, let note = weighComment(&reading, firstLine: firstLine) { layout.notes.append(note) }
         let header = reading.rows[reading.header]
         let records = reading.rows[(reading.header + (columns == nil ? 1 : 0))...].filter { $0.filledCount > 0 && !$0.isComment }
         layout.dialect.delimiter = reading.delimiter
@@ -142,6 +132,27 @@ struct DialectDetector {
             layout.notes.append("a space follows every delimiter, so spaces around fields are dropped (--no-trim keeps them)")
         }
         return layout
+    }
+
+    /// Makes a comment the header if the row below it is evidently a record. Returns a note if a comment is or may be the header.
+    private func weighComment(_ reading: inout Reading, firstLine: Int) -> String? {
+        if let index = commentedHeader(reading) {
+            let (comment, next) = (reading.rows[index], reading.rows[reading.header])
+            // The names of a header share one style, as in "# id,name" and unlike in "A,bolt".
+            let areNames = comment.isPadded == false && !comment.fields.joined().dropFirst(3).contains(" ")
+            let isStyledAsRecord =
+                Set(comment.capitals).count == 1 && Set(next.capitals).count > 1
+                && reading.records(below: reading.header).first?.capitals == next.capitals
+            guard index + 1 == reading.header, next.hasNumber || (areNames && isStyledAsRecord) else {
+                let line = firstLine + comment.line - 1
+                return "warning: line \(line) is read as a comment; pass --skip \(line - 1) if it is the header"
+            }
+            reading.header = index
+        }
+        let header = reading.rows[reading.header]
+        guard options.skipLines == nil, header.isComment, header.fields[0].contains(" ") else { return nil }
+        let line = firstLine + header.line - 1
+        return "line \(line) is read as the header; pass --skip \(line) if it is a comment"
     }
 
     /// A skipped comment that fits as the header, if the row that was taken for it may as well be a record.
@@ -323,13 +334,17 @@ struct DialectDetector {
         // If the narrow rows are a table, its columns go on unchanged in the wider rows.
         if tabular.count > 1, !isApart, !reading.standsOut(range.upperBound, inFirst: tabular[0].width) { return false }
         if standsOut { return tabular.isEmpty || isApart || !header.hasNumber }
-        guard !header.hasNumber, tabular.count <= (isApart ? 1 : 0) else { return false }
+        let records = reading.records(below: range.upperBound)
+        // A narrow row that no record fits is no header, unless the row below it begins with a code such as A1.
+        let fitsNoRecord =
+            !records.isEmpty && !header.fields[0].contains(where: \.isNumber)
+            && !records.contains { $0.fields.count == tabular.first?.width }
+        guard !header.hasNumber, tabular.count <= (isApart || fitsNoRecord ? 1 : 0) else { return false }
         guard let title = titles.first, title.fields.count == 1 else { return true }
         // One column of "Smith, John" below "name" has no title.
         let spaces = title.fields[0].count { $0 == " " }
         let isProse = spaces > 1 || title.fields[0].contains { $0 == ":" || ($0.isNumber && spaces > 0) }
         if isApart { return isProse || spaces > 0 || titles.count == 1 }
-        let records = reading.records(below: range.upperBound)
         let arePhrases = titles.allSatisfy { $0.fields[0].contains { $0 == " " || $0 == ":" || $0.isNumber } }
         return arePhrases && (isProse || (titles.count > 1 && width > 2)) && header.isPadded != true
             && records.dropLast().allSatisfy { $0.fields.count > 1 }

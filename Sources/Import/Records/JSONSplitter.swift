@@ -29,6 +29,8 @@ final class JSONSplitter {
     private var isAtLineStart: Bool
     /// The beginning of a record without an end.
     private var broken = ByteWriter()
+    /// The comments that may hold records, since the last remark.
+    private var hiding: (firstLine: Int, count: Int)?
 
     /// Extended JSON takes more room than the BSON that it stands for.
     private static let textSizeMax = 4 * Document.sizeMax
@@ -63,10 +65,18 @@ final class JSONSplitter {
         return Record(line: start, text: text)
     }
 
+    /// A warning about the comments since the last call in which a line begins like a record.
+    func takeRemarks(path: String) -> [String] {
+        guard let (first, count) = hiding else { return [] }
+        hiding = nil
+        let others = count > 1 ? ", and \((count - 1).grouped) more" : ""
+        return ["warning: \(path):\(first): skipped a /* comment */ with lines that look like records\(others)"]
+    }
+
     /// Moves to the next record; false at the end of the file.
     private func skipSeparators() throws(ImportError) -> Bool {
         while try window.has(1) {
-            if window.bytes[0] == UInt8(ascii: "/"), let comment = try comment(at: 0) {
+            if window.bytes[0] == UInt8(ascii: "/"), let comment = try comment(at: 0, line: line) {
                 window.consume(comment.size)
                 line += comment.lines
                 continue
@@ -87,12 +97,19 @@ final class JSONSplitter {
     }
 
     /// The size of the comment at an index of the window, and the line ends in it; nil if there is none, or it has no end.
-    private func comment(at index: Int) throws(ImportError) -> (size: Int, lines: Int)? {
+    private func comment(at index: Int, line: Int) throws(ImportError) -> (size: Int, lines: Int)? {
         var hasMore = try window.has(index + 2)
         while true {
             let rest = window.bytes.dropFirst(index)
             if let size = JSONTokens.commentSize(rest) {
-                return size == 0 ? nil : (size, rest.prefix(size).buffer.count { $0 == 0x0A })
+                guard size > 0 else { return nil }
+                let lines = rest.prefix(size).buffer.split(separator: 0x0A, omittingEmptySubsequences: false).dropFirst()
+                if lines.contains(where: { $0.first { $0 > 0x20 } == UInt8(ascii: "{") }) {
+                    // A damaged line may open a comment that a later record seems to close, as with "*/*".
+                    if try window.has(index + size + 1), window.bytes[index + size] > 0x20 { return nil }
+                    hiding = (hiding?.firstLine ?? line, (hiding?.count ?? 0) + 1)
+                }
+                return (size, lines.count)
             }
             guard hasMore else { return rest[1] == UInt8(ascii: "/") ? (rest.count, 0) : nil }
             guard rest.count < Self.keptSizeMax else { return nil }
@@ -128,7 +145,7 @@ final class JSONSplitter {
                     continue
                 case "\"": (isInString, quote) = (true, byte)
                 case "/":
-                    let comment = try comment(at: index - 1)
+                    let comment = try comment(at: index - 1, line: line + lines)
                     bytes = window.bytes
                     guard let comment else { fallthrough }
                     (index, lines) = (index + comment.size - 1, lines + comment.lines)

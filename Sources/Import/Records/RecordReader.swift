@@ -113,7 +113,9 @@ package final class RecordReader {
     var isRecordCut: Bool { keptSize != nil }
 
     /// Warnings about the rows read since the last call and, at the end of the file, what was skipped.
-    func takeRemarks(path: String, isAtEnd: Bool) -> [String] { inspector.takeRemarks(path: path, isAtEnd: isAtEnd) }
+    func takeRemarks(path: String, isAtEnd: Bool) -> [String] {
+        inspector.takeRemarks(path: path, isAtEnd: isAtEnd) + (splitter?.takeRemarks(path: path) ?? [])
+    }
 
     /// Passes over lines, whatever they hold.
     func skipLines(_ count: Int) throws(ImportError) {

@@ -94,7 +94,6 @@ struct InputFile {
             }
             let detector = DialectDetector(head, dialect: dialect, options: options, table: table, isDeclared: declared != nil)
             let layout = detector.layout(firstLine: skipped + 1)
-            if let doubt = layout.doubt { throw .usage("\(path): \(doubt)") }
             dialect = layout.dialect
             notes += layout.notes
             skipped += layout.titleLines
