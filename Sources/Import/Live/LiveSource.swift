@@ -55,20 +55,14 @@ final class LiveSource {
     @discardableResult
     func times() async throws -> (written: ClusterTime?, clock: ClusterTime) {
         hello = try await client.require(["isMaster": 1], in: "admin")
-        let clock: ClusterTime = try primaryClock()
-        return (ClusterTime(try await client.require(["ping": 1], in: "admin")["operationTime"]), clock)
-    }
-
-    /// The optimizer of Swift 6.3 crashes if `times` throws these errors itself.
-    @inline(never)
-    private func primaryClock() throws -> ClusterTime {
         guard hello["ismaster"]?.isTruthy == true else {
             throw CommandFailure(endpoint: client, subject: "isMaster", code: 10107, reason: "the server is not the primary")
         }
         guard case .date(let milliseconds)? = hello["localTime"] else {
             throw ImportError.failure("\(client.place) does not tell its time")
         }
-        return ClusterTime(seconds: UInt32(clamping: milliseconds / 1000), increment: 0)
+        let written: ClusterTime? = ClusterTime(try await client.require(["ping": 1], in: "admin")["operationTime"])
+        return (written, ClusterTime(seconds: UInt32(clamping: milliseconds / 1000), increment: 0))
     }
 
     func databases() async throws -> [String] {

@@ -19,6 +19,7 @@ struct CommandFailure: Error, CustomStringConvertible {
 extension DocumentEndpoint {
     /// Runs a command, and throws its failure unless that is `allowed`.
     @discardableResult
+    @inline(never)  // The optimizer of Swift 6.3 crashes on a caller with two copies of it.
     func require(
         _ command: Document,
         in database: String,
