@@ -121,6 +121,22 @@ def test_refused_documents_and_indexes_are_named(remote_tools, db, tmp_path):
     assert "email_1 was refused" in output
 
 
+def test_a_damaged_dump_drops_nothing(remote_tools, db, tmp_path):
+    db.people.insert_one({"_id": 9})
+    (tmp_path / "cut").write_bytes(archive(db.name)[:-9])
+    assert "is damaged" in restore(remote_tools, "cut", "--drop", code=3)
+    assert list(db.people.find()) == [{"_id": 9}]
+    restore(remote_tools, "-", "--drop", data=gzip.compress(archive(db.name)))
+    assert list(db.people.find()) == PEOPLE
+
+
+def test_a_restore_of_nothing_or_too_little_is_no_success(remote_tools, db, tmp_path):
+    write_folder(tmp_path / "local", SHOP)
+    assert "nothing to restore" in restore(remote_tools, "local", code=2)
+    write_folder(tmp_path / db.name, {"log": ({"options": {"capped": True, "size": 4096}}, [d | {"s": "x" * 1500} for d in LOG])})
+    assert "only 2 of 3 documents" in restore(remote_tools, db.name, code=1)
+
+
 def test_a_cut_or_changed_archive_fails(remote_tools):
     whole = archive("shop")
     cuts = [whole.index(END) + 4, *random.Random(1).sample(range(30, len(whole)), 4)]

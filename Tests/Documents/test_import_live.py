@@ -80,12 +80,12 @@ def test_changes_of_every_kind_arrive_across_a_kill_and_an_election(source, db, 
 
 
 def test_a_copy_that_failed_halfway_resumes_across_types_of_ids(source, db, copy, remote_tools):
-    source.c.insert_many({"_id": each} for each in [*range(150), "text", bson.ObjectId()])
+    source.c.insert_many({"_id": each} for each in [*range(150), "text", bson.ObjectId(), bson.MaxKey()])
     fail(source, {"times": 1}, "getMore", 8)
     assert "resumes" in remote_tools.run(copy, code=3).stderr
     assert 0 < db.c.count_documents({}) < 150
     source.c.delete_one({"_id": 0})
-    assert "copied 152 documents" in remote_tools.run(copy).stdout
+    assert "copied 153 documents" in remote_tools.run(copy).stdout
     assert contents(db) == contents(source)
 
 
@@ -109,6 +109,40 @@ def test_verify_names_each_difference(source, db, copy, remote_tools):
     for text in ["1 differs in the field n", "2 is missing", "3 is only", "n_1", "lost: missing", "extra: only", "6 differences"]:
         assert text in output
     assert "search index near" in output
+
+
+def test_a_finished_copy_is_not_repeated_by_mistake(source, db, copy, remote_tools, tmp_path):
+    source.old.insert_one({})
+    remote_tools.run(copy)
+    source.old.rename("new")
+    assert "finished copy" in remote_tools.run([*copy, "--drop"], code=2).stderr
+    with following([*copy, "--fresh", "--drop"], tmp_path) as process:
+        process.send_signal(signal.SIGINT)
+        assert process.wait(120) == 0
+    source.new.rename("newer")
+    for more in ([], ["--fresh", "--drop"]):
+        assert "cut over" in remote_tools.run([*copy, *more], code=2).stderr
+    assert db.list_collection_names() == ["new"]
+    (tmp_path / "mongodb.import-state").rename(tmp_path / "paused")
+    remote_tools.run([*copy, "--resume", "paused"])
+    assert contents(db) == contents(source)
+
+
+def test_a_misspelled_name_is_refused(source, copy, remote_tools):
+    assert "has no database" in remote_tools.run([*copy, "--verify"], code=2).stderr
+    source.keep.insert_one({})
+    for name in ("keep", f"{source.name}.kep"):
+        assert name in remote_tools.run([*copy, "--exclude", name], code=2).stderr
+
+
+def test_a_capped_collection_keeps_its_order(source, db, copy, remote_tools):
+    source.create_collection("log", capped=True, size=4096).insert_many([{"_id": 1}, {"_id": 2}])
+    remote_tools.run(copy)
+    source.log.delete_one({"_id": 1})
+    source.log.insert_one({"_id": 1})
+    assert "another order" in remote_tools.run([*copy, "--verify"], code=1).stdout
+    remote_tools.run(copy)
+    assert list(db.log.find()) == [{"_id": 2}, {"_id": 1}]
 
 
 def test_a_server_is_not_copied_onto_itself(node, db, copy, remote_tools):

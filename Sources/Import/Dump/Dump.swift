@@ -18,6 +18,8 @@ struct DumpContents {
     var definitions: [CollectionDefinition] = []
     var accounts: Accounts = Accounts()
     var hasOplog: Bool = false
+    /// Whether the documents can be read only once.
+    var isPipe: Bool = false
     /// Collections that have metadata, but no file of documents.
     var incomplete: [CollectionName] = []
     var warnings: [String] = []

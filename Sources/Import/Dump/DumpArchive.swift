@@ -14,6 +14,7 @@ struct DumpArchive: Dump {
 
     init(_ bytes: InputBytes, _ environment: Environment) throws(ImportError) {
         (self.bytes, self.environment) = (bytes, environment)
+        contents.isPipe = bytes.identity == nil
         var blocks: ArchiveBlocks = try ArchiveBlocks(try bytes.open(environment, true))
         var accountSources: Set<CollectionName> = []
         for entry in blocks.prelude {

@@ -36,6 +36,11 @@ final class DumpRestore {
         } else {
             try await migration.connect()
             try await migration.requireFree(plan.definitions.map(\.name))
+            if migration.command.drop, !source.contents.isPipe, try await !migration.existing(plan.definitions.map(\.name)).isEmpty
+            {
+                // Damage has to show before anything is dropped.
+                try await read(plan) { definition, _ in migration.show("checking the dump of \(definition.name)") }
+            }
             let accounts: Accounts = try await plan.accounts.missing(in: migration)
             do {
                 try await load(plan)
@@ -84,6 +89,11 @@ final class DumpRestore {
         }
         try migration.accept(problems)
         for warning in contents.warnings { migration.say("warning: \(warning)") }
+        guard !plan.definitions.isEmpty || !plan.accounts.isEmpty else {
+            throw ImportError.usage(
+                "the dump has nothing to restore; a folder's name is that of its database, and local and config are left out"
+            )
+        }
         return plan
     }
 
@@ -106,6 +116,9 @@ final class DumpRestore {
         } report: { [self] outcome in
             count(outcome.count - outcome.refusals.count, in: outcome.name)
             for refusal in outcome.refusals { try refuse(BatchWriter.describe(refusal, in: outcome.name)) }
+        }
+        for name in plan.definitions.filter(\.isCapped).map(\.name) {
+            if let text = try await migration.shortfall(ofCapped: name, expected: counts[name] ?? 0) { try refuse(text) }
         }
     }
 

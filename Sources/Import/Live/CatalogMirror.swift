@@ -72,7 +72,7 @@ final class CatalogMirror {
         try await drop(wanted[name]?.indexes.filter(Self.isUnique) ?? [], of: name)
     }
 
-    /// Users and roles have no events. If any has changed, those that the copy made are made anew.
+    /// Users and roles have no events. A changed user is made anew. A changed role is updated, since other users may hold it.
     func copyAccounts() async throws {
         guard !migration.arguments.noUsers else { return }
         let all: Accounts = try await source.accounts()
@@ -83,18 +83,43 @@ final class CatalogMirror {
         state.accountsChecksum = .null
         try state.save()
         let own: [String] = migration.login.map { ["user \($0)", "user admin.\($0)"] } ?? []
-        for entry in Accounts(entries: state.accounts).selected(by: migration.arguments).entries.reversed()
-        where !own.contains(Accounts.label(of: entry)) {
-            try await Accounts.drop(entry, in: target)
+        let records: [String: [Document]] = Dictionary(grouping: check.accounts.entries.map(Self.record), by: Accounts.label)
+        var kept: [Document] = []
+        var changedRoles: [Document] = []
+        for entry in Accounts(entries: state.accounts).selected(by: migration.arguments).entries.reversed() {
+            let label: String = Accounts.label(of: entry)
+            guard !own.contains(label), try await Accounts.find(entry, in: target) != nil else { continue }
+            if records[label]?.first == entry {
+                kept.append(entry)
+            } else if let role = check.roles[label] {
+                kept.append(entry.removing(["checksum"]))
+                changedRoles.append(role)
+            } else {
+                try await Accounts.drop(entry, in: target)
+            }
         }
-        let missing: Accounts = try await check.accounts.missing(in: migration)
-        state.accounts = missing.entries.map { entry in Document([Accounts.kind(of: entry), "db"].map { ($0, entry[$0] ?? .null) })
-        }
+        let labels: Set<String> = Set(kept.map(Accounts.label))
+        let others: Accounts = Accounts(entries: check.accounts.entries.filter { !labels.contains(Accounts.label(of: $0)) })
+        let missing: Accounts = try await others.missing(in: migration)
+        state.accounts = kept + missing.entries.map { Self.record(of: $0).removing(["checksum"]) }
         try state.save()
         try migration.accept(try await missing.merge(into: target))
+        // Inherited roles come first, so that no cycle arises on the way.
+        for role in changedRoles.sorted(by: { $0.documents("inheritedRoles").count < $1.documents("inheritedRoles").count }) {
+            let fields: Document = Document(["privileges", "roles"].map { ($0, role[$0] ?? .null) })
+            let command: Document = ["updateRole": role["role"] ?? .null]
+            try await target.require(command.adding(fields), in: Accounts.database(of: role))
+            migration.say("updated the \(Accounts.label(of: role))")
+        }
+        state.accounts = state.accounts.compactMap { records[Accounts.label(of: $0)]?.first }
         state.accountsChecksum = checksum
         try state.save()
         if !missing.isEmpty { migration.say("copied \(missing.summary)") }
+    }
+
+    private static func record(of account: Document) -> Document {
+        let name: Document = Document([Accounts.kind(of: account), "db"].map { ($0, account[$0] ?? .null) })
+        return name.adding(["checksum": .binary(subtype: 0, CopyState.checksum(account.array))])
     }
 
     private static func isUnique(_ index: Document) -> Bool { index["unique"] != nil || index["prepareUnique"] != nil }
@@ -121,7 +146,7 @@ final class CatalogMirror {
         let changeable: Document = CollectionDefinition.changeableOptions
         let names: Set<String> = Set(changeable.map(\.name))
         // A TTL index that the source has given up may have deleted documents that the source still has.
-        if let entry = state.entries[name], entry.isCopied || entry.lastID != nil,
+        if let entry = state.entries[name], entry.isCopied || entry.lastID != nil, entry.sourceUUID == definition.uuid,
             let present = try await target.definition(of: name),
             present.options.removing(names).compare(definition.options.removing(names)) == 0,
             present.indexes(notIn: definition).allSatisfy({ $0["expireAfterSeconds"] == nil })
@@ -135,7 +160,11 @@ final class CatalogMirror {
         }
         try await clear(name)
         try await target.create(definition)
-        state.entries[name] = CopyState.Entry(uuid: try await target.definition(of: name)?.uuid, isCopied: definition.isView)
+        state.entries[name] = CopyState.Entry(
+            uuid: try await target.definition(of: name)?.uuid,
+            sourceUUID: definition.uuid,
+            isCopied: definition.isView
+        )
         return CollectionDefinition(name, options: definition.options, indexes: [])
     }
 
@@ -164,7 +193,14 @@ final class CatalogMirror {
                     }
                     previous = id
                 }
+                previous = documents.last?.id
                 try await pipeline.add(documents.first?.id == start ? Array(documents.dropFirst()) : documents, to: definition)
+            }
+            // With min, MongoDB ends the scan before MaxKey.
+            if let start, (previous ?? start).type != .maxKey {
+                _ = try await source.client.lookUp([.maxKey], in: name, options: source.readOptions) {
+                    try await pipeline.add($0, to: definition)
+                }
             }
         } report: { [state, migration] outcome in
             // Only `_id` is unique so far, so a duplicate was written before an interruption.

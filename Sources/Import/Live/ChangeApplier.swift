@@ -15,6 +15,7 @@ struct ChangeApplier {
 
     /// With more, the unique indexes are dropped until the copy has caught up.
     private static let blockedCountMax: Int = 2000
+    private static let heldSizeMax: Int = 16 << 20
 
     func apply(_ events: [Document]) async throws {
         var changed: [CollectionName: [Value]] = state.entries.mapValues(\.blocked).filter { !$0.value.isEmpty }
@@ -38,10 +39,18 @@ struct ChangeApplier {
             try await catalog.refresh(databases)
             try await catalog.apply()
         }
-        for (name, ids) in changed {
+        for (name, all) in changed {
             guard let definition = catalog.wanted[name], !definition.isView else { continue }
+            var seen: Set<[UInt8]> = []
+            let ids: [Value] = all.filter { seen.insert($0.key).inserted }
+            if definition.isCapped {
+                if try await refreshInOrder(ids, of: name, deleted: Set((deleted[name] ?? []).map(\.key))) { continue }
+                state.reset(name)
+                try await catalog.apply()
+                continue
+            }
             // An `_id` that comes back may have another numeric type, which a replacement would not change.
-            if !definition.isCapped { try await migration.writer(for: name).delete(deleted[name] ?? []) }
+            try await migration.writer(for: name).delete(deleted[name] ?? [])
             let blocked: [Value] = try await refresh(ids, of: definition)
             state.entries[name]?.blocked = blocked
             if blocked.count > Self.blockedCountMax { try await catalog.postponeUniqueIndexes(of: name) }
@@ -51,15 +60,9 @@ struct ChangeApplier {
     /// Returns the ids of the documents that a unique index keeps out, until a later event moves the other document's value.
     private func refresh(_ ids: [Value], of definition: CollectionDefinition) async throws -> [Value] {
         let writer: BatchWriter = migration.writer(for: definition.name)
-        var positions: [[UInt8]: Int] = [:]
-        var distinct: [Value] = []
-        for id in ids where positions[id.key] == nil {
-            positions[id.key] = distinct.count
-            distinct.append(id)
-        }
         var blocked: [Value] = []
-        func write(_ documents: [Document]) async throws {
-            let refused: [Document] = try await writer.replace(documents, isOrdered: definition.isCapped)
+        let gone: [Value] = try await source.client.lookUp(ids, in: definition.name, options: source.readOptions) { documents in
+            let refused: [Document] = try await writer.replace(documents, isOrdered: false)
             // This frees the unique values of documents that swap them. An insert also takes field names that begin with $.
             try await writer.delete(refused.map(\.id))
             for refusal in try await writer.insert(refused) {
@@ -69,20 +72,31 @@ struct ChangeApplier {
                 blocked.append(Document([("_id", refusal.document.id)]).id)
             }
         }
-        // The documents of a capped collection are held until they can be written in the order of their events.
-        let step: Int = definition.isCapped ? 64 : distinct.count
-        for start in stride(from: 0, to: distinct.count, by: step) {
-            var held: [Document] = []
-            let gone: [Value] = try await source.client.lookUp(
-                Array(distinct[start...].prefix(step)),
-                in: definition.name,
-                options: source.readOptions
-            ) {
-                if definition.isCapped { held += $0 } else { try await write($0) }
-            }
-            try await writer.delete(gone)
-            try await write(held.sorted { positions[$0.id.key] ?? 0 < positions[$1.id.key] ?? 0 })
-        }
+        try await writer.delete(gone)
         return blocked
+    }
+
+    /// Writes the documents of a capped collection in the order of their events. Returns false if only a new copy keeps the order.
+    private func refreshInOrder(_ ids: [Value], of name: CollectionName, deleted: Set<[UInt8]>) async throws -> Bool {
+        let writer: BatchWriter = migration.writer(for: name)
+        var (start, step): (Int, Int) = (0, 64)
+        while start < ids.count {
+            let part: [Value] = Array(ids[start...].prefix(step))
+            var held: [[UInt8]: Document] = [:]
+            var size: Int = 0
+            let gone: [Value] = try await source.client.lookUp(part, in: name, options: source.readOptions) { documents in
+                size += documents.reduce(0) { $0 + $1.size }
+                for document in documents where step == 1 || size <= Self.heldSizeMax { held[document.id.key] = document }
+            }
+            if step > 1, size > Self.heldSizeMax {
+                step = max(1, part.count * Self.heldSizeMax / size)
+                continue
+            }
+            guard deleted.isDisjoint(with: held.keys) else { return false }
+            try await writer.delete(gone)
+            guard try await writer.replace(part.compactMap { held[$0.key] }, isOrdered: true).isEmpty else { return false }
+            start += part.count
+        }
+        return true
     }
 }

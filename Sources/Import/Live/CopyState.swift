@@ -10,8 +10,9 @@ internal import Environment
 final class CopyState {
     /// A collection or view of the target that belongs to the copy.
     struct Entry {
-        /// Its UUID in the target; nil if it has to be created anew.
+        /// Its UUID in the target; nil while it is created anew.
         var uuid: Value?
+        var sourceUUID: Value?
         /// The documents up to this one are copied.
         var lastID: Value?
         var count: Int = 0
@@ -23,7 +24,7 @@ final class CopyState {
     let path: String
     var token: Document?
     var entries: [CollectionName: Entry] = [:]
-    /// The names of the users and roles that the copy has created, and a checksum of their definitions.
+    /// The names of the users and roles that the copy has created, each with a checksum of its definition.
     var accounts: [Document] = []
     var accountsChecksum: Value = .null
     private let source: String
@@ -34,7 +35,7 @@ final class CopyState {
 
     /// Loads the file if it exists, unless the copy is to start over.
     init(source: String, _ migration: Migration) throws {
-        (self.source, self.migration, path) = (source, migration, migration.command.resume ?? "mongodb.import-state")
+        (self.source, self.migration, path) = (source, migration, Self.path(for: migration))
         guard try migration.environment.fileSystem.kind(path) != nil else { return }
         let input: InputBytes = try InputBytes(path: path, environment: migration.environment, interruption: .bySignal)
         guard try input.head(migration.environment).starts(with: Self.title) else {
@@ -48,17 +49,49 @@ final class CopyState {
             let reason: String = saved?["source"]?.asString.map { "belongs to a copy of \($0)" } ?? "is damaged"
             throw ImportError.usage("\(path) \(reason); name another file with --resume, or start over with --fresh --drop")
         }
-        // Users stay the copy's own when it starts over in the same place.
-        if !migration.command.fresh || saved["target"] == .string(migration.target.place) { accounts = saved.documents("accounts") }
-        if migration.command.fresh { return }
+        let isFresh: Bool = migration.command.fresh
+        let collections: [Document] = saved.documents("collections").filter { migration.includes(CollectionName($0)) }
+        // A target may have several addresses. A copy that resumes compares the UUIDs before it writes.
+        let isComparable: Bool = !isFresh && collections.contains { $0["uuid"]?.type == .binary }
+        guard isComparable || saved["target"] == .string(migration.target.place) else { return }
+        try checkFinished(saved)
+        // What the copy has made stays its own when it starts over, so that it drops what the source no longer has.
+        accounts = saved.documents("accounts").map { isFresh ? $0.removing(["checksum"]) : $0 }
+        if isFresh {
+            for fields in collections where migration.command.drop {
+                entries[CollectionName(fields)] = fields["uuid"].map { Entry(uuid: $0) }
+            }
+            return
+        }
         (token, accountsChecksum) = (saved["token"]?.asDocument, saved["accountsChecksum"] ?? .null)
-        for fields in saved.documents("collections") where migration.includes(CollectionName(fields)) {
+        for fields in collections {
             entries[CollectionName(fields)] = Entry(
                 uuid: fields["uuid"],
+                sourceUUID: fields["sourceUUID"],
                 lastID: fields["lastID"],
                 count: Int(fields["count"]?.asExactInt64 ?? 0),
                 isCopied: fields["copied"] == true,
                 blocked: fields["blocked"]?.asArray ?? []
+            )
+        }
+    }
+
+    static func path(for migration: Migration) -> String { migration.command.resume ?? "mongodb.import-state" }
+
+    private var fileName: Value { .string(String(path.split(separator: "/").last ?? "")) }
+
+    /// Going on after a cut-over takes a renamed file, since any flag may be part of a command that is repeated by mistake.
+    private func checkFinished(_ saved: Document) throws(ImportError) {
+        if saved["cutOverAs"] == fileName {
+            throw .usage(
+                "\(path) is of a copy that was cut over; another run could overwrite or drop what the target has gained since.\n"
+                    + "Only if the target is not in use yet: rename the file, and pass the new name with --resume."
+            )
+        }
+        if saved["finished"] == true, migration.command.drop, !migration.command.fresh {
+            throw .usage(
+                "\(path) is of a finished copy; leave out --drop to apply the source's changes since, "
+                    + "or add --fresh to replace the copied collections, with all that was written to them"
             )
         }
     }
@@ -68,22 +101,24 @@ final class CopyState {
     }
 
     /// Has a collection copied anew, if it belongs to the copy.
-    func reset(_ name: CollectionName) { if entries[name] != nil { entries[name] = Entry() } }
+    func reset(_ name: CollectionName) { entries[name] = entries[name].map { Entry(uuid: $0.uuid) } }
 
     func saveIfDue() throws { if migration.seconds - savedAt >= 0.5 { try save() } }
 
-    func save() throws {
+    func save(isFinished: Bool = false) throws {
         let collections: [Value] = entries.map { name, entry in
             let fields: [(String, Value?)] = [
                 ("db", .string(name.database)), ("coll", .string(name.collection)), ("uuid", entry.uuid), ("lastID", entry.lastID),
                 ("count", .integer(entry.count)), ("copied", .bool(entry.isCopied)), ("blocked", .array(entry.blocked)),
+                ("sourceUUID", entry.sourceUUID),
             ]
             return .document(Document(fields.compactMap { key, value in value.map { (key, $0) } }))
         }
+        let cutOverAs: Value = isFinished && migration.arguments.follow ? fileName : .null
         let body: Document = [
             "source": .string(source), "target": .string(migration.target.place), "token": token.map(Value.document) ?? .null,
             "collections": .array(collections), "accounts": .array(accounts.map(Value.document)),
-            "accountsChecksum": accountsChecksum,
+            "accountsChecksum": accountsChecksum, "finished": .bool(isFinished), "cutOverAs": cutOverAs,
         ]
         try migration.environment.fileSystem.replaceDurably(path, with: Self.title + body.array + Self.checksum(body.array))
         savedAt = migration.seconds

@@ -19,7 +19,8 @@ final class LiveCopy {
     init(_ source: LiveSource, _ migration: Migration) throws {
         (self.source, self.migration) = (source, migration)
         let hosts: String = source.client.place.split(separator: ",").sorted().joined(separator: ",")
-        state = try CopyState(source: "\(hosts)/\(source.client.database ?? "")", migration)
+        let replicaSet: String = source.hello["setName"]?.asString.map { "?replicaSet=\($0)" } ?? ""
+        state = try CopyState(source: "\(hosts)/\(source.client.database ?? "")\(replicaSet)", migration)
         catalog = CatalogMirror(source, migration, state)
     }
 
@@ -46,11 +47,15 @@ final class LiveCopy {
     private func checkResumed() async throws {
         for (name, entry) in state.entries where entry.uuid != nil {
             guard try await migration.target.definition(of: name)?.uuid != entry.uuid else { continue }
+            if migration.command.fresh {
+                state.entries[name] = nil
+                continue
+            }
             throw ImportError.usage(
                 "\(state.path) belongs to another target, or \(name) was dropped there; start over with --fresh --drop"
             )
         }
-        if !state.entries.isEmpty { migration.say("resuming from \(state.path)") }
+        if !state.entries.isEmpty, !migration.command.fresh { migration.say("resuming from \(state.path)") }
     }
 
     private func recover(from failure: CommandFailure) async throws {
@@ -89,13 +94,19 @@ final class LiveCopy {
             stream = following
         }
         try await finish(stream)
-        if stream == nil { try? migration.environment.fileSystem.remove(state.path) } else { try state.save() }
+        for name in catalog.wanted.values.filter(\.isCapped).map(\.name).sorted() {
+            let expected: Int = try await source.client.count(name)
+            if let text = try await migration.shortfall(ofCapped: name, expected: expected) { migration.say("warning: \(text)") }
+        }
+        if stream == nil { try? migration.environment.fileSystem.remove(state.path) } else { try state.save(isFinished: true) }
         migration.say(
             "copied \(Migration.count(state.entries.count, "collection")), and applied \(Migration.count(changeCount, "change"))"
         )
     }
 
     private func openStream() async throws -> SourceStream? {
+        // What was copied without a stream may have changed unseen.
+        if state.token == nil { state.entries.keys.forEach(state.reset) }
         var stream: SourceStream = SourceStream(source, after: state.token)
         do {
             try await stream.open()
@@ -106,8 +117,6 @@ final class LiveCopy {
             migration.remark("warning: writes during the copy may be missed, since a change stream needs \(need)")
             return nil
         }
-        // What was copied without a stream may have changed unseen.
-        if state.token == nil { state.entries.keys.forEach(state.reset) }
         state.token = stream.token
         source.floor = try await source.times().written
         return stream

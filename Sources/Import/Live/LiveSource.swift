@@ -126,16 +126,32 @@ final class LiveSource {
         return arguments.verify ? try await Verification(self, migration).run() : ImportExit.complete
     }
 
-    /// A misspelled name would copy too much or nothing.
+    /// A misspelled name would copy too much or nothing. When a copy resumes, the source may have dropped it since.
     private func checkNames() async throws {
+        let readsState: Bool =
+            !migration.command.fresh && !migration.command.dryRun && (migration.arguments.follow || !migration.arguments.verify)
+        let hasState: Bool = try migration.environment.fileSystem.kind(CopyState.path(for: migration)) != nil
         for name in migration.arguments.exclude + (client.database.map { [$0] } ?? []) {
+            if ["admin", "config", "local"].contains(name) { continue }
             let parts: [String] = name.split(separator: ".", maxSplits: 1, omittingEmptySubsequences: false).map(String.init)
+            if let database = client.database, database != parts[0] {
+                throw ImportError.usage("--exclude: \(name) is outside the copied database; write \(database).COLLECTION")
+            }
             let filter: Value = parts.count == 2 ? ["name": .string(parts[1])] : [:]
             let found: [Document]? = try? await client.list(
                 ["listCollections": 1, "nameOnly": true, "filter": filter],
                 in: parts[0]
             )
-            if found?.isEmpty == true { migration.say("warning: \(client.place) has no database or collection \(name)") }
+            guard found?.isEmpty == true else { continue }
+            // A database may have only users.
+            if parts.count == 1, let reply = try? await client.require(["usersInfo": 1], in: name),
+                !reply.documents("users").isEmpty
+            {
+                continue
+            }
+            let text: String = "\(client.place) has no database or collection \(name)"
+            guard readsState, hasState else { throw ImportError.usage(text) }
+            migration.say("warning: \(text)")
         }
     }
 

@@ -26,18 +26,40 @@ final class Verification {
             (definitions, accounts) = (check.definitions, check.accounts)
         }
         for definition in definitions { try await compare(definition) }
-        for database in try await source.databases() {
+        let databases: [String] = try await source.databases()
+        for database in databases {
             for extra in try await target.definitions(in: database, where: { migration.includes($0) && !names.contains($0) }) {
                 note(extra.name, "only in the target")
             }
         }
-        for entry in accounts.entries { try await compare(account: entry) }
+        let roles: Accounts = Accounts(entries: accounts.entries.filter { Accounts.kind(of: $0) == "role" })
+        let expected: SupportCheck = try await SupportCheck([], accounts: roles, migration.environment)
+        for problem in expected.problems where !migration.arguments.skipUnsupported { note("unsupported", problem) }
+        for entry in accounts.entries { try await compare(account: entry, role: expected.roles[Accounts.label(of: entry)]) }
+        let extras: [String] = try await extras(besides: databases, accounts)
+        if !extras.isEmpty { migration.say("warning: only in the target, and not compared: \(extras.joined(separator: ", "))") }
         let count: Int = differences.values.reduce(0, +)
         let compared: String = "\(Migration.count(definitions.count, "collection")), \(Migration.count(documentCount, "document"))"
         migration.say(
             "compared \(compared), \(accounts.summary): \(count == 0 ? "no differences" : Migration.count(count, "difference"))"
         )
         return count == 0 ? ImportExit.complete : ImportExit.someRejected
+    }
+
+    /// The target may have databases and users of its own, so these do not count as differences.
+    private func extras(besides databases: [String], _ accounts: Accounts) async throws -> [String] {
+        let only: String? = source.client.database
+        var extras: [String] = []
+        if only == nil {
+            for name in try await target.databases() where name != "admin" && !databases.contains(name) {
+                if migration.includes(CollectionName(name, "")) { extras.append("database \(name)") }
+            }
+        }
+        if migration.arguments.noUsers { return extras }
+        let command: Document = ["usersInfo": only == nil ? ["forAllDBs": true] : 1]
+        let users: Accounts = Accounts(entries: try await target.require(command, in: only ?? "admin").documents("users"))
+        let labels: Set<String> = Set(users.selected(by: migration.arguments).entries.map(Accounts.label))
+        return extras + labels.subtracting(accounts.entries.map(Accounts.label)).sorted()
     }
 
     private func note(_ subject: some CustomStringConvertible, _ text: @autoclosure () -> String) {
@@ -62,10 +84,23 @@ final class Verification {
             note(name, "the index \(ExtendedJSON.text(.document(index))) is only in the target")
         }
         if !definition.isView, !present.isView { try await compareDocuments(of: name) }
+        guard definition.isCapped, differences[name.description] == nil else { return }
+        let original: [UInt8] = try await orderChecksum(of: name, in: source.client)
+        if try await orderChecksum(of: name, in: target) != original { note(name, "the documents are in another order") }
+    }
+
+    private func orderChecksum(of name: CollectionName, in endpoint: any DocumentEndpoint) async throws -> [UInt8] {
+        var sum: [UInt8] = []
+        let find: Document = name.command("find", ["projection": ["_id": 1], "hint": ["$natural": 1]])
+        try await endpoint.scan(find, in: name.database) { documents in
+            try checkSignal()
+            for document in documents { sum = CopyState.checksum(sum + document.array) }
+        }
+        return sum
     }
 
     private func compareDocuments(of name: CollectionName) async throws {
-        var sharedCount: Int64 = 0
+        var sharedCount: Int = 0
         try await source.client.scan(name.command("find"), in: name.database) { documents in
             try checkSignal()
             let originals: [[UInt8]: [Document]] = Dictionary(grouping: documents, by: \.id.key)
@@ -74,7 +109,7 @@ final class Verification {
                 in: name,
                 options: ["collation": ["locale": "simple"]]
             ) { copies in
-                sharedCount += Int64(copies.count)
+                sharedCount += copies.count
                 for copy in copies {
                     for original in originals[copy.id.key] ?? [] where original != copy {
                         let field: String? = (original.map(\.name) + copy.map(\.name)).first { original[$0] != copy[$0] }
@@ -89,11 +124,7 @@ final class Verification {
             documentCount += documents.count
             migration.show("compared \(Migration.count(documentCount, "document")), now \(name)")
         }
-        let counted: [Document] = try await target.list(
-            name.command("aggregate", ["pipeline": [["$count": "n"]], "cursor": [:]]),
-            in: name.database
-        )
-        guard counted.first?["n"]?.asExactInt64 ?? 0 != sharedCount else { return }
+        guard try await target.count(name) != sharedCount else { return }
         try await target.scan(name.command("find", ["projection": ["_id": 1]]), in: name.database) { copies in
             try checkSignal()
             let extra: [Value] = try await source.client.lookUp(copies.map(\.id), in: name, options: ["projection": ["_id": 1]]) {
@@ -103,15 +134,27 @@ final class Verification {
         }
     }
 
-    private func compare(account entry: Document) async throws {
+    private static func privileges(of role: Document) -> Set<String> {
+        Set(
+            role.documents("privileges").flatMap { (privilege: Document) -> [String] in
+                let resource: String = ExtendedJSON.text(privilege["resource"] ?? .null)
+                return (privilege["actions"]?.asArray ?? []).map { "\($0.asString ?? "") on \(resource)" }
+            }
+        )
+    }
+
+    private func compare(account entry: Document, role: Document?) async throws {
         let label: String = Accounts.label(of: entry)
-        let options: Document = Accounts.kind(of: entry) == "user" ? ["showCredentials": true] : [:]
+        let options: Document = Accounts.kind(of: entry) == "user" ? ["showCredentials": true] : ["showPrivileges": true]
         guard let present = try await Accounts.find(entry, in: target, options: options) else {
             return note(label, "missing in the target")
         }
         let roles: [Set<String>] = [entry, present].map { Set($0.documents("roles").map(Accounts.label)) }
         if roles[0] != roles[1] {
             note(label, "only one side has the \(roles[0].symmetricDifference(roles[1]).sorted().joined(separator: ", "))")
+        }
+        for privilege in Self.privileges(of: role ?? entry).symmetricDifference(Self.privileges(of: present)).sorted() {
+            note(label, "only one side allows \(privilege)")
         }
         let keys: [Set<String>] = [entry, present].map {
             Set(($0["credentials"]?.asDocument ?? [:]).compactMap { $0.container?["storedKey"]?.asString })

@@ -77,6 +77,11 @@ extension DocumentEndpoint {
         return ids.filter { !found.contains($0.key) }
     }
 
+    func count(_ name: CollectionName) async throws -> Int {
+        let command: Document = name.command("aggregate", ["pipeline": [["$count": "n"]], "cursor": [:]])
+        return Int(try await list(command, in: name.database).first?["n"]?.asExactInt64 ?? 0)
+    }
+
     func databases() async throws -> [String] {
         let reply: Document = try await require(["listDatabases": 1, "nameOnly": true], in: "admin")
         return reply.documents("databases").compactMap { $0["name"]?.asString }

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import Assembly
+internal import BSON
 internal import Bytes
 internal import Client
 internal import ClientOptions
@@ -50,6 +51,10 @@ final class Migration {
         connections = (0..<Self.connectionCount).map { _ in
             DocumentClient(host: command.host ?? "127.0.0.1", port: port, timeoutSeconds: 86_400, security: security)
         }
+        // MongoDB has the same default port, and --drop must never reach it.
+        guard try await target.require(["buildInfo": 1], in: "admin")["tholos"] != nil else {
+            throw ImportError.usage("the target \(target.place) is not Tholos; name a node with --host and --document-port")
+        }
     }
 
     func close() async throws {
@@ -65,14 +70,28 @@ final class Migration {
         !name.isInternal && !arguments.exclude.contains { $0 == name.database || $0 == name.description }
     }
 
-    /// Refuses to mix the import with collections that the target has, unless they are to be dropped.
-    func requireFree(_ names: [CollectionName]) async throws {
-        guard !command.drop else { return }
+    /// Those that the target has.
+    func existing(_ names: [CollectionName]) async throws -> [String] {
         let wanted: Set<CollectionName> = Set(names)
         var taken: [String] = []
         for database in Set(names.map(\.database)).sorted() {
             taken += try await target.definitions(in: database, where: wanted.contains).map(\.name.description)
         }
+        return taken
+    }
+
+    /// Updates can grow a capped collection of MongoDB past its size, and then its copy loses the oldest documents.
+    func shortfall(ofCapped name: CollectionName, expected: Int) async throws -> String? {
+        let count: Int = try await target.count(name)
+        guard count < expected else { return nil }
+        return "\(name): the capped collection holds only \(count.grouped) of \(Self.count(expected, "document")); "
+            + "if they have outgrown it, raise its cappedSize in the source with collMod"
+    }
+
+    /// Refuses to mix the import with collections that the target has, unless they are to be dropped.
+    func requireFree(_ names: [CollectionName]) async throws {
+        guard !command.drop else { return }
+        let taken: [String] = try await existing(names)
         guard !taken.isEmpty else { return }
         throw ImportError.usage(
             "\(target.place) already has \(taken.joined(separator: ", ")); --drop replaces collections, and --exclude leaves one out"

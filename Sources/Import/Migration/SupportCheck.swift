@@ -11,6 +11,8 @@ struct SupportCheck {
     private(set) var definitions: [CollectionDefinition] = []
     private(set) var accounts: Accounts = Accounts()
     private(set) var problems: [String] = []
+    /// The roles by their labels, as Tholos lists them.
+    private(set) var roles: [String: Document] = [:]
 
     init(_ definitions: [CollectionDefinition], accounts: Accounts = Accounts(), _ environment: Environment) async throws {
         guard !definitions.isEmpty || !accounts.isEmpty else { return }
@@ -52,7 +54,11 @@ struct SupportCheck {
     private mutating func check(_ all: Accounts, on trial: LocalEndpoint) async throws {
         do { problems += try await all.merge(into: trial) } catch { return problems.append("\(all.summary): \(error.reason)") }
         for entry in all.entries {
-            guard let created = try await Accounts.find(entry, in: trial) else { continue }
+            let isRole: Bool = Accounts.kind(of: entry) == "role"
+            guard let created = try await Accounts.find(entry, in: trial, options: ["showPrivileges": .bool(isRole)]) else {
+                continue
+            }
+            if isRole { roles[Accounts.label(of: entry)] = created }
             accounts.entries.append(entry.removing(["roles"]).adding(["roles": created["roles"] ?? []]))
         }
     }
