@@ -145,6 +145,8 @@ import Testing
         func findNearest(_: VectorSearchStage, in _: String) -> [(document: Document, score: Double)] { [] }
 
         func indexStatistics(of collection: String) -> [Document] { [] }
+
+        func latencyStatistics(of _: String) -> Document { Document() }
     }
 
     private final class Trickle: DocumentStream {
