@@ -37,8 +37,9 @@ package final class EmbeddedDatabase: Sendable {
         var options = NodeOptions(dataDirectory: folder, shardCount: shardCount)
         options.isEmbedded = true
         if let share = memtableSpace.map({ max($0 / shardCount, 4 << 20) }) {
-            (options.store.memtableSpace, options.store.unflushedSpaceMax) = (share, 3 * share)
-            (options.store.blockCacheSize, options.store.postingMemory) = (share, share)
+            (options.store.memtableSpace, options.store.unflushedSpaceMax) = (share, 2 * share)
+            (options.store.blockCacheSize, options.store.postingMemory) = (share, share / 2)
+            options.store.concurrentCompactions = 1
         }
         do {
             database = try Database(environment: environment, options: options, executors: shards)

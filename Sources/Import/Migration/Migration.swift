@@ -34,6 +34,8 @@ final class Migration {
 
     func connect() async throws {
         if let folder = command.embedded {
+            // Otherwise each thread keeps the freed buffers of its flushes and compactions.
+            Heap.mapAllocations(from: 256 << 10)
             let embedded: EmbeddedDatabase = try await EmbeddedDatabase(
                 folder: folder,
                 environment: environment,
