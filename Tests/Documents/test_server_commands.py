@@ -7,6 +7,7 @@ import socket
 
 import gridfs
 import pytest
+from bson import Int64
 from nodes import wait_for
 from pymongo.errors import CursorNotFound, OperationFailure
 from pymongo.read_preferences import Nearest, SecondaryPreferred
@@ -127,6 +128,23 @@ def test_options_have_their_effect(db):
         assert db.c.with_options(read_preference=preference).find_one() == {"_id": 1}
     with pytest.raises(OperationFailure, match="tags"):
         db.c.with_options(read_preference=Nearest([{"dc": "east"}])).find_one()
+
+
+@pytest.mark.filterwarnings("ignore:.*hedge")
+def test_hedged_reads_are_refused(db):
+    assert db.c.with_options(read_preference=Nearest(hedge={"enabled": False})).find_one() is None
+    with pytest.raises(OperationFailure, match="hedge"):
+        db.c.with_options(read_preference=Nearest(hedge={"enabled": True})).find_one()
+
+
+def test_a_statement_with_another_id_is_not_skipped_as_a_repeat(node, db):
+    with node.connect() as client, client.start_session() as session:
+        retryable = {"txnNumber": Int64(1), "session": session}
+        client[db.name].command("insert", "c", documents=[{"_id": 1}, {"_id": 2}], stmtIds=[0, 1], **retryable)
+        for name, fields in [("insert", {"documents": [{}], "stmtIds": [2]}), ("findAndModify", {"remove": True, "stmtId": 2})]:
+            with pytest.raises(OperationFailure, match="stmtId"):
+                client[db.name].command(name, "c", **fields, **retryable)
+    assert db.c.distinct("_id") == [1, 2]
 
 
 def test_a_node_without_a_usable_openssl_says_so(new_node, tmp_path, monkeypatch):

@@ -106,13 +106,16 @@ enum ReadConcern {
     }
 
     private static func level(preferring preference: Document) throws(DocumentError) -> Consistency {
-        let mode: String = preference["mode"]?.asString ?? "primary"
+        let fields: Arguments = Arguments(preference, of: "$readPreference")
+        if let hedge = try fields.document("hedge"), hedge["enabled"] != false {
+            throw DocumentError(.invalidOptions, "hedged reads are not supported; remove hedge from the read preference")
+        }
+        let mode: String = try fields.string("mode") ?? "primary"
         switch mode {
         case "primary", "primaryPreferred": return .quorum
         case "secondary", "secondaryPreferred", "nearest": break
         default: throw DocumentError(.failedToParse, "unknown read preference '\(mode)'")
         }
-        let fields: Arguments = Arguments(preference, of: "$readPreference")
         // Nodes have no tags, so only an empty tag set matches.
         if let tags = try fields.documents("tags"), !tags.isEmpty, !tags.contains(where: \.isEmpty) {
             if mode == "secondaryPreferred" { return .quorum }
