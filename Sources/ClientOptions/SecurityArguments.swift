@@ -29,16 +29,16 @@ package struct SecurityArguments: ParsableArguments {
     package var password: String?
 
     @Flag(name: [.long, .customLong("ssl")], help: "Connect with TLS and verify the node's name. The options below imply it.")
-    var tls: Bool = false
+    package var tls: Bool = false
 
     @Option(
         help: ArgumentHelp("The CA certificates to trust, as PEM. (default: the system's)", valueName: "file"),
         transform: LocalPath.parse
     )
-    var tlsAuthority: String?
+    package var tlsAuthority: String?
 
     @Option(help: ArgumentHelp("A client certificate, as PEM.", valueName: "file"), transform: LocalPath.parse)
-    var tlsCertificate: String?
+    package var tlsCertificate: String?
 
     @Option(
         help: ArgumentHelp("Its private key. (default: in the certificate's file)", valueName: "file"),
@@ -51,7 +51,7 @@ package struct SecurityArguments: ParsableArguments {
 
     package init() {}
 
-    private var usesTLS: Bool { tls || (tlsAuthority ?? tlsCertificate ?? tlsKey ?? tlsServerName) != nil }
+    package var usesTLS: Bool { tls || (tlsAuthority ?? tlsCertificate ?? tlsKey ?? tlsServerName) != nil }
 
     /// Refuses what cannot work, before anything is read or asked.
     ///

@@ -52,7 +52,8 @@ extension ShellCommand {
             clock: SystemClock(),
             settings: settings
         )
-        if let database { session.documents.use(database) }
+        if let database = address?.database { session.documents.use(database) }
+        if let address { session.documents.options = address.options }
         let outcome: Int32 = await run(session, isScript: isScript)
         let code: Int32 = session.chosenExitCode ?? outcome
         let hadTransactions: Bool = await session.scripts.database.abortTransactions()
@@ -92,18 +93,29 @@ extension ShellCommand {
             return backend
         }
         let text = host ?? hostArgument ?? ShellCommand.variable("THOLOS_HOST") ?? "127.0.0.1"
-        guard let address = HostAddress(text) else { throw ShellError(connection: "expected HOST or HOST:PORT, got '\(text)'") }
+        guard let node = HostAddress(text) else { throw ShellError(connection: "expected HOST or HOST:PORT, got '\(text)'") }
         let security: ConnectionSecurity
-        if addressPassword != nil { hideAddress() }
-        do { security = try self.security.load(password: addressPassword) } catch { throw ShellError(connection: error.message) }
-        return try await RemoteBackend(
-            host: address.host,
-            port: try ShellCommand.port(port ?? portArgument ?? address.port, or: "THOLOS_PORT") ?? 9042,
-            documentPort: try ShellCommand.port(documentPort, or: "THOLOS_DOCUMENT_PORT") ?? DocumentClient.defaultPort,
-            timeout: requestTimeout,
-            security: security,
-            defersCQL: hasAddress && port == nil && portArgument == nil
-        )
+        let address: DocumentAddress? = self.address
+        if address?.password != nil { hideAddress() }
+        do { security = try self.security.load(password: address?.password) } catch { throw ShellError(connection: error.message) }
+        func open(_ listed: HostAddress?) async throws(ShellError) -> RemoteBackend {
+            try await RemoteBackend(
+                host: (listed ?? node).host,
+                port: try ShellCommand.port(port ?? portArgument ?? node.port, or: "THOLOS_PORT") ?? 9042,
+                documentPort: try Self.port(listed?.port ?? documentPort, or: "THOLOS_DOCUMENT_PORT") ?? DocumentClient.defaultPort,
+                timeout: requestTimeout,
+                security: security,
+                handshake: address?.options.handshake ?? DocumentClient.Handshake(),
+                defersCQL: address != nil && port == nil && portArgument == nil
+            )
+        }
+        // Any node serves all data, so the first that answers will do.
+        for listed in address?.hosts.dropLast() ?? [] {
+            do throws(ShellError) { return try await open(listed) } catch {
+                ShellCommand.say("Warning: \(error.message.prefix { $0 != "\n" })")
+            }
+        }
+        return try await open(address?.hosts.last)
     }
 
     /// Takes an address with a password off the process list.

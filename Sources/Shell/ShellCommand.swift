@@ -86,10 +86,9 @@ package struct ShellCommand: AsyncParsableCommand {
     @Flag(help: "Start without the greeting.")
     var quiet: Bool = false
 
-    /// Whether the node was given as a `mongodb://` address, and that address's database and password.
-    var hasAddress: Bool = false
-    var database: String?
-    var addressPassword: String?
+    /// The node, if it was given as a `mongodb://` address.
+    var addressText: String?
+    var address: DocumentAddress? { addressText.flatMap { try? DocumentAddress($0) } }
 
     @Option(help: ArgumentHelp("How long to wait for each statement.", valueName: "seconds"))
     var requestTimeout: Int = 30
@@ -128,15 +127,22 @@ package struct ShellCommand: AsyncParsableCommand {
     private mutating func take(address text: String) throws {
         let address: DocumentAddress
         do throws(ShellError) { address = try DocumentAddress(text) } catch { throw ValidationError(error.message) }
-        if let documentPort, let given = address.port, documentPort != given {
+        if let documentPort, let given = address.hosts[0].port, documentPort != given {
             throw ValidationError("Different document ports are given: \([given, documentPort]); omit --document-port.")
         }
         if address.database != nil, keyspace != nil { throw ValidationError("The database is given twice; omit --keyspace.") }
         if address.user != nil, security.user != nil { throw ValidationError("The user is given twice; omit one.") }
         if address.password != nil, address.user == nil { throw ValidationError("The address has a password but no user.") }
-        (host, hostArgument, documentPort, database) = (address.host, nil, address.port ?? documentPort, address.database)
+        (host, hostArgument, addressText) = (address.hosts[0].host, nil, text)
         security.user = (address.user ?? security.user).map(address.role(of:))
-        (hasAddress, addressPassword) = (true, address.password)
+        let options: AddressOptions = address.options
+        security.tls = security.tls || options.usesTLS == true
+        security.tlsAuthority = options.tlsAuthority ?? security.tlsAuthority
+        security.tlsCertificate = options.tlsCertificate ?? security.tlsCertificate
+        requestTimeout = options.timeoutSeconds ?? requestTimeout
+        if options.usesTLS == false, security.usesTLS {
+            throw ValidationError("The address has tls=false; omit it or the TLS options.")
+        }
     }
 
     package func run() async throws {

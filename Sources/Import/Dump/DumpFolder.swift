@@ -4,6 +4,7 @@ internal import BSON
 internal import Bytes
 internal import Environment
 import Glibc
+internal import ToolSupport
 
 /// mongodump's files DATABASE/COLLECTION.bson and .metadata.json: all of them, one database's or one collection's.
 struct DumpFolder: Dump {
@@ -131,17 +132,6 @@ struct DumpFolder: Dump {
             folder = String(cString: resolved)
             free(resolved)
         }
-        var (rest, bytes): (ArraySlice<UInt8>, [UInt8]) = (Array(FilePath.name(of: stem).utf8)[...], [])
-        while let byte = rest.popFirst() {
-            if byte == UInt8(ascii: "%"), rest.count >= 2,
-                let escaped = UInt8(String(decoding: rest.prefix(2), as: UTF8.self), radix: 16)
-            {
-                bytes.append(escaped)
-                rest = rest.dropFirst(2)
-            } else {
-                bytes.append(byte)
-            }
-        }
-        return CollectionName(FilePath.name(of: folder), String(decoding: bytes, as: UTF8.self))
+        return CollectionName(FilePath.name(of: folder), FilePath.name(of: stem).percentDecoded)
     }
 }

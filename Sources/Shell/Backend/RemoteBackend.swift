@@ -10,6 +10,8 @@ internal import ToolSupport
 
 /// A node that is reached over the native protocol.
 final class RemoteBackend: MessageBackend {
+    private typealias DocumentClientMaker = @Sendable (ConnectionSecurity) -> DocumentClient
+
     /// What changes with a login.
     private struct Connections {
         let settings: ClientSettings
@@ -17,14 +19,13 @@ final class RemoteBackend: MessageBackend {
         var client: CQLClient?
         let documents: DocumentClient
 
-        /// - Parameter timeout: in seconds.
-        init(_ settings: ClientSettings, documentPort: Int, timeout: Int, defersCQL: Bool) async throws(ClientError) {
+        init(_ settings: ClientSettings, _ makeClient: DocumentClientMaker, defersCQL: Bool) async throws(ClientError) {
             self.settings = settings
             if !defersCQL { client = try await CQLClient.connect(settings) }
             var security = settings.security
             // The document port would refuse a login that the node doesn't need.
             if client?.isLoggedIn == false { security.credentials = nil }
-            documents = DocumentClient(host: settings.hosts[0], port: documentPort, timeoutSeconds: timeout, security: security)
+            documents = makeClient(security)
             guard defersCQL else { return }
             do throws(ClientError) { _ = try await documents.run(["ping": 1], in: "admin") } catch {
                 await documents.close()
@@ -40,7 +41,7 @@ final class RemoteBackend: MessageBackend {
 
     private let connections: Mutex<Connections>
     private let documentPort: Int
-    private let timeout: Int
+    private let makeClient: DocumentClientMaker
 
     /// Connects to a node, with `defersCQL` only to its document port. A statement may take `timeout` seconds.
     ///
@@ -51,11 +52,12 @@ final class RemoteBackend: MessageBackend {
         documentPort: Int,
         timeout: Int,
         security: ConnectionSecurity,
+        handshake: DocumentClient.Handshake,
         defersCQL: Bool
     ) async throws(ShellError) {
         let place: String = ConnectionSecurity.place(host, defersCQL ? documentPort : port)
         self.documentPort = documentPort
-        self.timeout = timeout
+        makeClient = { DocumentClient(host: host, port: documentPort, timeoutSeconds: timeout, security: $0, handshake: handshake) }
         var settings = ClientSettings(hosts: [host], port: port, security: security)
         // One statement at a time needs one connection.
         settings.connections = .count(1)
@@ -63,7 +65,7 @@ final class RemoteBackend: MessageBackend {
         settings.driverName = "tholos shell"
         let first: Connections
         do throws(ClientError) {
-            first = try await Connections(settings, documentPort: documentPort, timeout: timeout, defersCQL: defersCQL)
+            first = try await Connections(settings, makeClient, defersCQL: defersCQL)
         } catch {
             let isRefused = error.message.contains("Connection refused")
             let isOtherProtocol: Bool = !defersCQL && (port == documentPort || error.message.contains("sent no CQL response"))
@@ -89,7 +91,7 @@ final class RemoteBackend: MessageBackend {
         settings.credentials = ClientSettings.Credentials(user: user, password: password)
         let fresh: Connections
         do {
-            fresh = try await Connections(settings, documentPort: documentPort, timeout: timeout, defersCQL: defersCQL)
+            fresh = try await Connections(settings, makeClient, defersCQL: defersCQL)
         } catch {
             throw ShellError(error, place: place)
         }

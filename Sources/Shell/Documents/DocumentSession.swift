@@ -30,6 +30,10 @@ final class DocumentSession {
     /// The cursor that `it` continues.
     private var open: DocumentCursor?
     var transaction: ShellTransaction?
+    var options: AddressOptions = AddressOptions()
+    /// The session of retryable writes, and how many there have been.
+    private lazy var retrySession: Value = ShellTransaction.newSession(random: SystemRandom())
+    private var retryNumber: Int64 = 0
 
     private static let pageSize = 20
     private static let fieldNamesMax = 1000
@@ -136,16 +140,42 @@ final class DocumentSession {
 
     // MARK: Commands
 
-    private func send(_ command: Document, to database: String) async throws(ShellError) -> Document {
+    private func exchange(_ command: Document, with database: String, retries: Bool) async throws(ShellError) -> Document {
         guard let endpoint = shell.backend.documents else { throw .usage("this database has no documents") }
         let work = Task { () async -> Result<Document, ClientError> in
-            do throws(ClientError) { return .success(try await endpoint.run(command, in: database)) } catch {
-                return .failure(error)
+            func attempt() async -> Result<Document, ClientError> {
+                do throws(ClientError) { return .success(try await endpoint.run(command, in: database)) } catch {
+                    return .failure(error)
+                }
             }
+            let first: Result<Document, ClientError> = await attempt()
+            guard retries, DocumentSession.isTransient(first), case .success(let second) = await attempt(),
+                ServerFailure(second) == nil
+            else {
+                // Only the first failure tells whether a write may have been applied.
+                return first
+            }
+            return .success(second)
         }
         let watch = shell.console.whenInterrupted { work.cancel() }
         defer { watch?.cancel() }
-        let reply = try await work.value.mapError { ShellError($0, place: endpoint.place) }.get()
+        return try await work.value.mapError { ShellError($0, place: endpoint.place) }.get()
+    }
+
+    private static func isTransient(_ result: Result<Document, ClientError>) -> Bool {
+        if case .failure(let error) = result, case .connection = error.kind { return true }
+        return (try? result.get())?["errorLabels"]?.asArray?.contains { $0 == "RetryableWriteError" || $0 == "RetryableError" }
+            == true
+    }
+
+    private func send(_ given: Document, to database: String) async throws(ShellError) -> Document {
+        var command: Document = options.completing(given)
+        let isNumbered: Bool = options.retries(write: command)
+        if isNumbered {
+            retryNumber += 1
+            command = command.merging(["lsid": retrySession, "txnNumber": .int64(retryNumber)])
+        }
+        let reply: Document = try await exchange(command, with: database, retries: isNumbered || options.retries(read: command))
         shell.hasLostConnection = false
         if failedReply == nil, ServerFailure(reply) != nil || !ServerFailure.ofWrites(in: reply).isEmpty { failedReply = reply }
         if let failure = ServerFailure(reply) { throw ShellError(failure) }

@@ -34,8 +34,11 @@ struct ShellTransaction {
 
     /// Each transaction has a session of its own.
     init(random: any RandomSource) {
-        let id: Value = .binary(subtype: 4, UUID(random: random.next(), random.next()).bytes)
-        fields = ["lsid": ["id": id], "txnNumber": .int64(1), "autocommit": false]
+        fields = ["lsid": Self.newSession(random: random), "txnNumber": .int64(1), "autocommit": false]
+    }
+
+    static func newSession(random: any RandomSource) -> Value {
+        ["id": .binary(subtype: 4, UUID(random: random.next(), random.next()).bytes)]
     }
 
     /// The same command as a part of the transaction.

@@ -2,6 +2,7 @@
 
 internal import BSON
 internal import Client
+internal import ClientOptions
 internal import MongoProtocol
 import ShellLanguage
 internal import ToolSupport
@@ -88,10 +89,18 @@ final class ScriptDatabase {
     /// Accepts the address of the shell's own node, logs in if it has a user, and returns its database.
     private func connect(to text: String) async throws(ShellError) -> String {
         let address: DocumentAddress = try DocumentAddress(text)
-        let wanted: String = ConnectionSecurity.place(address.host, address.port.map(Int.init) ?? DocumentClient.defaultPort)
-        let own: String = shell.backend.documents?.place ?? ""
-        guard wanted.replacing("localhost:", with: "127.0.0.1:") == own.replacing("localhost:", with: "127.0.0.1:") else {
-            throw .usage("expected the address \(own), not \(wanted): a script has only the connection of its shell")
+        let wanted: [String] = address.hosts.map {
+            ConnectionSecurity.place($0.host, $0.port.map(Int.init) ?? DocumentClient.defaultPort)
+        }
+        let (own, reason): (String, String) = (
+            shell.backend.documents?.place ?? "", "a script has only the connection of its shell"
+        )
+        func numeric(_ place: String) -> String { place.replacing("localhost:", with: "127.0.0.1:") }
+        guard wanted.map(numeric).contains(numeric(own)) else {
+            throw .usage("expected the address \(own), not \(wanted[0]): \(reason)")
+        }
+        if let name = address.options.effective.filter({ documents.options.effective[$0.key] != $0.value }).keys.min() {
+            throw .usage("give the option \(name) in the shell's own address too: \(reason)")
         }
         if let role = address.role { try await shell.logIn(user: role, password: address.password) }
         return address.database ?? OperationRunner.defaultDatabase

@@ -14,6 +14,16 @@ internal import Synchronization
 package final class DocumentClient: DocumentEndpoint {
     private typealias Connection = (channel: any Channel, tls: TLSSession)
 
+    /// How each connection begins.
+    package struct Handshake: Sendable {
+        package var connectMilliseconds: Int64 = 10_000
+        package var application: String?
+        /// The replica set that the node must belong to.
+        package var replicaSet: String?
+
+        package init() {}
+    }
+
     package static let defaultPort = 27017
 
     package let place: String
@@ -21,11 +31,19 @@ package final class DocumentClient: DocumentEndpoint {
     private let port: Int
     private let timeoutSeconds: Int
     private let security: ConnectionSecurity
+    private let handshake: Handshake
     private let group = MultiThreadedEventLoopGroup(numberOfThreads: 1)
     private let connection = Mutex<Connection?>(nil)
     private let requestCount = Atomic<Int32>(0)
 
-    package init(host: String, port: Int, timeoutSeconds: Int, security: ConnectionSecurity = ConnectionSecurity()) {
+    package init(
+        host: String,
+        port: Int,
+        timeoutSeconds: Int,
+        security: ConnectionSecurity = ConnectionSecurity(),
+        handshake: Handshake = Handshake()
+    ) {
+        self.handshake = handshake
         self.security = security
         self.host = host
         self.port = port
@@ -77,23 +95,35 @@ package final class DocumentClient: DocumentEndpoint {
         if let open = connection.withLock({ $0 }), open.channel.isActive { return open }
         let channel = try await dial()
         let fresh: Connection = (channel, try await security.startTLS(on: channel, host: host, port: port, timeout: .seconds(10)))
-        if let credentials = security.credentials {
-            let login = DocumentLogin(credentials: credentials, place: place) { (command) throws(ClientError) in
-                try await self.send(CommandRequest(body: command), on: fresh)
+        do throws(ClientError) {
+            try await greet(on: fresh)
+            if let credentials = security.credentials {
+                try await DocumentLogin(credentials: credentials, place: place) { (command) throws(ClientError) in
+                    try await self.send(CommandRequest(body: command), on: fresh)
+                }.run()
             }
-            do {
-                try await login.run()
-            } catch {
-                try? await channel.close()
-                throw error
-            }
+        } catch {
+            try? await channel.close()
+            throw error
         }
         connection.withLock { $0 = fresh }
         return fresh
     }
 
+    private func greet(on fresh: Connection) async throws(ClientError) {
+        guard handshake.application != nil || handshake.replicaSet != nil else { return }
+        let client: Value = [
+            "application": ["name": .string(handshake.application ?? "")], "driver": ["name": "tholos", "version": ""],
+            "os": ["type": "Linux"],
+        ]
+        let reply: Document = try await send(CommandRequest(body: ["hello": 1, "client": client, "$db": "admin"]), on: fresh)
+        guard let name = handshake.replicaSet, reply["setName"] != .string(name) else { return }
+        throw ClientError(.connection, "the node is not in the replica set \(name); omit replicaSet, or set document_replica_set")
+    }
+
     private func dial() async throws(ClientError) -> any Channel {
         let bootstrap = ClientBootstrap(group: group).channelOption(.tcpOption(.tcp_nodelay), value: 1)
+            .connectTimeout(.milliseconds(handshake.connectMilliseconds))
             .channelInitializer { channel in
                 channel.eventLoop.makeCompletedFuture { try channel.pipeline.syncOperations.addHandler(ReplyReader()) }
             }
