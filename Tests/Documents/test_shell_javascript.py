@@ -144,6 +144,46 @@ def test_async_callbacks_run_in_turn(remote_tools):
     assert remote_tools.query(script) == [0, 1, 2]
 
 
+def test_a_script_watches_changes(tools):
+    script = """let made = db.createCollection('a.b'), all = db.watch()
+        const stream = db.a.b.watch([{$match: {operationType: 'insert'}}], {maxAwaitTimeMS: 10})
+        print(stream.tryNext())
+        made = db.a.b.insertOne({_id: 1}); made = db.a.b.insertOne({_id: 2})
+        print([stream.next().fullDocument, all.next().ns.coll, stream.hasNext()])
+        stream.close(); print(stream.isClosed())
+        db.a.b.watch({resumeAfter: stream.getResumeToken()}).next().documentKey"""
+    assert tools.query(script) == [None, [{"_id": 1}, "a.b", True], True, {"_id": 2}]
+
+
+def test_older_forms_of_methods_work_and_options_do_not_widen_a_write(remote_tools):
+    script = """for (const _id of [1, 2, 3]) db.c.update({_id}, {n: 0}, true)
+        db.c.update({}, {$inc: {n: 1}}, false, true).modifiedCount
+        db.c.remove({}, 1).deletedCount
+        print(db.c.find().readPref('nearest').readConcern('majority').count())"""
+    assert remote_tools.query(script) == [3, 1, 2]
+    for call, text in [
+        ("find().readPref('nearest', [{dc: 'a'}]).count()", "tags"),
+        ("update({}, {n: 1}, {upsert: false}, true)", "argument 3"),
+        ("updateOne({}, {$set: {n: 2}}, {multi: true})", "option multi"),
+        ("deleteOne({}, {limit: 0})", "option limit"),
+    ]:
+        assert text in run(remote_tools, f"use NAME\ndb.c.{call}", code=1).stderr
+
+
+def test_a_script_manages_roles(remote_tools):
+    script = """x = db.createRole({role: 'clerk', privileges: [], roles: []}); x = db.updateRole('clerk', {roles: ['read']})
+        db.getRole('clerk').roles; x = db.dropRole('clerk'); db.getRole('clerk')"""
+    assert remote_tools.query(script) == [{"role": "read", "db": remote_tools.database}, None]
+
+
+def test_the_console_has_tables_and_timers(remote_tools):
+    script = "console.time('t'); console.table([{a: 1}, {a: 22, b: 'x'}]); sleep(20); console.timeEnd('t'); print(version())"
+    *table, timer, version = run(remote_tools, script).stdout.splitlines()
+    assert [line.split() for line in table] == [["(index)", "a", "b"], ["0", "1"], ["1", "22", "x"]]
+    assert int(timer.removeprefix("t: ").removesuffix("ms")) >= 19
+    assert version in remote_tools.run([BINARY, "--version"]).stdout.split()
+
+
 def test_without_the_library_only_javascript_fails(remote_tools, monkeypatch):
     for version in ["4.1.so.0", "6.0.so.1", "4.0.so.18"]:
         (remote_tools.folder / f"libjavascriptcoregtk-{version}").touch()

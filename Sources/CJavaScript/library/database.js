@@ -21,7 +21,7 @@
 
     static {
       const options = "allowDiskUse batchSize collation comment hint limit max maxTimeMS min noCursorTimeout projection skip sort";
-      for (const name of options.split(" ")) {
+      for (const name of [...options.split(" "), "readConcern", "readPref"]) {
         Cursor.prototype[name] = function (...values) {
           if (this.#isStarted) throw new Error(`${name} cannot change a cursor that has been read`);
           this.#target = extended(this.#target, name, values);
@@ -94,6 +94,60 @@
     get [label]() { return "[Cursor]"; }
   }
 
+  // Unlike a Cursor, it sees empty batches, which `tryNext` and the resume token need.
+  class ChangeStream {
+    #run;
+    #limits;
+    #cursor;
+    #batch;
+    #token;
+
+    constructor(owner, pipeline = [], options = {}, scope = {}) {
+      const [stages, given] = Array.isArray(pipeline) ? [pipeline, options] : [[], pipeline];
+      const { batchSize, maxAwaitTimeMS, collation, comment, ...stream } = given;
+      this.#run = (command) =>
+        call({ ...owner, steps: [] }, "runCommand", [Object.fromEntries(Object.entries(command).filter(([, value]) => value))]);
+      this.#limits = { batchSize, maxTimeMS: maxAwaitTimeMS };
+      const aggregate = owner.steps.map((step) => step.name).join(".") || 1;
+      const first = { $changeStream: { ...stream, ...scope } };
+      this.#fetch({ aggregate, pipeline: [first, ...stages], cursor: { batchSize: 0 }, collation, comment });
+    }
+
+    #fetch(command = { getMore: this.#cursor.id, collection: this.#collection, ...this.#limits }) {
+      this.#token = this.#cursor?.postBatchResumeToken;
+      this.#cursor = this.#run(command).cursor;
+      this.#batch = this.#cursor.firstBatch ?? this.#cursor.nextBatch;
+    }
+
+    hasNext() {
+      while (this.#batch.length === 0 && !this.isClosed()) this.#fetch();
+      return this.#batch.length > 0;
+    }
+
+    tryNext() {
+      if (this.#batch.length === 0 && !this.isClosed()) this.#fetch();
+      this.#token = this.#batch[0]?._id;
+      return this.#batch.shift() ?? null;
+    }
+
+    close() {
+      if (!this.isClosed()) this.#run({ killCursors: this.#collection, cursors: [this.#cursor.id] });
+      [this.#cursor, this.#batch] = [{ id: 0, postBatchResumeToken: this.getResumeToken() }, []];
+    }
+
+    *[Symbol.iterator]() {
+      while (this.hasNext()) yield this.next();
+    }
+
+    get #collection() { return this.#cursor.ns.replace(/^[^.]*\./, ""); }
+    next() { return this.hasNext() ? this.tryNext() : null; }
+    forEach(visit) { for (const event of this) if (visit(event) === false) break; }
+    getResumeToken() { return this.#batch.length > 0 ? this.#token : this.#cursor.postBatchResumeToken; }
+    isClosed() { return this.#batch.length === 0 && String(this.#cursor.id) === "0"; }
+    isExhausted() { return this.isClosed(); }
+    get [label]() { return "[ChangeStream]"; }
+  }
+
   const fullName = (target) => [target.database, ...target.steps.map((step) => step.name)].join(".");
 
   function checkedName(name) {
@@ -132,6 +186,7 @@
 
   function call(owner, name, values) {
     if (name in navigation) return navigation[name](owner, ...values);
+    if (name === "watch") return new ChangeStream(owner, ...values);
     const target = extended(owner, name, values);
     if (values.at(-1)?.session instanceof Session) {
       const { session, ...options } = values.pop();
@@ -238,6 +293,8 @@
       getDB: (name) => database(name),
       getDBs: () => admin("listDatabases"),
       getDBNames: () => admin("listDatabases").databases.map(({ name }) => name),
+      watch: (stages, options) =>
+        new ChangeStream({ database: "admin", steps: [] }, stages, options, { allChangesForCluster: true }),
       startSession(options = {}) {
         checkOptions(options, []);
         return new Session();

@@ -84,6 +84,26 @@
     return ask("read", { name });
   }
 
+  function table(data, columns) {
+    const rows = plain(data);
+    if (Object(rows) !== rows) return log(rows);
+    const fields = (row) => (Array.isArray(row) || row?.constructor === Object ? row : { Values: row });
+    const records = Object.entries(rows).map(([index, row]) => [index, fields(row)]);
+    const names = columns ?? [...new Set(records.flatMap(([, row]) => Object.keys(row)))];
+    const cells = records.map(([index, row]) => [index, ...names.map((name) => (Object.hasOwn(row, name) ? row[name] : ""))]);
+    const line = (value) => wellFormed(text(value).replace(/\n\s*/g, " "));
+    log(ask("table", { values: [["(index)", ...names], ...cells].map((row) => row.map(line)) }));
+  }
+
+  const timers = new Map();
+  const time = (name = "default") => void timers.set(name, Date.now());
+  const timeLog = (name = "default", ...values) =>
+    timers.has(name) ? log("%s: %dms", name, Date.now() - timers.get(name), ...values) : warn("there is no timer", name);
+  function timeEnd(name = "default") {
+    timeLog(name);
+    timers.delete(name);
+  }
+
   const fs = { readFileSync, existsSync: (name) => ask("exists", { name }) };
   const quit = (code) => ask("quit", { value: code });
   const log = (...values) => write("print", formatted(values));
@@ -97,7 +117,8 @@
     printjsononeline: (value) => write("print", [globalThis.EJSON.stringify(value)]),
     tojson: text,
     sleep: (milliseconds) => ask("sleep", { value: milliseconds }),
-    console: { log, info: log, debug: log, warn, error: warn },
+    console: { log, info: log, debug: log, warn, error: warn, table, time, timeLog, timeEnd },
+    version: () => ask("version"),
     process: { env: environment, exit: quit },
     _getEnv: (name) => environment[name] ?? "",
     assert(condition, message = "assertion failed") {

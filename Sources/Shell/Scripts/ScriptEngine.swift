@@ -7,6 +7,7 @@ internal import Environment
 import Glibc
 internal import Model
 import ShellLanguage
+internal import TextFormat
 
 /// Runs JavaScript statements, and answers the requests of the scripts in `CJavaScript/library`.
 final class ScriptEngine {
@@ -78,6 +79,9 @@ final class ScriptEngine {
         case "render": return .string(value.asString ?? render(value))
         case "json": return .string(ExtendedJSON.text(value, request["isCanonical"] == true ? .canonical : .relaxed))
         case "parse": return try ScriptMessage.json(text)
+        case "version": return .string(ProductVersion.text)
+        case "table":
+            return .string(Text.table(values.map { ($0.asArray ?? []).compactMap(\.asString) }, right: []).joined(separator: "\n"))
         case "size": return value.asDocument.map { .integer($0.size) } ?? .null
         case "hex": if case .binary(_, let bytes) = value { return .string(TextDigits.hexadecimal(bytes)) }
         case "show": shell.documents.show(value)

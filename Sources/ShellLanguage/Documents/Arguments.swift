@@ -41,6 +41,13 @@ struct Arguments {
         return text
     }
 
+    /// A boolean or a number; false if the argument is missing.
+    func flag(_ index: Int) throws(ShellError) -> Bool {
+        guard let value = self[index] else { return false }
+        guard value.type == .bool || value.isNumber else { throw mismatch(index, expected: "true or false") }
+        return value.isTruthy
+    }
+
     /// A whole number, which may be written as a string.
     func integer<Number: FixedWidthInteger>(_ index: Int, as type: Number.Type = Number.self) throws(ShellError) -> Number {
         let whole = self[index]?.asString.flatMap { Int64($0) } ?? self[index]?.asExactInt64

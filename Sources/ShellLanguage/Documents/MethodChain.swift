@@ -20,8 +20,8 @@ package enum MethodChain {
     /// The same, for `aggregate` too.
     private static let sharedOptions = ["allowDiskUse", "collation", "comment", "hint", "maxTimeMS"]
     static let cursorMethods =
-        (findOptions + sharedOptions + ["batchSize", "count", "explain", "forEach", "itcount", "next", "pretty", "size", "toArray"])
-        .sorted()
+        (findOptions + sharedOptions + ["batchSize", "count", "explain", "forEach", "itcount", "next", "pretty", "size", "toArray"]
+        + ["readConcern", "readPref"]).sorted()
 
     /// The commands that a statement would run in the default database.
     package static func commands(of statement: String, clock: any Clock, random: any RandomSource) throws(ShellError) -> [Document]
@@ -57,7 +57,7 @@ package enum MethodChain {
             case ("help", let isDatabase):
                 return Operation(result: .help(isDatabase ? DocumentHelp.database : DocumentHelp.collection))
             case ("getMongo", _), ("getDB", _), ("getFullName", _), ("toString", _), ("initializeOrderedBulkOp", false),
-                ("initializeUnorderedBulkOp", false):
+                ("initializeUnorderedBulkOp", false), ("watch", _):
                 throw .usage("\(step.name) is for scripts, and no JavaScript runs here").orScript
             case (let name, let isDatabase):
                 let methods = isDatabase ? DatabaseMethods.all : CollectionMethods.all
@@ -86,7 +86,7 @@ package enum MethodChain {
     private static func apply(_ step: DocumentParser.Step, to operation: Operation) throws(ShellError) -> Operation {
         var operation = operation
         let arguments = Arguments(method: step.name, values: step.arguments ?? [])
-        do { try arguments.limit(to: 1) } catch { throw error.orScript }
+        do { try arguments.limit(to: step.name == "readPref" ? 3 : 1) } catch { throw error.orScript }
         switch (operation.result, step.name, step.arguments != nil) {
         case (_, "pretty", true): break
         case (.all, "length", false), (.cursor, "itcount", true): operation.result = .length
@@ -120,7 +120,8 @@ package enum MethodChain {
         switch (arguments.method, isFind) {
         case ("count", true), ("size", true):
             let count: Document = ["count": command["find"] ?? .null, "query": command["filter"] ?? [:]]
-            operation.commands = [count.merging(command.keeping(["collation", "hint", "limit", "maxTimeMS", "skip"]))]
+            let kept: [String] = ["$readPreference", "collation", "comment", "hint", "limit", "maxTimeMS", "readConcern", "skip"]
+            operation.commands = [count.merging(command.keeping(kept))]
             operation.result = .count
             return
         case ("count", false), ("size", false): operation.result = .length
@@ -136,6 +137,10 @@ package enum MethodChain {
             let stage: Value = arguments.method == "next" ? ["$limit": 1] : ["$" + arguments.method: arguments[0] ?? .null]
             change = ["pipeline": .array((command["pipeline"]?.asArray ?? []) + [stage])]
             if arguments.method == "next" { operation.result = .first }
+        case ("readConcern", _): change = ["readConcern": ["level": .string(try arguments.string(0))]]
+        case ("readPref", _):
+            _ = try arguments.string(0)
+            change = ["$readPreference": .document(Document(Array(zip(["mode", "tags", "hedge"], arguments.values))))]
         case ("allowDiskUse", _), ("noCursorTimeout", true): change = [arguments.method: arguments[0] ?? true]
         case (let name, _) where sharedOptions.contains(name) || (isFind && findOptions.contains(name)):
             guard let value = arguments[0] else { throw arguments.mismatch(0, expected: "a value") }

@@ -2,43 +2,49 @@
 
 internal import BSON
 
-/// The methods of `db` for users and logins.
+/// The methods of `db` for users, roles and logins.
 enum UserMethods {
-    static let all: [Method] = [
+    static let all: [Method] = others + lifecycle("User", fields: "…pwd") + lifecycle("Role", fields: "…privileges")
+
+    private static let others: [Method] = [
         Method("auth", "user, password?") { (call) throws(ShellError) in try auth(call) },
-        Method("createUser", "{user, …pwd, …roles}, writeConcern?") { (call) throws(ShellError) in
-            let fields: Document = try call.arguments.document(0)
-            guard let user = fields["user"], user.asString != nil else {
-                throw .usage("createUser: the field user must be a string")
-            }
-            return try change(call, ["createUser": user], fields.removing(["user"]), concernAt: 1)
-        },
-        Method("updateUser", "user, changes, writeConcern?") { (call) throws(ShellError) in
-            try change(call, try command("updateUser", call), try call.arguments.document(1), concernAt: 2)
-        },
         Method("changeUserPassword", "user, password, writeConcern?") { (call) throws(ShellError) in
             try change(call, try command("updateUser", call), ["pwd": .string(try call.arguments.string(1))], concernAt: 2)
         },
-        Method("dropUser", "user, writeConcern?") { (call) throws(ShellError) in
-            try change(call, try command("dropUser", call), Document(), concernAt: 1)
-        },
         roles("grantRolesToUser"),
         roles("revokeRolesFromUser"),
-        Method("getUser", "user, options?") { (call) throws(ShellError) in
-            call.operation(
-                try command("usersInfo", call).merging(try call.arguments.optionalDocument(1)),
-                .reply { $0["users"]?.asArray?.first ?? .null }
-            )
-        },
-        Method("getRoles", "options?") { (call) throws(ShellError) in
-            call.operation((["rolesInfo": 1] as Document).merging(try call.arguments.optionalDocument(0)))
-        },
-        Method("getUsers", "options?") { (call) throws(ShellError) in
-            call.operation((["usersInfo": 1] as Document).merging(try call.arguments.optionalDocument(0)))
-        },
     ]
 
-    /// A command about the user in the first argument.
+    /// The methods that users and roles both have.
+    private static func lifecycle(_ kind: String, fields: String) -> [Method] {
+        let key: String = kind.lowercased()
+        return [
+            Method("create\(kind)", "{\(key), \(fields), …roles}, writeConcern?") { (call) throws(ShellError) in
+                let definition: Document = try call.arguments.document(0)
+                guard let name = definition[key], name.asString != nil else {
+                    throw .usage("create\(kind): the field \(key) must be a string")
+                }
+                return try change(call, ["create\(kind)": name], definition.removing([key]), concernAt: 1)
+            },
+            Method("update\(kind)", "\(key), changes, writeConcern?") { (call) throws(ShellError) in
+                try change(call, try command("update\(kind)", call), try call.arguments.document(1), concernAt: 2)
+            },
+            Method("drop\(kind)", "\(key), writeConcern?") { (call) throws(ShellError) in
+                try change(call, try command("drop\(kind)", call), Document(), concernAt: 1)
+            },
+            Method("get\(kind)", "\(key), options?") { (call) throws(ShellError) in
+                call.operation(
+                    try command("\(key)sInfo", call).merging(try call.arguments.optionalDocument(1)),
+                    .reply { $0["\(key)s"]?.asArray?.first ?? .null }
+                )
+            },
+            Method("get\(kind)s", "options?") { (call) throws(ShellError) in
+                call.operation((["\(key)sInfo": 1] as Document).merging(try call.arguments.optionalDocument(0)))
+            },
+        ]
+    }
+
+    /// A command about the user or role in the first argument.
     private static func command(_ name: String, _ call: Call) throws(ShellError) -> Document {
         [name: .string(try call.arguments.string(0))]
     }

@@ -43,10 +43,15 @@ enum WriteMethods {
                 call.arguments[0]?.asArray == nil ? [try call.arguments.document(0)] : try call.arguments.documents(0)
             )
         },
-        Method("update", "filter, update, options?") { (call) throws(ShellError) in try update(call, .either) },
+        Method("update", "filter, update, optionsOrUpsert?, multi?") { (call) throws(ShellError) in
+            let given: Arguments = call.arguments
+            if given.values.count < 4, given[2] == nil || given[2]?.type == .document { return try update(call, .either) }
+            let options: Value = ["upsert": .bool(try given.flag(2)), "multi": .bool(try given.flag(3))]
+            return try update(call.with(Arguments(method: "update", values: given.values.prefix(2) + [options])), .either)
+        },
         Method("remove", "filter, justOne?") { (call) throws(ShellError) in
-            let options =
-                call.arguments[1]?.type == .bool ? ["justOne": call.arguments.values[1]] : try call.arguments.optionalDocument(1)
+            let options: Document =
+                if let given = call.arguments[1]?.asDocument { given } else { ["justOne": .bool(try call.arguments.flag(1))] }
             let values: [Value] = [.document(try call.arguments.document(0)), .document(options.removing(["justOne"]))]
             return try delete(
                 call.with(Arguments(method: "remove", values: values)),
@@ -95,7 +100,16 @@ enum WriteMethods {
     /// A command of one statement.
     ///
     /// Each option goes where the protocol has it: into the statement or into the command.
-    private static func command(_ call: Call, _ name: String, _ statement: Document, options: Document) -> Document {
+    private static func command(
+        _ call: Call,
+        _ name: String,
+        _ statement: Document,
+        options: Document
+    ) throws(ShellError) -> Document {
+        // Otherwise `multi` or `limit` would make a method for one document change all.
+        if call.arguments.method != "update", let fixed = statement.first(where: { options[$0.name] ?? $0.value != $0.value }) {
+            throw .usage("\(call.arguments.method) does not take the option \(fixed.name)")
+        }
         let shared = ["bypassDocumentValidation", "comment", "let", "maxTimeMS", "ordered", "writeConcern"]
         return call.command(name, [name + "s": [.document(statement.merging(options.removing(shared)))]])
             .merging(options.keeping(shared))
@@ -106,7 +120,7 @@ enum WriteMethods {
             "q": .document(try call.arguments.document(0)), "u": try change(call, kind), "multi": .bool(multi),
         ]
         return call.operation(
-            command(call, "update", statement, options: try call.arguments.optionalDocument(2)),
+            try command(call, "update", statement, options: try call.arguments.optionalDocument(2)),
             .reply { reply in
                 let id = upsertedID(reply)
                 return [
@@ -122,7 +136,7 @@ enum WriteMethods {
     private static func delete(_ call: Call, limit: Int) throws(ShellError) -> Operation {
         let statement: Document = ["q": .document(try call.arguments.document(0)), "limit": .integer(limit)]
         return call.operation(
-            command(call, "delete", statement, options: try call.arguments.optionalDocument(1)),
+            try command(call, "delete", statement, options: try call.arguments.optionalDocument(1)),
             .reply { ["acknowledged": true, "deletedCount": $0["n"] ?? 0] }
         )
     }
