@@ -13,7 +13,7 @@ import urllib.parse
 import bson
 import pytest
 from bson import json_util
-from nodes import BINARY
+from nodes import BINARY, wait_for
 
 UNIQUE = {"v": 2, "key": {"email": 1}, "name": "email_1", "unique": True}
 PEOPLE = [{"_id": 1, "email": "a"}, {"_id": 2, "email": "A"}]
@@ -119,6 +119,25 @@ def test_refused_documents_and_indexes_are_named(remote_tools, db, tmp_path):
     output = restore(remote_tools, db.name, code=1)
     assert "_id 2 was refused" in output
     assert "email_1 was refused" in output
+
+
+def test_a_killed_restore_is_completed_by_its_advice(remote_tools, db, tmp_path):
+    whole = archive(db.name)
+    # The import reads ahead, so the pipe needs more than the definitions before it stalls.
+    filler = bson.encode({"db": db.name, "collection": "people", "EOF": False})
+    filler += b"".join(bson.encode({"_id": n, "text": "x" * 100_000}) for n in range(10, 50))
+    # The filler is left out, so that no insert is still under way after the kill.
+    command = [BINARY, "import", *remote_tools.import_place, "-", "--exclude", f"{db.name}.people"]
+    with subprocess.Popen(command, cwd=tmp_path, stdin=subprocess.PIPE) as process:
+        try:
+            process.stdin.write(whole[: whole.index(END) + len(END)] + filler)
+            process.stdin.flush()
+            wait_for(lambda: len(db.list_collection_names()) == 2, "the collections")
+        finally:
+            process.kill()
+    assert "incomplete: pass --drop" in restore(remote_tools, "-", data=whole, code=2)
+    restore(remote_tools, "-", "--drop", data=whole)
+    assert list(db.people.find()) == PEOPLE and list(db["log/a b"].find()) == LOG
 
 
 def test_a_damaged_dump_drops_nothing(remote_tools, db, tmp_path):

@@ -3,6 +3,7 @@
 
 import contextlib
 import pathlib
+import shutil
 import signal
 import subprocess
 
@@ -126,6 +127,61 @@ def test_a_finished_copy_is_not_repeated_by_mistake(source, db, copy, remote_too
     (tmp_path / "mongodb.import-state").rename(tmp_path / "paused")
     remote_tools.run([*copy, "--resume", "paused"])
     assert contents(db) == contents(source)
+
+
+def test_changed_users_and_roles_are_reported_and_copied(source, db, copy, remote_tools):
+    def allowing(action):
+        return [{"resource": {"db": db.name, "collection": "c"}, "actions": [action]}]
+
+    source.c.insert_one({})
+    source.command("createRole", "clerk", privileges=allowing("remove"), roles=[])
+    for name in ("ann", "gone"):
+        source.command("createUser", name, pwd="old", roles=["clerk"])
+    try:
+        assert "2 users and 1 role" in remote_tools.run(copy).stdout
+        db.command("createUser", "own", pwd="own", roles=["clerk"])
+        source.command("updateRole", "clerk", privileges=allowing("find"))
+        source.command("updateUser", "ann", pwd="new")
+        source.command("dropUser", "gone")
+        output = remote_tools.run([*copy, "--verify"], code=1).stdout
+        for text in ["allows remove", "allows find", f"user {db.name}.ann:", f"not compared: user {db.name}.gone"]:
+            assert text in output
+        remote_tools.run(copy)
+        assert "no differences" in remote_tools.run([*copy, "--verify"]).stdout
+        clerk = [{"role": "clerk", "db": db.name}]
+        assert {user["user"]: user["roles"] for user in db.command("usersInfo")["users"]} == {"ann": clerk, "own": clerk}
+    finally:
+        db.command("dropAllUsersFromDatabase")
+        db.command("dropRole", "clerk", check=False)
+
+
+def test_starting_over_spares_a_collection_that_is_no_longer_the_copys(source, db, copy, remote_tools):
+    for name in ("kept", "reused", "stale"):
+        source[name].insert_one({})
+    remote_tools.run(copy)
+    for collection in (source.reused, source.stale, db.reused):
+        collection.drop()
+    db.reused.insert_one({})
+    remote_tools.run([*copy, "--fresh", "--drop"])
+    assert {name: db[name].count_documents({}) for name in db.list_collection_names()} == {"kept": 1, "reused": 1}
+
+
+def test_another_target_gets_a_whole_copy(source, copy, remote_tools):
+    source.c.insert_one({})
+    remote_tools.run(copy)
+    other = [BINARY, "import", "--embedded", "other", *copy[-2:]]
+    assert "another target" in remote_tools.run(other, code=2).stderr
+    assert "copied 1 document" in remote_tools.run([*other, "--fresh", "--drop"]).stdout
+
+
+def test_the_state_of_another_source_or_a_damaged_one_is_refused(source, db, copy, remote_tools, tmp_path):
+    source.c.insert_one({})
+    state = tmp_path / "mongodb.import-state"
+    shutil.copy(pathlib.Path(__file__).parents[1] / "ImportTests/testdata/copy-1.state", state)
+    assert "belongs to a copy of" in remote_tools.run(copy, code=2).stderr
+    state.write_bytes(state.read_bytes().replace(b"orders", b"others"))
+    assert "is damaged" in remote_tools.run(copy, code=2).stderr
+    assert db.list_collection_names() == []
 
 
 def test_a_misspelled_name_is_refused(source, copy, remote_tools):

@@ -78,29 +78,38 @@ final class LiveSource {
         return all
     }
 
+    /// Tholos keeps them in no collection. Roles are listed by database, and a database may have nothing but roles.
+    private func accountsOfTholos() async throws -> [Document] {
+        let command: Document = ["usersInfo": client.database == nil ? ["forAllDBs": true] : 1, "showCredentials": true]
+        var entries: [Document] = try await client.require(command, in: client.database ?? "admin").documents("users")
+        var (known, listed): (Set<String>, Set<String>) = (Set(try await databases() + [client.database ?? "admin"]), [])
+        while let database = known.subtracting(listed).min() {
+            listed.insert(database)
+            entries = try await client.require(["rolesInfo": 1, "showPrivileges": true], in: database).documents("roles") + entries
+            if client.database == nil {
+                known.formUnion((entries + entries.flatMap { $0.documents("roles") }).map(Accounts.database))
+            }
+        }
+        return entries.map { $0.removing(["mechanisms", "isBuiltin", "inheritedRoles", "inheritedPrivileges"]) }
+    }
+
     func accounts() async throws -> Accounts {
         guard !migration.arguments.noUsers else { return Accounts() }
         do {
             let filter: Value = client.database.map { ["db": .string($0)] } ?? [:]
-            let roles: [Document] = try await client.list(
-                ["find": "system.roles", "filter": filter, "sort": ["_id": 1]],
-                in: "admin"
-            )
-            var users: [Document] = try await client.list(
-                ["find": "system.users", "filter": filter, "sort": ["_id": 1]],
-                in: "admin"
-            )
-            if users.isEmpty {
-                // Tholos keeps its users in no collection.
-                let command: Document = ["usersInfo": client.database == nil ? ["forAllDBs": true] : 1, "showCredentials": true]
-                users = try await client.require(command, in: client.database ?? "admin", allowing: [.unauthorized]).documents(
-                    "users"
-                ).map { $0.removing(["mechanisms"]) }
+            var entries: [Document] = []
+            if try await client.require(["buildInfo": 1], in: "admin")["tholos"] != nil {
+                entries = try await accountsOfTholos()
+            } else {
+                for name in ["system.roles", "system.users"] {
+                    entries += try await client.list(["find": .string(name), "filter": filter, "sort": ["_id": 1]], in: "admin")
+                }
             }
-            return Accounts(entries: roles + users).selected(by: migration.arguments)
+            return Accounts(entries: entries).selected(by: migration.arguments)
         } catch let failure as CommandFailure where [.unauthorized, 8000].contains(failure.code) {
             throw ImportError.usage(
-                "\(client.place) does not show its users to this login; grant it the role backup, or pass --no-users"
+                "\(client.place) does not show its users to this login; grant it the role backup (in Tholos, root), "
+                    + "or pass --no-users"
             )
         }
     }

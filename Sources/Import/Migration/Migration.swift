@@ -97,6 +97,7 @@ final class Migration {
         guard !taken.isEmpty else { return }
         throw ImportError.usage(
             "\(target.place) already has \(taken.joined(separator: ", ")); --drop replaces collections, and --exclude leaves one out"
+                + "\nIf an interrupted import left them, they may be incomplete: pass --drop."
         )
     }
 
