@@ -130,6 +130,14 @@ def test_options_have_their_effect(db):
         db.c.with_options(read_preference=Nearest([{"dc": "east"}])).find_one()
 
 
+def test_retryable_writes_are_counted_for_their_collection(node, db):
+    with node.connect(retryWrites=True) as client:
+        for _ in range(5):
+            client[db.name].c.update_one({"_id": 1}, {"$inc": {"n": 1}}, upsert=True)
+        assert client.admin.command("top")["totals"][f"{db.name}.c"]["writeLock"]["count"] >= 5
+    assert db.c.aggregate([{"$collStats": {"latencyStats": {}}}]).next()["latencyStats"]["writes"]["ops"] >= 5
+
+
 @pytest.mark.filterwarnings("ignore:.*hedge")
 def test_hedged_reads_are_refused(db):
     assert db.c.with_options(read_preference=Nearest(hedge={"enabled": False})).find_one() is None
