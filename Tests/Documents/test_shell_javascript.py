@@ -170,6 +170,15 @@ def test_older_forms_of_methods_work_and_options_do_not_widen_a_write(remote_too
         assert text in run(remote_tools, f"use NAME\ndb.c.{call}", code=1).stderr
 
 
+def test_a_script_creates_and_inspects_indexes(remote_tools):
+    script = """db.c.createIndex({a: 1}, {unique: true, writeConcern: {w: 'majority'}, maxTimeMS: 600000}, 'majority')
+        db.c.getIndexKeys()
+        db.c.totalIndexSize() === Number(db.c.stats().totalIndexSize)
+        print([true, {nameOnly: true}, false].map(given => 'options' in db.getCollectionInfos({}, given)[0]))"""
+    assert remote_tools.query(script) == ["a_1", {"_id": 1}, {"a": 1}, True, [False, False, True]]
+    assert "commitQuorum" in run(remote_tools, "use NAME\ndb.c.createIndex({b: 1}, {}, 9)", code=1).stderr
+
+
 def test_a_script_manages_roles(remote_tools):
     script = """x = db.createRole({role: 'clerk', privileges: [], roles: []}); x = db.updateRole('clerk', {roles: ['read']})
         db.getRole('clerk').roles; x = db.dropRole('clerk'); db.getRole('clerk')"""

@@ -63,13 +63,22 @@ enum CollectionMethods {
     }
 
     private static let management: [Method] = [
-        Method("createIndex", "keys, options?", build: createIndex),
-        Method("ensureIndex", "keys, options?", build: createIndex),
-        Method("createIndexes", "[keys, …], options?") { (call) throws(ShellError) in
+        Method("createIndex", "keys, options?, commitQuorum?", build: createIndex),
+        Method("ensureIndex", "keys, options?, commitQuorum?", build: createIndex),
+        Method("createIndexes", "[keys, …], options?, commitQuorum?") { (call) throws(ShellError) in
             let (command, names) = try createIndexes(call, try call.arguments.documents(0))
             return call.operation(command, .reply { _ in .array(names) })
         },
         Method("getIndexes") { call in call.operation(call.command("listIndexes"), .all) },
+        Method("getIndexKeys") { call in
+            call.operation(call.command("listIndexes"), .collected { .array($0.compactMap { $0["key"] }) })
+        },
+        Method("totalIndexSize") { call in
+            call.operation(
+                call.command("collStats"),
+                .reply { $0["totalIndexSize"]?.asExactInt64.map(Value.scriptNumber) ?? .null }
+            )
+        },
         Method("dropIndex", "nameOrKeys") { (call) throws(ShellError) in
             guard let index = call.arguments[0], index != "*" else {
                 throw call.arguments.mismatch(0, expected: "the name or the keys of one index")
@@ -102,12 +111,15 @@ enum CollectionMethods {
     }
 
     private static func createIndexes(_ call: Call, _ patterns: [Document]) throws(ShellError) -> (Document, names: [Value]) {
-        let options = try call.arguments.optionalDocument(1)
+        let quorum: Document = call.arguments[2].map { ["commitQuorum": $0] } ?? Document()
+        let options: Document = try call.arguments.optionalDocument(1).merging(quorum)
+        let shared: [String] = ["comment", "commitQuorum", "maxTimeMS", "writeConcern"]
         let indexes = patterns.map { keys in
             let name = keys.map { "\($0.name)_\($0.value.asString ?? DocumentText.line($0.value))" }.joined(separator: "_")
-            return (["key": .document(keys), "name": .string(name)] as Document).merging(options)
+            return (["key": .document(keys), "name": .string(name)] as Document).merging(options.removing(shared))
         }
-        return (call.command("createIndexes", ["indexes": .array(indexes.map(Value.document))]), indexes.compactMap { $0["name"] })
+        let command: Document = call.command("createIndexes", ["indexes": .array(indexes.map(Value.document))])
+        return (command.merging(options.keeping(shared)), indexes.compactMap { $0["name"] })
     }
 }
 
@@ -150,8 +162,11 @@ enum DatabaseMethods {
                 .collected { .array($0.compactMap { $0["name"] }.sorted { $0.compare($1) < 0 }) }
             )
         },
-        Method("getCollectionInfos", "filter?") { (call) throws(ShellError) in
-            call.operation(["listCollections": 1, "filter": .document(try call.arguments.optionalDocument(0))], .all)
+        Method("getCollectionInfos", "filter?, optionsOrNameOnly?") { (call) throws(ShellError) in
+            let command: Document = ["listCollections": 1, "filter": .document(try call.arguments.optionalDocument(0))]
+            let options: Document =
+                if let given = call.arguments[1]?.asDocument { given } else { ["nameOnly": .bool(try call.arguments.flag(1))] }
+            return call.operation(command.merging(options), .all)
         },
         Method("dropDatabase") { call in
             call.operation(["dropDatabase": 1], .reply { _ in ["ok": 1, "dropped": .string(call.database)] })
