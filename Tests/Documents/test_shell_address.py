@@ -39,6 +39,21 @@ def test_concerns_are_defaults(member):
     assert "w is 3" in shell(member, "w=3", "db.c.insertOne({})", code=1)
     assert "insertedId" in shell(member, "w=3", "db.c.insertOne({}, {writeConcern: {w: 1}})")
     assert "'snapshot'" in shell(member, "readConcernLevel=snapshot", "db.c.count()", code=1)
+    assert shell(member, "readConcernLevel=local", "db.c.watch(null, {batchSize: 1}).isClosed()") == "false\n"
+
+
+def test_a_commit_reports_an_unmet_write_concern(member):
+    plain = "session.startTransaction(); db.e.insertOne({}); session.commitTransaction()"
+    scripted = "s = db.getMongo().startSession(); s.withTransaction(() => s.getDatabase('shop').e.insertOne({}))"
+    for script in (plain, scripted):
+        errors = shell(member, "w=3", script, code=1)
+        assert "w is 3" in errors and "was committed" in errors and "aborted" not in errors
+    assert shell(member, "", "db.e.countDocuments()") == "2\n"
+
+
+def test_a_write_whose_errors_are_hidden_is_not_acknowledged(member):
+    script = "print([1, 0].map(w => db.f.insertOne({_id: 1}, {writeConcern: {w}}).acknowledged).join())"
+    assert shell(member, "", script) == "true,false\n"
 
 
 def test_a_retried_write_is_applied_once(member):
@@ -55,6 +70,7 @@ def test_a_retried_write_is_applied_once(member):
 def test_what_cannot_be_obeyed_is_named(member):
     for option in ["replicaSet=other", "retryWrites=yes", "wtimeoutMS=-1", "compressors=zstd", "authMechanism=PLAIN", "appName="]:
         assert option.split("=")[0] in shell(member, option, code=2)
+    assert "both on and off" in shell(member, "tls=true&ssl=false", code=2)
     assert "option w" in shell(member, "", "connect('ADDRESSw=2')", code=1)
 
 

@@ -103,8 +103,8 @@
     #token;
 
     constructor(owner, pipeline = [], options = {}, scope = {}) {
-      const [stages, given] = Array.isArray(pipeline) ? [pipeline, options] : [[], pipeline];
-      const { batchSize, maxAwaitTimeMS, collation, comment, ...stream } = given;
+      const [stages, given] = Array.isArray(pipeline) ? [pipeline, options] : [[], pipeline ?? options];
+      const { batchSize, maxAwaitTimeMS, collation, comment, ...stream } = given ?? {};
       this.#run = (command) =>
         call({ ...owner, steps: [] }, "runCommand", [Object.fromEntries(Object.entries(command).filter(([, value]) => value))]);
       this.#limits = { batchSize, maxTimeMS: maxAwaitTimeMS };

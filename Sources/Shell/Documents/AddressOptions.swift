@@ -53,7 +53,10 @@ struct AddressOptions {
         // The shell keeps one connection to a given host, and does not wait for one to come up.
         case "directconnection", "loadbalanced": return _ = try flag()
         case "maxpoolsize", "serverselectiontimeoutms": return _ = try number()
-        case "tls", "ssl": usesTLS = try flag()
+        case "tls", "ssl":
+            let isOn: Bool = try flag()
+            guard usesTLS ?? isOn == isOn else { throw .usage("the address turns tls both on and off; give tls or ssl once") }
+            usesTLS = isOn
         case "tlscafile": tlsAuthority = text
         case "tlscertificatekeyfile": tlsCertificate = text
         case "appname": handshake.application = text
@@ -87,6 +90,9 @@ struct AddressOptions {
         let taken: [String] =
             if command["autocommit"] != nil {
                 name == "commitTransaction" ? ["writeConcern"] : []
+            } else if command["pipeline"]?.asArray?.first?.asDocument?["$changeStream"] != nil {
+                // It always reads with the concern majority, and refuses others.
+                ["$readPreference"]
             } else if Self.isRead(command) {
                 ["readConcern", "$readPreference"]
             } else {

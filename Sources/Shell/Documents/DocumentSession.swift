@@ -218,13 +218,16 @@ final class DocumentSession {
             return
         }
         guard ending.isStarted else { return }
+        let reply: Document
         do {
-            _ = try await send(ending.adopt(["commitTransaction": 1]), to: "admin")
+            reply = try await send(ending.adopt(["commitTransaction": 1]), to: "admin")
         } catch {
             // After any other error, a second commit tells the outcome.
             if !["NoSuchTransaction", "WriteConflict"].contains(error.name) { transaction = ending }
             throw error
         }
+        guard let unmet = ServerFailure.ofWrites(in: reply).first.map({ ShellError($0) }) else { return }
+        throw ShellError(name: unmet.name, message: unmet.message + "\nThe transaction was committed without its write concern.")
     }
 
     /// Aborts the transaction that is open when the shell ends, and returns whether there was one.

@@ -70,6 +70,7 @@ package enum MethodChain {
                 var operation = try method.build(
                     Call(database: database, collection: collection, arguments: arguments, constructors: constructors)
                 )
+                operation.markIfUnacknowledged()
                 for step in rest { operation = try apply(step, to: operation) }
                 guard let explain else { return operation }
                 return try operation.explained(explain[0])

@@ -28,6 +28,19 @@ struct Operation {
     var commands: [Document] = []
     var result = Result.reply(Value.document)
 
+    /// With `w: 0` alone, the reply to a failed write looks like a success, so the result must not claim one.
+    mutating func markIfUnacknowledged() {
+        guard let command = commands.first, ["insert", "update", "delete"].contains(command.first?.name ?? ""),
+            let concern = command["writeConcern"]?.asDocument, concern["w"]?.asClampedInt64 == 0,
+            concern["j"]?.isTruthy != true, concern["fsync"]?.isTruthy != true, case .replies(let value) = result
+        else { return }
+        result = .replies {
+            let shown: Value = value($0)
+            guard let fields = shown.asDocument, fields["acknowledged"] != nil else { return shown }
+            return .document(fields.merging(["acknowledged": false]))
+        }
+    }
+
     func explained(_ verbosity: Value?) throws(ShellError) -> Operation {
         guard commands.count == 1 else { throw .usage("explain needs a method that runs one command") }
         let level: Value =
