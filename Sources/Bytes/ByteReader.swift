@@ -103,13 +103,17 @@ package struct ByteReader {
         return try readLongVarint()
     }
 
-    /// Reads a varint of at least two bytes: of up to eight, as timestamps are, without a loop.
+    /// Reads a varint of at least two bytes: of up to nine, as timestamps are, without a loop.
     @usableFromInline
     mutating func readLongVarint() throws(MalformedBytes) -> UInt64 {
         guard remaining >= 8 else { return try readVarintByBytes() }
         let word = UInt64(littleEndian: view.base.loadUnaligned(fromByteOffset: offset, as: UInt64.self))
         let ends = ~word & 0x8080_8080_8080_8080
-        guard ends != 0 else { return try readVarintByBytes() }
+        guard ends != 0 else {
+            guard remaining > 8, case let last = view[offset + 8], last < 0x80 else { return try readVarintByBytes() }
+            offset &+= 9
+            return Varint.value(ofWord: word) | UInt64(last) << 56
+        }
         offset &+= (ends.trailingZeroBitCount &+ 1) &>> 3
         return Varint.value(ofWord: word & (ends ^ (ends &- 1)))
     }
@@ -156,6 +160,7 @@ package struct ByteReader {
 
     /// Reads a byte string that was written with `appendLengthPrefixed`.
     @export(implementation)
+    @inline(__always)
     package mutating func readLengthPrefixed() throws(MalformedBytes) -> ByteView {
         let count = try readVarint()
         guard count <= UInt64(remaining) else { throw malformed(lacking: count) }

@@ -53,26 +53,20 @@ extension ByteWriter {
         appendLongVarint(value)
     }
 
-    /// Appends a varint of at least two bytes: of up to eight, as timestamps are, without a loop.
+    /// Appends a varint of at least two bytes, without a loop, since timestamps take eight or nine.
     @usableFromInline
     mutating func appendLongVarint(_ value: UInt64) {
         reserve(Varint.lengthMax)
-        guard value < 1 << 56 else {
-            var rest = value
-            while rest >= 0x80 {
-                append(UInt8(truncatingIfNeeded: rest) | 0x80)
-                rest >>= 7
-            }
-            return append(UInt8(truncatingIfNeeded: rest))
-        }
         // The groups of seven bits, moved apart in fours, pairs and by themselves.
         var word = value & 0x0FFF_FFFF | (value & 0x00FF_FFFF_F000_0000) << 4
         word = word & 0x0000_3FFF_0000_3FFF | (word & 0x0FFF_C000_0FFF_C000) << 2
         word = word & 0x007F_007F_007F_007F | (word & 0x3F80_3F80_3F80_3F80) << 1
         let length = Varint.length(value)
         // All bytes but the last say that there is another.
-        word |= 0x8080_8080_8080_8080 & (1 << UInt64(8 * (length - 1)) - 1)
+        word |= 0x8080_8080_8080_8080 & (1 << UInt64(8 * (length - 1)) &- 1)
         base.storeBytes(of: word.littleEndian, toByteOffset: count, as: UInt64.self)
+        // The highest bit is also the ninth byte's sign that a tenth follows, which is always 1.
+        if length > 8 { base.storeBytes(of: UInt16(value >> 56 | 0x100).littleEndian, toByteOffset: count + 8, as: UInt16.self) }
         count += length
     }
 
@@ -90,7 +84,7 @@ extension ByteWriter {
     /// Appends a byte string: its length as a varint, then its bytes.
     @export(implementation)
     package mutating func appendLengthPrefixed(_ view: ByteView) {
-        appendVarint(view.count)
+        appendVarint(UInt64(view.count))
         append(view)
     }
 }

@@ -79,8 +79,16 @@ struct ChecksumTests {
         var writer = ByteWriter()
         writer.appendVarint(value)
         #expect(writer.count == Varint.length(value))
+        let groups = (0..<writer.count).map { UInt8(value >> UInt64(7 * $0) & 0x7F) }
+        #expect(writer.array == groups.dropLast().map { $0 | 0x80 } + groups.suffix(1))
+        var cut = ByteReader(writer.view.prefix(writer.count - 1))
+        #expect((try? cut.readVarint()) == nil)
+        // The first has bytes behind it, and the second ends the input.
+        writer.appendVarint(value)
         var reader = ByteReader(writer.view)
         #expect(try reader.readVarint() == value)
+        #expect(try reader.readVarint() == value)
+        extendLifetime(writer)
         #expect(Varint.zigzag(Varint.unzigzag(value)) == value)
     }
 }
