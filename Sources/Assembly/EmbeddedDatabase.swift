@@ -38,8 +38,8 @@ package final class EmbeddedDatabase: Sendable {
         options.isEmbedded = true
         if let share = memtableSpace.map({ max($0 / shardCount, 4 << 20) }) {
             (options.store.memtableSpace, options.store.unflushedSpaceMax) = (share, 2 * share)
-            (options.store.blockCacheSize, options.store.postingMemory) = (share, share / 2)
-            options.store.concurrentCompactions = 1
+            (options.store.blockCacheSize, options.store.postingMemory) = (share, share / 4)
+            (options.store.concurrentCompactions, options.store.compactionMemory) = (1, share / 8)
         }
         do {
             database = try Database(environment: environment, options: options, executors: shards)

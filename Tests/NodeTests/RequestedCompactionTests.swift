@@ -189,6 +189,30 @@ import Testing
         #expect(one > 1 && twelve > 6 * one && twelve < 10_000)
     }
 
+    @Test func inputsShareTheMemoryForReadAhead() throws {
+        let (fileCount, rowCount, rowSize, memory) = (8, 200, 2000, 256 << 10)
+        let node = try open(files: 0) { ($0.store.compactionMemory, $0.store.compactsAutomatically) = (memory, false) }
+        var random = SplitMix64(seed: 1)
+        let partition = TestTables.partition("one")
+        for file in 0..<fileCount {
+            var mutation = TestMutation(partition)
+            mutation.begin(table)
+            for row in 0..<rowCount {
+                let bytes = (0..<rowSize / 8).map { _ in random.next() }.withUnsafeBytes { Array($0) }
+                mutation.add(TestTables.row(partition, row * fileCount + file), TestValue.insert(bytes, at: 1))
+            }
+            try node.write(mutation)
+            try node.flush()
+        }
+        let reads = Box(0)
+        fileSystem.onRead = { _ in reads.value += 1 }
+        let result = try request(node, table)
+        node.drain()
+        #expect(result.value == .some(nil))
+        #expect(try store(node, table).sstables.map(\.reader.statistics.rowCount) == [fileCount * rowCount])
+        #expect(reads.value >= fileCount * rowCount * rowSize / (memory / fileCount))
+    }
+
     /// Old files keep theirs until they are merged.
     @Test func whatIsWrittenAfterAChangeOfOptionsHasTheNewOnes() throws {
         let node = try open(files: 1)

@@ -30,6 +30,8 @@ struct CompactionPlan: Sendable {
     let now: Int64
     /// `TableStore.replacedShare`, for the files that are written.
     var replacedShare: Double?
+    /// The bytes that all inputs together may read ahead.
+    var readAhead: Int = .max
 }
 
 /// Merges SSTables of one table in one shard into new ones, without what can be purged: one output for
@@ -55,7 +57,7 @@ final class CompactionJob: @unchecked Sendable {  // Owner: the background step 
     private struct Input {
         let sstable: LiveSSTable
         let size: Int
-        let blocks = SequentialBlocks()
+        let blocks: SequentialBlocks
         var ranges: [TokenRange]
 
         /// About how many of its bytes are merged. Tokens wouldn't tell: one partition may have most of them.
@@ -137,10 +139,12 @@ final class CompactionJob: @unchecked Sendable {  // Owner: the background step 
         purgesAll = planted.contains(.purgeTombstoneEarly)
         purge = RowPurge(graceHorizon: .min, table: plan.schema)
         ahead = plan.space.ranges[...]
+        let window: Int = min(max(plan.readAhead / max(plan.inputs.count, 1), 16 << 10), 1 << 20)
         waiting = plan.inputs.map { sstable in
             Input(
                 sstable: sstable,
                 size: plan.sizes[sstable.number] ?? 0,
+                blocks: SequentialBlocks(windowCount: window),
                 ranges: sstable.ranges ?? plan.space.ranges
             )
         }

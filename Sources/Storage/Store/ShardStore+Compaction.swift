@@ -293,7 +293,8 @@ extension ShardStore {
             fileSize: smallest...max(smallest, wanted / 4 * 5),
             graceHorizon: table.purgeHorizon(now: now),
             now: now,
-            replacedShare: table.replacedShare
+            replacedShare: table.replacedShare,
+            readAhead: options.compactionMemory
         )
     }
 
