@@ -134,7 +134,9 @@ def test_retryable_writes_are_counted_for_their_collection(node, db):
     with node.connect(retryWrites=True) as client:
         for _ in range(5):
             client[db.name].c.update_one({"_id": 1}, {"$inc": {"n": 1}}, upsert=True)
-        assert client.admin.command("top")["totals"][f"{db.name}.c"]["writeLock"]["count"] >= 5
+        writes = client.admin.command("top")["totals"][f"{db.name}.c"]["writeLock"]
+        assert writes["count"] >= 5
+        assert writes["time"] > 0
     assert db.c.aggregate([{"$collStats": {"latencyStats": {}}}]).next()["latencyStats"]["writes"]["ops"] >= 5
 
 

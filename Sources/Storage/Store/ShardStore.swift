@@ -302,7 +302,11 @@ package final class ShardStore: @unchecked Sendable {  // Owner: the shard's exe
         // destroyed by way of its type's description, which is slow.
         let only = try? MutationReader.onlyEntry(of: mutation)
         let table = only.flatMap { writableTable(storageID: $0.storageID, for: $0.key) }
-        if table == nil, let refusal = refusal(byTablesOf: mutation) { return completion(refusal) }
+        // The latency belongs to the user's table, whatever receipts and Paxos states are written with it.
+        var timed: TableStore?
+        if table == nil, let refusal = refusal(byTablesOf: mutation, visit: { if !$0.isInternal { timed = $0 } }) {
+            return completion(refusal)
+        }
         if disk.isFull, !withViews, !usesReserve, !ShardStore.isTakenByFullDisk(mutation, only), !isDeletionWithReceipts(mutation) {
             admission.refusedWrites += 1
             noteAdmission()
@@ -317,7 +321,7 @@ package final class ShardStore: @unchecked Sendable {  // Owner: the shard's exe
         // What comes back if it is lost is done twice, which changes nothing: that isn't worth a sync.
         let isOfBatch = BatchTable.isMeant(by: only?.storageID)
         let isUnawaited: Bool = if case .unsynced = timing { true } else { isOfBatch && ShardStore.isDeletion(mutation) }
-        let measured = isUnawaited ? nil : beginWrite(to: tables.last)
+        let measured = isUnawaited ? nil : beginWrite(to: timed ?? tables.last)
         // What is to be done here afterwards can't be done there.
         let home = isOfBatch || log.options.sync != .group ? nil : home
         let ended = measuring(home == nil ? measured : nil, isOfBatch ? whenKept(completion) : completion)

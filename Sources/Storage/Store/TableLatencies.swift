@@ -43,7 +43,6 @@ struct TableLatencies {
 
     /// Since the start.
     var readCount: Int { readTurns.count - repeatedReads }
-    fileprivate var writeCount: Int { writeTurns.count }
 
     fileprivate mutating func takesRead() -> Bool {
         sampling.beginRead()
@@ -76,7 +75,7 @@ package struct TableTimes: Sendable {
         reads = latencies.reads.counts(at: now)
         writes = latencies.writes.counts(at: now)
         sstables = latencies.sstables.counts(at: now)
-        (readCount, writeCount) = (latencies.readCount, latencies.writeCount)
+        (readCount, writeCount) = (latencies.readCount, latencies.partitionWrites)
     }
 
     /// Adds what another shard has.

@@ -70,6 +70,8 @@ package final class TableStore: @unchecked Sendable {  // Owner: the shard's exe
     }
     /// What its options say of compaction; worked out when it is first asked for, since most tables of a node have no files.
     private(set) lazy var compaction = CompactionSettings(schema.options)
+    /// Whether the node keeps the table for its own use.
+    private(set) lazy var isInternal: Bool = schema.keyspace == "system" || schema.name.hasPrefix("$")
     /// Whether an operator wants no compactions of it but those that are asked for.
     package internal(set) var isCompactionOff = false
     /// Whether a restart might find it without rows, or parts of them, since a change of the schema has failed: no writes are

@@ -136,12 +136,13 @@ extension ShardStore {
     }
 
     /// Why a mutation can't be written to its tables; nil if it can.
-    func refusal(byTablesOf mutation: ByteView) -> WriteError? {
+    func refusal(byTablesOf mutation: ByteView, visit: (TableStore) -> Void = { _ in }) -> WriteError? {
         var reader = MutationReader(mutation)
         do throws(MalformedBytes) {
             while let group = try reader.nextGroup() {
                 guard let table = table(storageID: group.storageID) else { return .unknownTable(group.storageID) }
                 if table.isUnsettled { return .unsettled(table: "\(table.schema.keyspace).\(table.schema.name)") }
+                visit(table)
                 for _ in 0..<group.count { _ = try reader.nextEntry() }
             }
             return nil

@@ -76,27 +76,9 @@ enum DiagnosticCommands {
     /// The storage engine's reads and writes of a collection. It keeps no total of their times, so that is left out.
     static func operationCounts(of namespace: Namespace, _ invocation: Invocation) async -> Document {
         let node: Node = invocation.service.node
-        let tables: [TableSchema] = Catalog.table(namespace, in: node.schema).map { [$0] } ?? []
-        let counted: TableMetrics = await metrics(of: tables, on: node).first ?? TableMetrics()
-        return ["reads": ["ops": .long(counted.reads)], "writes": ["ops": .long(counted.writes)]]
-    }
-
-    /// Unlike `TableTimes`, these count a write that also changes another table, as a retryable one does.
-    private static func metrics(of tables: [TableSchema], on node: Node) async -> [TableMetrics] {
-        let sums: Collected<[TableMetrics]> = Collected(tables.map { _ in TableMetrics() })
-        return await withCheckedContinuation { continuation in
-            node.onEachShard(
-                { shard, finish in
-                    for (index, table) in tables.enumerated() {
-                        guard let stored = shard.store.table(storageID: table.storageID) else { continue }
-                        let own: TableMetrics = TableMetrics(stored, in: shard.store)
-                        sums.change { $0[index].add(own) }
-                    }
-                    finish(nil)
-                },
-                done: { _ in continuation.resume(returning: sums.value) }
-            )
-        }
+        let times = await withCheckedContinuation { done in node.measureTimes { done.resume(returning: $0) } }
+        let measured: TableTimes = Catalog.table(namespace, in: node.schema).flatMap { times[$0.storageID] } ?? TableTimes()
+        return ["reads": ["ops": .long(measured.readCount)], "writes": ["ops": .long(measured.writeCount)]]
     }
 
     private static func hostInfo(_ invocation: Invocation) -> Document {
@@ -147,10 +129,9 @@ enum DiagnosticCommands {
         let times = await withCheckedContinuation { done in invocation.service.node.measureTimes { done.resume(returning: $0) } }
         var totals = DocumentBuilder()
         totals.append("note", "all times in microseconds")
-        let tables: [TableSchema] = catalog.databases.flatMap(catalog.tables)
-        for (table, counted) in zip(tables, await metrics(of: tables, on: invocation.service.node)) {
+        for table in catalog.databases.flatMap(catalog.tables) {
             let measured = times[table.storageID] ?? TableTimes()
-            let (reads, writes) = (counted.reads, counted.writes)
+            let (reads, writes) = (measured.readCount, measured.writeCount)
             let (readTime, writeTime) = (measured.reads.mean * Double(reads) / 1000, measured.writes.mean * Double(writes) / 1000)
             func usage(_ time: Double, _ count: Int) -> Value {
                 ["time": .int64(Value.double(time).asClampedInt64 ?? 0), "count": .long(count)]
