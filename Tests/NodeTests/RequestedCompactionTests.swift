@@ -189,9 +189,12 @@ import Testing
         #expect(one > 1 && twelve > 6 * one && twelve < 10_000)
     }
 
-    @Test func inputsShareTheMemoryForReadAhead() throws {
+    @Test(arguments: [true, false]) func inputsShareTheMemoryForReadAhead(isLimited: Bool) throws {
         let (fileCount, rowCount, rowSize, memory) = (8, 200, 2000, 256 << 10)
-        let node = try open(files: 0) { ($0.store.compactionMemory, $0.store.compactsAutomatically) = (memory, false) }
+        let node = try open(files: 0) {
+            $0.commitLog.segmentSize = 1 << 20
+            if isLimited { $0.store.compactionMemory = memory }
+        }
         var random = SplitMix64(seed: 1)
         let partition = TestTables.partition("one")
         for file in 0..<fileCount {
@@ -210,7 +213,8 @@ import Testing
         node.drain()
         #expect(result.value == .some(nil))
         #expect(try store(node, table).sstables.map(\.reader.statistics.rowCount) == [fileCount * rowCount])
-        #expect(reads.value >= fileCount * rowCount * rowSize / (memory / fileCount))
+        let windowCount = fileCount * rowCount * rowSize / (memory / fileCount)
+        #expect((reads.value >= windowCount) == isLimited, "\(reads.value) reads")
     }
 
     /// Old files keep theirs until they are merged.
