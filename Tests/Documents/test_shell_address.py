@@ -2,6 +2,7 @@
 """The hosts and options of a mongodb:// address in `tholos shell`."""
 
 import socket
+import time
 import urllib.parse
 
 import pytest
@@ -33,6 +34,15 @@ def test_an_applications_address_works_while_its_first_host_is_down(member):
     with socket.socket() as closed:
         closed.bind(("127.0.0.1", 0))
         assert shell(member, options, script, before=f"127.0.0.1:{closed.getsockname()[1]},") == "1\n"
+
+
+def test_the_selection_timeout_ends_the_wait_for_a_silent_host(member):
+    # With its backlog full, a listener answers no further connect.
+    with socket.create_server(("127.0.0.1", 0), backlog=0) as silent, socket.create_connection(silent.getsockname()):
+        address = f"mongodb://127.0.0.1:{silent.getsockname()[1]}/?serverSelectionTimeoutMS=200&connectTimeoutMS=0"
+        start = time.monotonic()
+        Tools(member.folder, "shop").run([BINARY, "shell", address, "-e", "db"], code=2)
+        assert time.monotonic() - start < 60
 
 
 def test_concerns_are_defaults(member):

@@ -14,6 +14,7 @@ struct AddressOptions {
     private(set) var handshake: DocumentClient.Handshake = DocumentClient.Handshake()
     /// The values of the options that change how the shell works, by their names as they were written.
     private(set) var effective: [String: String] = [:]
+    private var connectMilliseconds: Int = .max
     private var retriesReads: Bool = false
     private var retriesWrites: Bool = false
     private var concerns: Document = Document()
@@ -50,9 +51,9 @@ struct AddressOptions {
         switch name.lowercased() {
         case "authsource": return authSource = text
         case "authmechanism": return _ = try choice("SCRAM-SHA-256", "DEFAULT")
-        // The shell keeps one connection to a given host, and does not wait for one to come up.
+        // The shell keeps one connection to a given host, which suits any value of these.
         case "directconnection", "loadbalanced": return _ = try flag()
-        case "maxpoolsize", "serverselectiontimeoutms": return _ = try number()
+        case "maxpoolsize": return _ = try number()
         case "tls", "ssl":
             let isOn: Bool = try flag()
             guard usesTLS ?? isOn == isOn else { throw .usage("the address turns tls both on and off; give tls or ssl once") }
@@ -61,7 +62,9 @@ struct AddressOptions {
         case "tlscertificatekeyfile": tlsCertificate = text
         case "appname": handshake.application = text
         case "replicaset": handshake.replicaSet = text
-        case "connecttimeoutms": handshake.connectMilliseconds = Int64(try milliseconds())
+        case "connecttimeoutms", "serverselectiontimeoutms":
+            connectMilliseconds = min(connectMilliseconds, try milliseconds())
+            handshake.connectMilliseconds = Int64(connectMilliseconds)
         case "sockettimeoutms": timeoutSeconds = (try milliseconds() + 999) / 1000
         case "retryreads": retriesReads = try flag()
         case "retrywrites": retriesWrites = try flag()
