@@ -35,7 +35,7 @@ def nodes(tmp_path_factory):
 
 
 def test_the_binary_serves_every_file_under_the_policy(nodes):
-    for file in (ROOT / "Sources/CConsoleFiles/web").iterdir():
+    for file in (ROOT / "Sources/Commands/CConsoleFiles/web").iterdir():
         response = nodes.request("GET", f"/console/{file.name}")
         assert (response.status, response.text) == (200, file.read_text()), file.name
         policy = response.headers["Content-Security-Policy"]

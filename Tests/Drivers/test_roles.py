@@ -158,7 +158,7 @@ def user(root, log_in):
 def test_the_walk_has_every_kind_of_statement():
     cases = set()
     for name in ("Statement", "AccessStatement"):
-        source = (ROOT / f"Sources/CQL/Syntax/{name}.swift").read_text()
+        source = (ROOT / f"Sources/Query/CQL/Syntax/{name}.swift").read_text()
         cases |= set(re.findall(r"^    (?:indirect )?case (\w+)", source, re.MULTILINE))
     assert cases - {"access"} == REFUSED.keys() | OPEN.keys()
 

@@ -7,7 +7,7 @@ import Testing
     /// These have a short path of their own, or show or change the cluster itself.
     private static let mayUseCoordinator: [String] = [
         "Execute/Prepared/", "Execute/Batch/", "Execute/QueryProcessor+Schema.swift", "Describe/", "Explain/", "System/",
-    ].map { "Sources/CQL/" + $0 }
+    ].map { "Sources/Query/CQL/" + $0 }
 
     private static func violations(in file: SourceFile) -> [Violation] {
         guard file.isSwift, file.target == "CQL" || file.target == "Documents" else { return [] }

@@ -13,12 +13,12 @@ import Testing
     }
 
     @Test func importBelowOnly() {
-        let good = file("Sources/Model/A.swift", "package import Bytes", "import struct Bytes.X")
+        let good = file("Sources/Core/Model/A.swift", "package import Bytes", "import struct Bytes.X")
         #expect(ImportRule.violations(in: good).isEmpty)
-        let bad = file("Sources/Model/A.swift", "", "@testable import Storage")
+        let bad = file("Sources/Core/Model/A.swift", "", "@testable import Storage")
         #expect(
             ImportRule.violations(in: bad).map(\.description) == [
-                "Sources/Model/A.swift:2: Model must not import Storage; it may import Bytes"
+                "Sources/Core/Model/A.swift:2: Model must not import Storage; it may import Bytes"
             ]
         )
         let unknown = file("Sources/Nowhere/A.swift", "")
@@ -46,7 +46,7 @@ import Testing
         "fatalError()", "precondition(x)",
     ])
     func bannedWordIsFound(line: String) {
-        #expect(words(file("Sources/Model/A.swift", "", line)).count == 1)
+        #expect(words(file("Sources/Core/Model/A.swift", "", line)).count == 1)
     }
 
     @Test(arguments: [
@@ -56,16 +56,16 @@ import Testing
         "print(1) // tidy: print: the reason",
     ])
     func harmlessLineIsNotFound(line: String) {
-        #expect(words(file("Sources/Model/A.swift", "", line)) == [])
+        #expect(words(file("Sources/Core/Model/A.swift", "", line)) == [])
     }
 
     @Test func wordIsAllowedWhereItsJobIsDone() {
-        #expect(words(file("Sources/Environment/A.swift", "clock_gettime(x)")) == [])
-        #expect(words(file("Sources/Shell/A.swift", "print(1)")) == [])
+        #expect(words(file("Sources/Core/Environment/A.swift", "clock_gettime(x)")) == [])
+        #expect(words(file("Sources/Commands/Shell/A.swift", "print(1)")) == [])
         #expect(words(file("Tests/ModelTests/A.swift", "print(1)")) == [])
         #expect(words(file("Tests/ModelTests/A.swift", "usleep(1)")).count == 1)
-        #expect(words(file("Sources/Bytes/Invariant.swift", "fatalError(m)")) == [])
-        #expect(words(file("Sources/Bytes/Other.swift", "fatalError(m)")).count == 1)
+        #expect(words(file("Sources/Core/Bytes/Invariant.swift", "fatalError(m)")) == [])
+        #expect(words(file("Sources/Core/Bytes/Other.swift", "fatalError(m)")).count == 1)
     }
 
     @Test func codeIsToldFromTextAndLinesStay() {
@@ -90,7 +90,7 @@ import Testing
 
     @Test func functionsAreMeasured() {
         let code = file(
-            "Sources/Model/A.swift",
+            "Sources/Core/Model/A.swift",
             "protocol P {",
             "    func none()",
             "    var x: Int { get }",
@@ -114,20 +114,20 @@ import Testing
     @Test func lengthsAreBounded() {
         let body = Array(repeating: "    x()", count: ShapeRules.functionLinesMax)
         let long = SourceFile(
-            path: "Sources/Model/A.swift",
+            path: "Sources/Core/Model/A.swift",
             text: (["func f() {"] + body + ["}"]).joined(separator: "\n") + "\n"
         )
         #expect(ShapeRules.lengths(long).count == 1)
         let lines = Array(repeating: "", count: ShapeRules.fileLinesMax + 1)
         let huge = SourceFile(
-            path: "Sources/Model/A.swift",
+            path: "Sources/Core/Model/A.swift",
             text: lines.joined(separator: "\n") + "\n"
         )
         #expect(ShapeRules.lengths(huge).count == 1)
     }
 
     @Test func shapeIsChecked() {
-        let path = "Sources/Model/A.swift"
+        let path = "Sources/Core/Model/A.swift"
         #expect(ShapeRules.blanks(file(path, "a ", "\tb", "c")).count == 2)
         #expect(ShapeRules.blanks(SourceFile(path: path, text: "a")).count == 1)
         #expect(ShapeRules.licence(file(path, "import Bytes")).count == 1)
@@ -153,9 +153,9 @@ import Testing
 
     @Test func wideExampleIsFound() {
         let narrow = "      tholos x " + String(repeating: "x", count: 69)
-        let good = file("Sources/Shell/A.swift", "    EXAMPLES", narrow, "", narrow + "x")
+        let good = file("Sources/Commands/Shell/A.swift", "    EXAMPLES", narrow, "", narrow + "x")
         #expect(TextRules.examples(good).isEmpty)
-        let bad = file("Sources/Shell/A.swift", "    EXAMPLES", narrow + "x", "    \"\"\"")
+        let bad = file("Sources/Commands/Shell/A.swift", "    EXAMPLES", narrow + "x", "    \"\"\"")
         #expect(TextRules.examples(bad).map(\.line) == [2])
     }
 

@@ -33,7 +33,7 @@ struct SourceFile {
     var isSwift: Bool { path.hasSuffix(".swift") }
     var isMarkdown: Bool { path.hasSuffix(".md") }
 
-    /// `Storage` for `Sources/Storage/…`; nil outside of Sources.
+    /// `Storage` for `Sources/Engine/Storage/…`; nil outside of Sources.
     var target: String? { folder(under: "Sources") }
 
     /// `StorageTests` for `Tests/StorageTests/…`; nil outside of Tests.

@@ -80,7 +80,7 @@ struct WordRule {
         WordRule(
             name: "trap",
             words: ["fatalError(", "preconditionFailure(", "precondition("],
-            except: ["Sources/Bytes/Invariant.swift"],
+            except: ["Sources/Core/Bytes/Invariant.swift"],
             instead: "call invariant or invariantFailure, whose message survives in release builds"
         ),
     ]
