@@ -2,7 +2,7 @@
 
 internal import Bytes
 internal import CQLProtocol
-internal import Cluster
+internal import Ring
 internal import Environment
 internal import Model
 internal import Synchronization

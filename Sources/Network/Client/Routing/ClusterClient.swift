@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 package import CQLProtocol
-internal import Cluster
+internal import Ring
 internal import Environment
 package import Model
 internal import NIOCore

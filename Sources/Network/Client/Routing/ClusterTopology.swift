@@ -2,7 +2,7 @@
 
 internal import Bytes
 internal import CQLProtocol
-internal import Cluster
+internal import Ring
 internal import Model
 
 /// The nodes of a cluster and what they own, as one of them tells it.

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-package import Cluster
+package import Ring
 
 /// Chooses nodes by a strategy, from what this client has seen of them. Nodes are known by their indices. A value
 /// without I/O or time of its own, so that it can be run in virtual time.

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-package import Cluster
+package import Ring
 
 /// How a client chooses among the nodes that could serve a request equally well: the replicas of its partition in its
 /// data center, or all nodes there. docs/client.md compares them.

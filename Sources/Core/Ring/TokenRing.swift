@@ -18,7 +18,7 @@ package struct TokenRing: Sendable {
     /// The tokens that are owned, ascending.
     package let tokens: [Token]
     /// The owner of each of `tokens`: an index of `nodes`.
-    let owners: [Int]
+    package let owners: [Int]
 
     /// - Parameter records: all nodes, in any order. If two of them claim one token, which the metadata
     ///   log doesn't let happen, the smaller id has it.
@@ -73,7 +73,7 @@ package struct TokenRing: Sendable {
     }
 
     /// Every token's run with its owner, in token order; the run over the ring's end is two.
-    var spans: [(range: TokenRange, owner: Int)] {
+    package var spans: [(range: TokenRange, owner: Int)] {
         guard let last = tokens.last, let lastOwner = owners.last else { return [] }
         var spans: [(range: TokenRange, owner: Int)] = []
         spans.reserveCapacity(tokens.count + 1)
@@ -90,7 +90,7 @@ package struct TokenRing: Sendable {
 
 extension Token {
     /// The token that follows; the smallest one behind the largest.
-    var next: Token { Token(value &+ 1) }
+    package var next: Token { Token(value &+ 1) }
 }
 
 extension TokenRange {
@@ -103,13 +103,13 @@ extension TokenRange {
 extension Array where Element == Token {
     /// The index of the first token that is at least `token`, in an ascending array; `count` if all are
     /// smaller.
-    func firstIndexAtLeast(_ token: Token) -> Int { prefixCount { $0 < token } }
+    package func firstIndexAtLeast(_ token: Token) -> Int { prefixCount { $0 < token } }
 }
 
 extension Array where Element == TokenRange {
     /// Appends a range that lies behind all others; one that follows the last without a gap is joined
     /// with it.
-    mutating func appendMerging(_ range: TokenRange) {
+    package mutating func appendMerging(_ range: TokenRange) {
         if let last, last.last != .max, last.last.next == range.first {
             self[count - 1] = TokenRange(last.first, range.last)
         } else {

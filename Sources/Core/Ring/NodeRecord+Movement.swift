@@ -12,13 +12,13 @@ extension NodeState {
 
 extension NodeRecord {
     /// Begins what `state` says, at an epoch.
-    mutating func begin(_ state: NodeState, at epoch: UInt64) {
+    package mutating func begin(_ state: NodeState, at epoch: UInt64) {
         self.state = state
         movement = epoch
     }
 
     /// Ends what is under way, or gives it up.
-    mutating func settle(as state: NodeState) {
+    package mutating func settle(as state: NodeState) {
         self.state = state
         movement = 0
         isHandedOver = false
