@@ -4,6 +4,7 @@ import Bytes
 import CQL
 import CQLProtocol
 import Environment
+import FaultInjection
 import Model
 import Node
 import Storage

@@ -2,6 +2,7 @@
 
 import CQLProtocol
 import Environment
+import FaultInjection
 import Model
 import Testing
 

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import Environment
+import FaultInjection
 import Foundation
 import Node
 import Storage

@@ -2,6 +2,7 @@
 
 import Bytes
 import Environment
+import FaultInjection
 import Glibc
 import Import
 import Model

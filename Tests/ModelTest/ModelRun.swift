@@ -2,6 +2,7 @@
 
 import Bytes
 import Environment
+internal import FaultInjection
 import Model
 import Node
 import Storage

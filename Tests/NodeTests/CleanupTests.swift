@@ -2,6 +2,7 @@
 
 import Bytes
 import Environment
+import FaultInjection
 import Model
 @testable import ModelTest
 @testable import Node

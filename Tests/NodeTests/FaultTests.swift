@@ -2,6 +2,7 @@
 
 import Environment
 @testable import ModelTest
+import FaultInjection
 import TestEffort
 import Testing
 

@@ -3,6 +3,7 @@
 import ArgumentParser
 import Bytes
 import Environment
+import FaultInjection
 import Glibc
 import Model
 import SSTableTool

@@ -2,6 +2,7 @@
 
 import Bytes
 import CQL
+import FuzzTargets
 import Shell
 import Testing
 

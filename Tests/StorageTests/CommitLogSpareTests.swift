@@ -2,6 +2,7 @@
 
 import Environment
 @testable import Storage
+import FaultInjection
 import Testing
 
 /// Space that is set aside for a segment of the commit log.

@@ -2,6 +2,7 @@
 
 import Bytes
 import Environment
+import FaultInjection
 import Model
 import TestEffort
 import Testing

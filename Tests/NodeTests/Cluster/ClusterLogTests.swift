@@ -3,6 +3,7 @@
 import Bytes
 import Cluster
 import Environment
+import FaultInjection
 import Model
 @testable import ModelTest
 @testable import Node

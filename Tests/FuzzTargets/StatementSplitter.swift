@@ -2,6 +2,8 @@
 
 package import Bytes
 
+@testable import CQL
+
 /// Finds where statements end in a text of several, such as a script or what is typed in a shell.
 ///
 /// A statement ends with a semicolon; one in a string, a quoted name or a comment doesn't count,

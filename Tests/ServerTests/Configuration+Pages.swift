@@ -1,8 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 
+@testable import Server
+
 extension Configuration {
     /// What conf/tholos.yaml holds: every setting with its sentence and, commented out, its default.
-    package static var sampleFile: String {
+    static var sampleFile: String {
         var text = """
             # All settings of a Tholos node with their defaults. Use it with: tholos serve --config FILE
             #
@@ -24,7 +26,7 @@ extension Configuration {
     }
 
     /// What docs/configuration.md holds.
-    package static var page: String {
+    static var page: String {
         var text = """
             # Configuration
 

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 package import Bytes
+package import Environment
 
 /// Which operations of a `FaultInjectingFileSystem` fail.
 package enum FaultPlan: Sendable {
