@@ -2,7 +2,7 @@
 
 import Bytes
 import Environment
-internal import FaultInjection
+import FaultInjection
 import Model
 import Node
 import Storage

@@ -9,9 +9,9 @@ import Testing
         arguments: [
             (.skipDocumentCondition, .document, 3), (.skipUniqueClaim, .unique, 1), (.skipUniqueClaim, .indexBuild, 1),
             (.skipRetryReceipt, .retry, 1), (.allowLateAttempt, .lateAttempt, 1), (.skipDocumentCondition, .bulk, 3),
-        ] as [(PlantedBugs, WorkloadKind, Int)]
+        ] as [(PlantedBug, WorkloadKind, Int)]
     )
-    func aWorkloadFailsOnlyWithItsPlantedBug(bug: PlantedBugs, workload: WorkloadKind, nodes: Int) {
+    func aWorkloadFailsOnlyWithItsPlantedBug(bug: PlantedBug, workload: WorkloadKind, nodes: Int) {
         func violations(seed: UInt64, planted: PlantedBugs) -> [Violation] {
             var options = SimulationOptions(seed: seed, nodeCount: nodes)
             (options.duration, options.faults) = (8 * SimulatedTime.second, [])
@@ -19,6 +19,6 @@ import Testing
             return Simulation.run(options).violations
         }
         #expect(violations(seed: 1, planted: []) == [])
-        #expect((1...10).contains { !violations(seed: $0, planted: bug).isEmpty })
+        #expect((1...10).contains { !violations(seed: $0, planted: [bug]).isEmpty })
     }
 }

@@ -24,6 +24,6 @@ import Testing
     }
 
     @Test func aClusterThatIsFoundedTwiceIsFound() {
-        #expect(run(cutOffFor: 0, planted: .foundTwice).violations.contains { $0.workload == "founding" })
+        #expect(run(cutOffFor: 0, planted: [.foundTwice]).violations.contains { $0.workload == "founding" })
     }
 }

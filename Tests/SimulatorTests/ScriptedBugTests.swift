@@ -20,14 +20,14 @@ import Testing
 
     @Test func aSlowCoordinatorCommitsUnlessResolversDoNotAsk() throws {
         let found = try seeds.first {
-            try slowCommit(seed: $0, planted: .resolveWithoutAsking)["errorLabels"] == ["TransientTransactionError"]
+            try slowCommit(seed: $0, planted: [.resolveWithoutAsking])["errorLabels"] == ["TransientTransactionError"]
         }
         let reply = try slowCommit(seed: #require(found), planted: [])
         #expect(reply.isSuccess, "\(reply.json)")
     }
 
     @Test func aStreamSkipsEventsOnlyIfAForcedRemovalKeepsTheHorizon() throws {
-        let found = try seeds.first { try (1..<12).contains(resumption(seed: $0, planted: .keepHorizonAfterForce).batch.count) }
+        let found = try seeds.first { try (1..<12).contains(resumption(seed: $0, planted: [.keepHorizonAfterForce]).batch.count) }
         let reply = try resumption(seed: #require(found), planted: [])
         #expect(reply.errorCode == 286, "expected ChangeStreamHistoryLost: \(reply.json)")
     }

@@ -103,11 +103,11 @@ private let manyStarts = FaultSchedule((1...45).map { Fault(time: $0 * 200, kind
     /// faults. `tools/planted-bugs` looks for all bugs so.
     @Test(arguments: [
         (.acknowledgeBeforeSync, .register, lateSyncs), (.purgeTombstoneEarly, .set, manyStarts),
-    ] as [(PlantedBugs, WorkloadKind, FaultSchedule)])
-    func plantedBugIsFound(bug: PlantedBugs, workload: WorkloadKind, schedule: FaultSchedule) {
+    ] as [(PlantedBug, WorkloadKind, FaultSchedule)])
+    func plantedBugIsFound(bug: PlantedBug, workload: WorkloadKind, schedule: FaultSchedule) {
         func isFound(_ options: SimulationOptions) -> Bool {
             var options = options
-            options.planted = bug
+            options.planted = [bug]
             return !Simulation.run(options).violations.isEmpty
         }
         // A seed with many requests, one shard, and size tiers that are looked at each second.
@@ -128,13 +128,16 @@ private let manyStarts = FaultSchedule((1...45).map { Fault(time: $0 * 200, kind
         let isFound = (1...UInt64(20)).contains { seed in
             var options = options(seed, nodes: 3, seconds: 8)
             (options.schedule, options.workloads) = (schedule, [.register])
-            options.planted = .skipReplicationStreaming
+            options.planted = [.skipReplicationStreaming]
             return Simulation.run(options).violations.contains { $0.workload == "register" }
         }
         #expect(isFound)
     }
 
-    @Test func eachPlantedBugHasItsOwnBit() { #expect(Set(PlantedBugs.all.map(\.bug.rawValue)).count == PlantedBugs.all.count) }
+    @Test(arguments: PlantedBug.allCases) func eachPlantedBugHasItsOwnBit(bug: PlantedBug) {
+        let planted: PlantedBugs = [bug]
+        #expect(PlantedBug.allCases.filter(planted.contains) == [bug])
+    }
 
     /// A node that hasn't heard of the second half of another's join reads from one that has given its ranges away by it.
     @Test func servedStaleEpochIsFound() {
@@ -144,7 +147,7 @@ private let manyStarts = FaultSchedule((1...45).map { Fault(time: $0 * 200, kind
         let isFound = (1...UInt64(10)).contains { seed in
             var options = options(seed, nodes: 3, seconds: 30)
             (options.schedule, options.workloads) = (schedule, [.register])
-            options.planted = .serveStaleEpoch
+            options.planted = [.serveStaleEpoch]
             return Simulation.run(options).violations.contains { $0.workload == "register" }
         }
         #expect(isFound)
@@ -155,7 +158,7 @@ private let manyStarts = FaultSchedule((1...45).map { Fault(time: $0 * 200, kind
         let isFound = (1...UInt64(5)).contains { seed in
             var options = options(seed, nodes: 3, seconds: 1)
             (options.faults, options.workloads) = ([], [.hints])
-            options.planted = .dropHint
+            options.planted = [.dropHint]
             return Simulation.run(options).violations.contains { $0.workload == "hints" }
         }
         #expect(isFound)

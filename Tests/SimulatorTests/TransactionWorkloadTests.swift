@@ -21,7 +21,7 @@ import Testing
     @Test func aCloseThatPassesALockIsFound() {
         let isFound = (1...UInt64(20)).contains { seed in
             var options = SimulationOptions(seed: seed, nodeCount: 1)
-            (options.duration, options.workloads, options.planted) = (9 * SimulatedTime.second, [.stream], .releaseWithLock)
+            (options.duration, options.workloads, options.planted) = (9 * SimulatedTime.second, [.stream], [.releaseWithLock])
             options.schedule = FaultSchedule([Fault(time: 100, kind: .slowDisk, duration: 20_000, amount: 50)])
             return Simulation.run(options).violations.contains { $0.workload == "stream" }
         }

@@ -1,68 +1,98 @@
 // SPDX-License-Identifier: Apache-2.0
 
+// Some bugs of similar systems are not planted, because the design has no place for them:
+// - A resolver cannot wait for a lock in the home, since no part locks that partition.
+// - A version that changes without an undo row misleads no snapshot, which takes its list of changes from the history.
+// - The history cannot expire by the wall clock. Rows are removed only below a published horizon, which reads check.
+// - No fast vote can be adopted or replace another vote, since there is no Fast Paxos round.
+
 /// Bugs that are put into the code on purpose, so that it can be shown that the simulator's checkers find
 /// such ones (docs/simulation.md). None is there unless the simulator asks for it. Each is looked at where
 /// something is set up, a commit log, a compaction or the view of a cluster, or where something rare or costly happens,
 /// never on the way of every request.
-package struct PlantedBugs: OptionSet, Sendable {
-    package let rawValue: UInt32
-
-    package init(rawValue: UInt32) { self.rawValue = rawValue }
-
+///
+/// The raw values are the names that `tholos simulate --planted` takes.
+package enum PlantedBug: String, CaseIterable, Sendable {
     /// A commit log in group mode tells the writers before it has synced.
-    package static let acknowledgeBeforeSync = PlantedBugs(rawValue: 1 << 0)
+    case acknowledgeBeforeSync = "acknowledge-before-sync"
     /// A compaction purges every deletion, however young and whatever it may still hide elsewhere.
-    package static let purgeTombstoneEarly = PlantedBugs(rawValue: 1 << 1)
-
+    case purgeTombstoneEarly = "purge-tombstone-early"
     /// Replicas that lack what a read has found don't get it before the read is answered.
-    package static let skipReadRepair = PlantedBugs(rawValue: 1 << 2)
+    case skipReadRepair = "skip-read-repair"
     /// Hints are said to be kept, and aren't.
-    package static let dropHint = PlantedBugs(rawValue: 1 << 3)
+    case dropHint = "drop-hint"
     /// A replica forgets what it has promised to conditional writes.
-    package static let forgetPromise = PlantedBugs(rawValue: 1 << 4)
+    case forgetPromise = "forget-promise"
     /// Nodes that will own a range don't get its writes.
-    package static let skipPendingWrites = PlantedBugs(rawValue: 1 << 5)
+    case skipPendingWrites = "skip-pending-writes"
     /// Replicas serve requests of coordinators that don't know who owns a range by now.
-    package static let serveStaleEpoch = PlantedBugs(rawValue: 1 << 6)
+    case serveStaleEpoch = "serve-stale-epoch"
     /// Logged batches begin before anybody keeps them.
-    package static let skipBatchLog = PlantedBugs(rawValue: 1 << 7)
+    case skipBatchLog = "skip-batch-log"
     /// Compactions purge deletions that wait for a repair though nothing has proven them.
-    package static let purgeUnproven = PlantedBugs(rawValue: 1 << 8)
+    case purgeUnproven = "purge-unproven"
     /// Rows stay in materialized views where they were before a write.
-    package static let forgetViewRows = PlantedBugs(rawValue: 1 << 9)
+    case forgetViewRows = "forget-view-rows"
     /// Movements end though a quorum of the old owners hasn't heard that the ranges are handed over.
-    package static let endUnfenced = PlantedBugs(rawValue: 1 << 10)
+    case endUnfenced = "end-unfenced"
     /// A node that is its own only seed founds a cluster at once, and ignores the members of an older one.
-    package static let foundTwice: PlantedBugs = PlantedBugs(rawValue: 1 << 15)
+    case foundTwice = "found-twice"
     /// A document is written even if it has changed since it was read.
-    package static let skipDocumentCondition = PlantedBugs(rawValue: 1 << 11)
+    case skipDocumentCondition = "skip-document-condition"
     /// A document is written without claiming its values in unique indexes.
-    package static let skipUniqueClaim = PlantedBugs(rawValue: 1 << 12)
+    case skipUniqueClaim = "skip-unique-claim"
     /// A retried write ignores the receipt of its earlier attempt.
-    package static let skipRetryReceipt = PlantedBugs(rawValue: 1 << 13)
+    case skipRetryReceipt = "skip-retry-receipt"
     /// A keyspace's new replicas serve reads without having fetched its rows.
-    package static let skipReplicationStreaming: PlantedBugs = PlantedBugs(rawValue: 1 << 14)
+    case skipReplicationStreaming = "skip-replication-streaming"
     /// A retryable write that changes nothing, or fails, leaves no receipt to stop its other attempts.
-    package static let allowLateAttempt: PlantedBugs = PlantedBugs(rawValue: 1 << 16)
+    case allowLateAttempt = "allow-late-attempt"
+    /// A tracked write takes its timestamp without the clocks of the promises.
+    case promiseWithoutClock = "promise-without-clock"
+    /// A write that leaves a lock releases its open writes.
+    case releaseWithLock = "release-with-lock"
+    /// Plain writes ignore locks.
+    case writeThroughLock = "write-through-lock"
+    /// A node does not read its open writes at a start.
+    case forgetOpenWrite = "forget-open-write"
+    /// A group locks its parts whether or not their conditions hold.
+    case commitWithoutVersion = "commit-without-version"
+    /// A snapshot takes its time from its node's clock, without asking the replicas.
+    case snapshotFromOwnClock = "snapshot-from-own-clock"
+    /// A snapshot scan does not read the history.
+    case scanWithoutOverlay = "scan-without-overlay"
+    /// A snapshot reads the history up to a time that is not closed.
+    case overlayWithoutClose = "overlay-without-close"
+    /// A change stream opens at a time that is not closed.
+    case watchWithoutClose = "watch-without-close"
+    /// The event of a drop or rename does not wait for the writes that were accepted before.
+    case dropWithoutDrain = "drop-without-drain"
+    /// A commit whose outcome is unknown is reported as a conflict.
+    case conflictWithoutReceipt = "conflict-without-receipt"
+    /// A resolver that finds no outcome reports an abort, and does not record it.
+    case abortWithoutReceipt = "abort-without-receipt"
+    /// A resolver does not ask whether the coordinator is still at work.
+    case resolveWithoutAsking = "resolve-without-asking"
+    /// A forced removal does not restart the histories.
+    case keepHorizonAfterForce = "keep-horizon-after-force"
+    /// A failed index build removes the index, though another client's build of it was acknowledged.
+    case dropAcknowledgedIndex = "drop-acknowledged-index"
+    /// A plain write of a tracked table takes its timestamp from the wall clock, behind those of conditional writes.
+    case stampByWallClock = "stamp-by-wall-clock"
+    /// A session's write may get an earlier timestamp than the session's previous write.
+    case reorderSession = "reorder-session"
+}
 
-    /// All, with the names that `tholos simulate --planted` knows them by.
-    package static let named: [(name: String, bug: PlantedBugs)] = [
-        ("acknowledge-before-sync", .acknowledgeBeforeSync),
-        ("purge-tombstone-early", .purgeTombstoneEarly),
-        ("skip-read-repair", .skipReadRepair),
-        ("drop-hint", .dropHint),
-        ("forget-promise", .forgetPromise),
-        ("skip-pending-writes", .skipPendingWrites),
-        ("serve-stale-epoch", .serveStaleEpoch),
-        ("skip-batch-log", .skipBatchLog),
-        ("purge-unproven", .purgeUnproven),
-        ("forget-view-rows", .forgetViewRows),
-        ("end-unfenced", .endUnfenced),
-        ("found-twice", .foundTwice),
-        ("skip-document-condition", .skipDocumentCondition),
-        ("skip-unique-claim", .skipUniqueClaim),
-        ("skip-retry-receipt", .skipRetryReceipt),
-        ("skip-replication-streaming", .skipReplicationStreaming),
-        ("allow-late-attempt", .allowLateAttempt),
-    ]
+/// A set of planted bugs in one word, so that asking for one costs next to nothing.
+package struct PlantedBugs: ExpressibleByArrayLiteral, Sendable {
+    private let bits: UInt64
+
+    package init(arrayLiteral bugs: PlantedBug...) { bits = bugs.reduce(0) { $0 | Self.bit(of: $1) } }
+
+    package var isEmpty: Bool { bits == 0 }
+
+    package func contains(_ bug: PlantedBug) -> Bool { bits != 0 && bits & Self.bit(of: bug) != 0 }
+
+    // An enum without payloads is stored as the position of its case.
+    private static func bit(of bug: PlantedBug) -> UInt64 { 1 << UInt64(unsafeBitCast(bug, to: UInt8.self)) }
 }

@@ -30,7 +30,7 @@ package struct SimulateCommand: ParsableCommand {
             \(SimulateCommand.faultList)
 
             PLANTED BUGS
-            \(SimulateCommand.folded(PlantedBugs.all.map(\.name).joined(separator: ", "), behind: "  "))
+            \(SimulateCommand.folded(PlantedBug.allCases.map(\.rawValue).joined(separator: ", "), behind: "  "))
 
             EXAMPLES
               tholos simulate --seed 1
@@ -176,11 +176,11 @@ package struct SimulateCommand: ParsableCommand {
         default: options.workloads = try SimulateCommand.names(workload, "workload")
         }
         if let planted {
-            guard let bug = PlantedBugs.all.first(where: { $0.name == planted }) else {
-                let known = PlantedBugs.all.map(\.name).joined(separator: ", ")
+            guard let bug = PlantedBug(rawValue: planted) else {
+                let known = PlantedBug.allCases.map(\.rawValue).joined(separator: ", ")
                 throw ValidationError("no planted bug is called '\(planted)'; there are \(known)")
             }
-            options.planted = bug.bug
+            options.planted = [bug]
         }
         if let schedule { options.schedule = try SimulateCommand.readSchedule(schedule) }
         if let only { options.schedule = try SimulateCommand.choose(only, of: options.plan) }
