@@ -16,8 +16,10 @@ package struct FeatureLevel: Hashable, Comparable, Sendable {
     package static let documents: FeatureLevel = FeatureLevel(rawValue: 2)
     /// Release 0.2.0, the first whose metadata log records the level.
     package static let replicationChanges: FeatureLevel = FeatureLevel(rawValue: 3)
+    /// Release 0.3.0, whose protocols go on with a majority of the replicas.
+    package static let majorities: FeatureLevel = FeatureLevel(rawValue: 4)
     /// This binary's level.
-    package static let current: FeatureLevel = .replicationChanges
+    package static let current: FeatureLevel = .majorities
 
     package static func < (a: FeatureLevel, b: FeatureLevel) -> Bool { a.rawValue < b.rawValue }
 }
