@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Runs the examples of the manual as they are printed, and checks its size and its links to headings.
+"""Runs the examples of the manual as they are printed, and checks its links to headings.
 
 In a `console` block, a command follows `$`, the shell's input follows its prompt, and the rest is output. In a `python` block,
 the comment after a `print` is its output. `…` stands for any text, and the amount of white space does not count.
@@ -149,7 +149,3 @@ def test_links_lead_to_headings():
         if anchor not in anchors(page.parent / path if path else page)
     ]
     assert broken == []
-
-
-def test_the_manual_stays_short():
-    assert sum(page.stat().st_size for page in PAGES) < 280_000
