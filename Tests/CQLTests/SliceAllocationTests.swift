@@ -7,7 +7,7 @@ import Testing
 @Suite("Allocations of a slice", .enabled(if: allocation_counting()))
 struct SliceAllocationTests {
     /// A debug build allocates for each turn of a loop over a range, and `RowDecoder` has one such turn for each of these rows.
-    /// `tools/allocation-test` runs the test in a release build.
+    /// `tools/checks/allocation-test` runs the test in a release build.
     private static var allowedPerRow: Int {
         #if DEBUG
             1

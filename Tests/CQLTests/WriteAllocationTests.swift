@@ -6,7 +6,7 @@ import Testing
 
 /// What a prepared INSERT takes from the heap doesn't depend on how many cells it writes.
 ///
-/// Counted in release builds alone (`tools/allocation-test`): a debug build takes memory for loops.
+/// Counted in release builds alone (`tools/checks/allocation-test`): a debug build takes memory for loops.
 @Suite("Allocations of a statement that writes")
 struct WriteAllocationTests {
     private static var isCounted: Bool {

@@ -4,32 +4,20 @@
 import base64
 import http.client
 import json
-import os
-import pathlib
 import subprocess
-import time
 
+from nodes import BINARY, LocalCluster, wait_for
 from selenium.common.exceptions import JavascriptException
 
-ROOT = pathlib.Path(__file__).resolve().parents[2]
-BINARY = os.environ.get("THOLOS_BINARY", str(ROOT / ".build/debug/tholos"))
 PATIENCE = "read_request_timeout: 1m\nrange_request_timeout: 1m\nwrite_request_timeout: 1m\n"
 
 
-def wait_for(condition, describe=lambda: ""):
-    """The first true value of `condition`."""
-    end = time.monotonic() + 120
-    while not (value := condition()):
-        assert time.monotonic() < end, describe()
-        time.sleep(0.1)
-    return value
-
-
-class Nodes:
+class Nodes(LocalCluster):
     """A node for each of `settings`. Requests go to the first."""
 
     def __init__(self, folder, net, settings):
-        self.folder, self.net, self.count = folder, net, len(settings)
+        super().__init__(folder, net)
+        self.count = len(settings)
         self.host = f"{net}.1:7780"
         for number, text in enumerate(settings, 1):
             (folder / f"node{number}").mkdir()
@@ -38,21 +26,14 @@ class Nodes:
     def __enter__(self):
         try:
             self.run("up", self.count, "--shards", 2)
-            wait_for(lambda: self.count == 1 or self.admin("describecluster")["live"] == self.count)
+            wait_for(lambda: self.count == 1 or self.admin("describecluster")["live"] == self.count, "all nodes", seconds=120)
         except AssertionError:
             self.run("down")
             raise
         return self
 
     def __exit__(self, *_):
-        for number in range(1, self.count + 1):
-            self.run("kill", number)
-
-    def run(self, *arguments):
-        environment = dict(os.environ, THOLOS_CLUSTER=str(self.folder), THOLOS_CLUSTER_NET=self.net, THOLOS_BINARY=BINARY)
-        command = [ROOT / "tools/cluster", *map(str, arguments)]
-        done = subprocess.run(command, env=environment, capture_output=True, text=True, check=False)
-        assert done.returncode == 0, done.stdout + done.stderr
+        self.kill_all()
 
     def shell(self, statement):
         """Runs a statement on the CQL port."""
@@ -110,7 +91,7 @@ class Page:
             return []
 
     def until(self, condition):
-        return wait_for(condition, lambda: f"{self.texts('body')} {self.browser.get_log('browser')}")
+        return wait_for(condition, lambda: f"{self.texts('body')} {self.browser.get_log('browser')}", seconds=120)
 
     def shows(self, selector, text=""):
         """Waits for an element that contains `text`, and returns the texts of all that match `selector`."""

@@ -7,7 +7,8 @@ import re
 import urllib.parse
 
 import pytest
-from console import ROOT, Nodes
+from console import Nodes
+from nodes import ROOT
 
 MARKUP = "<img src=x onerror=alert(1)><i>&amp;</i>"
 DECIMAL = "0.1000000000000000000000000000000010"

@@ -4,7 +4,8 @@
 import json
 
 import pytest
-from console import Nodes, wait_for
+from console import Nodes
+from nodes import wait_for
 
 PASSWORD = "pä55 w:rd"
 

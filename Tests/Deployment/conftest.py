@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The network and the image that the tests share. Run them with tools/deployment-test."""
+"""The network and the image that the tests share. Run them with tools/checks/deployment-test."""
 
 import os
 import shutil
@@ -11,7 +11,7 @@ from containers import GATEWAY, Host, Image, publish, run
 @pytest.fixture(scope="session", autouse=True)
 def network(tmp_path_factory):
     if "DEPLOYMENT_TEST_ISOLATED" not in os.environ:
-        pytest.skip("these tests change the network and /etc/hosts; run tools/deployment-test")
+        pytest.skip("these tests change the network and /etc/hosts; run tools/checks/deployment-test")
     folder = tmp_path_factory.mktemp("network")
     path = os.environ["PATH"]
     # None of the user's clusters, proxies or credentials reaches a command.

@@ -148,7 +148,7 @@ def test_the_backup_job_writes_a_backup_that_restores(release, tmp_path):
     endpoint = f"http://{GATEWAY}:9000"
     login = "MINIO_ROOT_USER=made-up MINIO_ROOT_PASSWORD=made-up-too MINIO_UPDATE=off MINIO_BROWSER=off"
     (tmp_path / "backups").mkdir()
-    release.api.start(f"env {login} {ROOT}/tools/minio server --address {GATEWAY}:9000 {tmp_path}")
+    release.api.start(f"env {login} {ROOT}/tools/lib/minio server --address {GATEWAY}:9000 {tmp_path}")
     wait_for(lambda: fetch(f"{endpoint}/minio/health/cluster") is not None, "MinIO")
     keys = {"AWS_ENDPOINT_URL": endpoint, "AWS_ACCESS_KEY_ID": "made-up", "AWS_SECRET_ACCESS_KEY": "made-up-too"}
     release.api.call("POST", f"{NAMESPACE}/secrets", {"metadata": {"name": "s3"}, "stringData": keys})

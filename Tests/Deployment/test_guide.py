@@ -34,7 +34,7 @@ apt() {
     sh "$checkout/packaging/debian/postinst" configure
 }
 systemctl() {
-    if [ "${!#}" = prometheus ]; then "$checkout/tools/prometheus" --config.file /etc/prometheus/prometheus.yml & return; fi
+    if [ "${!#}" = prometheus ]; then "$checkout/tools/lib/prometheus" --config.file /etc/prometheus/prometheus.yml & return; fi
     cd /var/lib/tholos
     setpriv --reuid=tholos --regid=tholos --clear-groups $(sed -n 's/^ExecStart=//p' "$checkout/packaging/tholos.service") &
 }

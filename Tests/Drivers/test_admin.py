@@ -7,7 +7,7 @@ import subprocess
 
 import pytest
 from cassandra.cluster import NoHostAvailable
-from node import BINARY
+from nodes import BINARY
 
 
 def test_nobody_is_served_while_the_port_is_closed(fresh_node):

@@ -11,7 +11,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 from cassandra import InvalidRequest
-from node import BINARY, ROOT
+from nodes import BINARY, ROOT
 
 FIXTURES = pathlib.Path(__file__).parent / "cassandra"
 EXPECTED = json.loads((FIXTURES / "expected.json").read_text())

@@ -2,7 +2,6 @@
 """A cluster of three nodes and more, started by tools/cluster, as drivers see it."""
 
 import json
-import os
 import random
 import shutil
 import socket
@@ -23,30 +22,18 @@ from cassandra.policies import (
 )
 from cassandra.query import SimpleStatement
 
-from node import BINARY, ROOT, wait_until
+from nodes import BINARY, LocalCluster, wait_for
 from test_index_choice import analyze, fill
 
 NET = "127.0.77"
 
 
-class Nodes:
+class Nodes(LocalCluster):
     """The nodes of a cluster, by their numbers from 1."""
 
     def __init__(self, folder, net=NET):
-        self.net = net
-        self.environment = dict(
-            os.environ,
-            THOLOS_CLUSTER=str(folder),
-            THOLOS_CLUSTER_NET=net,
-            THOLOS_BINARY=BINARY,
-        )
+        super().__init__(folder, net)
         self.clusters = []
-
-    def run(self, *arguments):
-        command = [str(ROOT / "tools/cluster"), *map(str, arguments)]
-        done = subprocess.run(command, env=self.environment, capture_output=True, text=True)
-        assert done.returncode == 0, done.stdout + done.stderr
-        return done.stdout
 
     def connect(self, *numbers, level=ConsistencyLevel.QUORUM, retry=None):
         """A session that speaks with some nodes only; with all if none are named."""
@@ -170,7 +157,7 @@ def test_every_level_reads_what_it_wrote(each, level):
     reader = each[1] if level not in ("ONE", "LOCAL_ONE", "TWO") else each[0]
     each[0].execute(SimpleStatement(write, consistency_level=number), (level,))
     read = SimpleStatement("SELECT v FROM k.levels WHERE p = %s", consistency_level=number)
-    wait_until(lambda: reader.execute(read, (level,)).one() is not None, 5)
+    wait_for(lambda: reader.execute(read, (level,)).one() is not None, seconds=5)
 
 
 def test_deletions_reach_every_node(each):
@@ -324,14 +311,14 @@ def test_a_killed_node_costs_nothing_at_quorum_and_gets_its_hints(nodes, each):
 
     def wait_for_writes():
         count = len(times) + 100
-        wait_until(lambda: errors or len(times) >= count)
+        wait_for(lambda: errors or len(times) >= count)
 
     thread = threading.Thread(target=write)
     thread.start()
     try:
         wait_for_writes()
         nodes.run("kill", 2)
-        wait_until(lambda: all("\nDN " in admin(nodes, number, "status") for number in (1, 3)))
+        wait_for(lambda: all("\nDN " in admin(nodes, number, "status") for number in (1, 3)))
         wait_for_writes()
         nodes.run("start", 2)
         wait_for_writes()
@@ -350,13 +337,13 @@ def test_a_killed_node_costs_nothing_at_quorum_and_gets_its_hints(nodes, each):
             for key in list(acknowledged)[:300]
         )
 
-    wait_until(is_same, 40)
+    wait_for(is_same, seconds=40)
 
     def has_all():
         facts = [json.loads(admin(nodes, number, "--json", "netstats")) for number in (1, 3)]
         return not any(fact["hints"] for fact in facts)
 
-    wait_until(has_all, 40)
+    wait_for(has_all, seconds=40)
     assert "nothing differed" in admin(nodes, 1, "repair", "k", "load")
 
     def is_connected():
@@ -365,7 +352,7 @@ def test_a_killed_node_costs_nothing_at_quorum_and_gets_its_hints(nodes, each):
         except NoHostAvailable:
             return False
 
-    wait_until(is_connected)
+    wait_for(is_connected)
 
 
 def test_a_fourth_node_joins_with_its_rows(nodes, each):
@@ -373,7 +360,7 @@ def test_a_fourth_node_joins_with_its_rows(nodes, each):
     session = nodes.connect(4)
     assert session.execute("SELECT count(*) FROM k.t").one()[0] == 400
     for other in each:
-        wait_until(lambda: len(list(other.execute("SELECT peer FROM system.peers"))) == 3)
+        wait_for(lambda: len(list(other.execute("SELECT peer FROM system.peers"))) == 3)
         assert other.execute("SELECT count(*) FROM k.t").one()[0] == 400
 
 
@@ -462,7 +449,7 @@ def test_a_node_that_came_repairs_its_ranges_by_itself(nodes, each):
         return json.loads(admin(nodes, 4, "--json", "netstats"))
 
     # What can't be proven at once, as on a busy machine, is repaired again after a minute.
-    wait_until(lambda: facts()["repairs_done"] > 0 and facts()["repairs_overdue"] == 0, 150)
+    wait_for(lambda: facts()["repairs_done"] > 0 and facts()["repairs_overdue"] == 0, seconds=150)
     assert facts()["repairs_failed"] == 0
 
 
@@ -470,7 +457,7 @@ def test_a_decommissioned_node_leaves_its_rows_to_the_others(nodes, each):
     assert "Left the cluster" in admin(nodes, 4, "decommission")
     for session in each:
         assert session.execute("SELECT count(*) FROM k.t").one()[0] == 400
-        wait_until(lambda: len(list(session.execute("SELECT peer FROM system.peers"))) == 2)
+        wait_for(lambda: len(list(session.execute("SELECT peer FROM system.peers"))) == 2)
     assert len(admin(nodes, 1, "status").split("UN ")) == 4
     # It hears nothing of them, and would say that all are as they were.
     for command in ("status", "repair"):
@@ -500,7 +487,7 @@ def test_without_a_quorum_the_error_says_so(nodes, each):
             # Not noticed yet: the replicas don't answer in time.
             return False
 
-    wait_until(is_unavailable, 90)
+    wait_for(is_unavailable, seconds=90)
 
 
 def test_who_is_left_decides_when_most_voters_are_lost(nodes, each):
@@ -508,7 +495,7 @@ def test_who_is_left_decides_when_most_voters_are_lost(nodes, each):
         centers = json.loads(admin(nodes, 1, "--json", "status"))["data_centers"]
         return [node["host_id"] for center in centers for node in center["nodes"] if not node["is_up"]]
 
-    wait_until(lambda: len(lost()) == 2, 90)
+    wait_for(lambda: len(lost()) == 2, seconds=90)
     assert "is down too" in refused(nodes, 1, "resetvoters", lost()[0], code=1)
     assert "are the voters now" in admin(nodes, 1, "resetvoters", *lost())
     nodes.connect(1).execute("CREATE TABLE k.later (p int PRIMARY KEY)")
@@ -595,17 +582,16 @@ def test_a_node_that_is_cut_off_has_no_quorum_until_it_is_back(tmp_path):
             except (ReadTimeout, Unavailable):
                 return False
 
-        wait_until(is_back, 60)
+        wait_for(is_back, seconds=60)
     finally:
         nodes.close()
 
 
 def test_another_program_with_a_nodes_former_process_id_is_left_alone(tmp_path):
     (tmp_path / "node1").mkdir()
-    environment = dict(os.environ, THOLOS_CLUSTER=str(tmp_path))
     with subprocess.Popen(["sleep", "600"]) as other:
         (tmp_path / "node1" / "pid").write_text(f"{other.pid}\n")
-        subprocess.run([str(ROOT / "tools/cluster"), "down"], env=environment, check=True, timeout=120)
+        Nodes(tmp_path).run("down")
         is_left_alone = other.poll() is None
         other.kill()
     assert is_left_alone
@@ -613,26 +599,13 @@ def test_another_program_with_a_nodes_former_process_id_is_left_alone(tmp_path):
 
 @pytest.mark.parametrize("command, code", [("status", 1), ("add", 1), ("kill 2", 1), ("--help", 0), ("nonsense", 2)])
 def test_without_a_cluster_it_is_said_how_to_have_one(tmp_path, command, code):
-    environment = dict(os.environ, THOLOS_CLUSTER=str(tmp_path))
-    line = [str(ROOT / "tools/cluster"), *command.split()]
-    done = subprocess.run(line, env=environment, capture_output=True, text=True, timeout=120)
+    done = Nodes(tmp_path).attempt(*command.split())
     assert done.returncode == code
     assert "up" in (done.stdout if code == 0 else done.stderr)
 
 
 def test_nodes_speak_under_tls(tmp_path):
-    environment = dict(
-        os.environ,
-        THOLOS_CLUSTER=str(tmp_path / "cluster"),
-        THOLOS_CLUSTER_NET="127.0.79",
-        THOLOS_BINARY=BINARY,
-    )
-
-    def run(*arguments):
-        command = [str(ROOT / "tools/cluster"), *arguments]
-        done = subprocess.run(command, env=environment, capture_output=True, text=True)
-        assert done.returncode == 0, done.stdout + done.stderr
-
+    run = Nodes(tmp_path / "cluster", "127.0.79").run
     try:
         run("up", "2", "--tls", "--shards", "2")
         with Cluster(["127.0.79.2"]) as cluster:

@@ -1,6 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
 """Protocol versions, compression and start-up with cassandra-driver."""
 
+import time
+
 import pytest
 from cassandra.cluster import NoHostAvailable
 
@@ -60,9 +62,10 @@ def test_node_describes_itself(cluster):
 
 
 def test_start_is_quick(fresh_node):
+    start = time.monotonic()
     fresh_node.start()
     # The aim is 0.3 s; a loaded machine gets more.
-    assert fresh_node.start_seconds < 2
+    assert time.monotonic() - start < 2
 
 
 def test_keyspace_of_the_connection_is_used(cluster, session):

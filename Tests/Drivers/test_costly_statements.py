@@ -9,7 +9,8 @@ from decimal import Decimal
 import pytest
 from cassandra import InvalidRequest, ReadTimeout, WriteTimeout
 from cassandra.query import SimpleStatement
-from node import Node, wait_until
+from node import Node
+from nodes import wait_for
 
 # Milliseconds in a release build, so that thousands of them take long in any build.
 SLOW = "CAST((decimal)1e30000 + p AS int)"
@@ -22,13 +23,7 @@ def numbers(values):
 
 
 def is_idle(node):
-    def ticks():
-        with open(f"/proc/{node.process.pid}/stat") as file:
-            return sum(map(int, file.read().split()[13:15]))
-
-    before = ticks()
-    time.sleep(0.3)
-    return ticks() - before < 3
+    return node.cpu_seconds_of(lambda: time.sleep(0.3)) < 0.03
 
 
 @pytest.fixture(scope="module")
@@ -56,27 +51,27 @@ ENDLESS = {
 def test_a_deadline_ends_the_computation(node, session, table, kind):
     with pytest.raises((ReadTimeout, WriteTimeout)):
         session.execute(ENDLESS[kind].format("USING TIMEOUT 200ms"))
-    wait_until(lambda: is_idle(node))
+    wait_for(lambda: is_idle(node))
     assert session.execute("SELECT l FROM t").one().l is None
 
 
 @pytest.mark.parametrize("kind", ["selectors", "write"])
 def test_others_are_served_until_an_operator_cancels(node, session, table, kind):
     pending = session.execute_async(ENDLESS[kind].format("USING TIMEOUT 10m"))
-    wait_until(lambda: "decimal" in node.admin("listrequests"))
+    wait_for(lambda: "decimal" in node.admin("listrequests"))
     assert session.execute("SELECT v FROM t WHERE p = 0 AND c = 0").one().v == "a"
     listed = re.search(r"^\W*(\d+)\b.*\bcql\b", node.admin("listrequests"), re.MULTILINE | re.IGNORECASE)
     node.admin("cancelrequest", listed[1])
     with pytest.raises((InvalidRequest, WriteTimeout), match="cancelled by an operator"):
         pending.result()
-    wait_until(lambda: is_idle(node))
+    wait_for(lambda: is_idle(node))
 
 
 def test_a_computation_ends_when_its_client_leaves(node, session, table):
     with node.connect() as other:
         other.connect(session.keyspace).execute_async(ENDLESS["selectors"].format("USING TIMEOUT 10m"))
-        wait_until(lambda: "decimal" in node.admin("listrequests"))
-    wait_until(lambda: "decimal" not in node.admin("listrequests"))
+        wait_for(lambda: "decimal" in node.admin("listrequests"))
+    wait_for(lambda: "decimal" not in node.admin("listrequests"))
 
 
 def test_rows_that_leave_the_shard_are_counted_once(session, table):

@@ -5,7 +5,8 @@ import json
 import subprocess
 
 import pytest
-from node import BINARY, free_ports
+from nodes import BINARY
+from ports import free_port
 
 SCHEMA = """
 CREATE KEYSPACE shop WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1};
@@ -88,7 +89,7 @@ def test_recover_refuses_a_running_node_and_other_folders(node, tmp_path):
 
 @pytest.mark.parametrize("is_recorded", [True, False])
 def test_a_shortened_cluster_log_deletes_no_table(fresh_node, is_recorded):
-    settings = f"seeds: 127.0.0.1\nstorage_port: {free_ports(1)[0]}\nauto_snapshot: false\n"
+    settings = f"seeds: 127.0.0.1\nstorage_port: {free_port()}\nauto_snapshot: false\n"
     fresh_node.start(settings)
     (log,) = (fresh_node.data / "cluster").iterdir()
     before = log.read_bytes()

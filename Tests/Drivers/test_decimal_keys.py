@@ -2,11 +2,11 @@
 """A decimal keeps its scale in clustering keys, set elements and map keys, while equal numbers stay one key."""
 
 import subprocess
-import time
 from decimal import Decimal
 
 from cassandra.query import SimpleStatement
-from node import BINARY
+from nodes import BINARY
+from processes import wait_for_value
 
 LOTS = (
     "CREATE TABLE lots (shop text, price decimal, offers set<decimal>, stock map<decimal, int>, v int,"
@@ -26,11 +26,8 @@ def texts(session, query, values=None):
     return [str(row[0]) for row in session.execute(query, values)]
 
 
-def wait_for(session, query, expected):
-    end = time.monotonic() + 60
-    while (found := texts(session, query)) != expected and time.monotonic() < end:
-        time.sleep(0.02)
-    assert found == expected
+def wait_for_texts(session, query, expected):
+    wait_for_value(lambda: texts(session, query), expected)
 
 
 def tholos(*arguments):
@@ -127,11 +124,11 @@ def test_views_keep_scales(session):
     )
     rows = ['{"k": 1.0, "c": 19.90, "v": 3.00, "s": [4.0]}', '{"k": 2, "c": 19.9, "v": 5.0, "s": null}']
     for condition in ("c = 19.90", "c = 19.9", "c IN (19.900, 19.90, 7)", "token(c) = token(19.90)"):
-        wait_for(session, f"SELECT JSON k, c, v, s FROM by_c WHERE {condition}", rows)
+        wait_for_texts(session, f"SELECT JSON k, c, v, s FROM by_c WHERE {condition}", rows)
     lookup = session.prepare("SELECT k FROM by_c WHERE c IN ? AND k = ?")
     assert texts(session, lookup, ([Decimal("19.90")], Decimal(1))) == ["1.0"]
-    wait_for(session, "SELECT JSON k, c, v, s FROM by_v WHERE k = 1.0", rows[:1])
+    wait_for_texts(session, "SELECT JSON k, c, v, s FROM by_v WHERE k = 1.0", rows[:1])
     session.execute("UPDATE t SET v = 3 WHERE k = 1.0 AND c = 19.90")
-    wait_for(session, "SELECT v FROM by_v WHERE k = 1.0", ["3"])
+    wait_for_texts(session, "SELECT v FROM by_v WHERE k = 1.0", ["3"])
     session.execute("DELETE FROM t WHERE k = 1.0 AND c = 19.9")
-    wait_for(session, "SELECT k FROM by_c", ["2"])
+    wait_for_texts(session, "SELECT k FROM by_c", ["2"])

@@ -3,8 +3,8 @@
 
 import subprocess
 
-from node import BINARY
-from test_decimal_keys import run, texts, wait_for
+from nodes import BINARY
+from test_decimal_keys import run, texts, wait_for_texts
 
 
 def write(number, timestamp):
@@ -56,14 +56,14 @@ def test_views_leave_out_what_the_drop_hides(session):
     run(session, "CREATE TABLE t (k int PRIMARY KEY, v int)", insert.format(1, 100), insert.format(2, 900))
     run(session, "ALTER TABLE t DROP v USING TIMESTAMP 500", "ALTER TABLE t ADD v int", view.format("by_v", "v"))
     run(session, insert.format(3, 200), insert.format(4, 600))
-    wait_for(session, "SELECT k FROM by_v WHERE v IN (1, 2, 3, 4)", ["2", "4"])
+    wait_for_texts(session, "SELECT k FROM by_v WHERE v IN (1, 2, 3, 4)", ["2", "4"])
 
 
 def test_a_view_made_while_the_column_was_dropped_agrees_with_its_table(session):
     run(session, "CREATE TABLE t (k int PRIMARY KEY, v int)", "INSERT INTO t (k, v) VALUES (1, 1) USING TIMESTAMP 900")
     run(session, "ALTER TABLE t DROP v USING TIMESTAMP 500")
     run(session, "CREATE MATERIALIZED VIEW w AS SELECT * FROM t WHERE k IS NOT NULL PRIMARY KEY (k)")
-    wait_for(session, "SELECT k FROM w", ["1"])
+    wait_for_texts(session, "SELECT k FROM w", ["1"])
     run(session, "ALTER TABLE t ADD v int")
     assert texts(session, "SELECT v FROM t") == texts(session, "SELECT v FROM w") == ["None"]
 

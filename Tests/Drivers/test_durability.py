@@ -6,7 +6,8 @@ import subprocess
 
 from cassandra.concurrent import execute_concurrent_with_args
 
-from node import BINARY, free_ports
+from nodes import BINARY
+from ports import free_port
 
 KEYSPACE = (
     "CREATE KEYSPACE d WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1}"
@@ -117,7 +118,7 @@ def test_prepared_statement_lives_through_a_restart(fresh_node):
 
 def test_data_folder_has_one_owner(fresh_node, tmp_path):
     fresh_node.start()
-    port = free_ports(1)[0]
+    port = free_port()
     command = [BINARY, "serve", "--data", str(fresh_node.data), "--cql-port", str(port)]
     # Those that are taken are told first.
     command += ["--shard-aware-port", "0", "--admin-port", "0"]

@@ -6,7 +6,8 @@ import subprocess
 import pytest
 from cassandra import InvalidRequest, Unauthorized
 from cassandra.query import BatchStatement
-from node import BINARY, Node
+from node import Node
+from nodes import BINARY
 from test_roles import Logins, create, settings
 
 FIGURES = ("rows_read", "rows_filtered", "rows_returned", "tombstones", "sstables")

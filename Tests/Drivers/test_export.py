@@ -10,7 +10,7 @@ import signal
 import subprocess
 
 import pytest
-from node import BINARY
+from nodes import BINARY
 
 # Each column's type, and CQL literals that are hard to write and read back.
 TEXTS = ["''", "'NA'", "'null'", "' a,b; '", "'say \"hi\" it''s'", "'one\ntwo\r\n'", "'a\\b\\'", "'#=名前\x1b'"]

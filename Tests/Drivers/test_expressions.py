@@ -8,7 +8,7 @@ from decimal import Decimal
 import pytest
 from cassandra import FunctionFailure, InvalidRequest
 from cassandra.protocol import SyntaxException
-from test_decimal_keys import run, texts, tholos, wait_for
+from test_decimal_keys import run, texts, tholos, wait_for_texts
 
 
 def select(session, selector):
@@ -77,7 +77,7 @@ def test_functions_in_the_condition_of_a_view(session):
             session.execute(view.format(condition))
     session.execute(view.format("a < CAST(40.7 AS int) AND a > blobAsInt(intAsBlob(2)) * 2"))
     run(session, *(f"INSERT INTO t (a, b) VALUES ({a}, 0)" for a in (4, 5, 39, 40)))
-    wait_for(session, "SELECT a FROM low", ["5", "39"])
+    wait_for_texts(session, "SELECT a FROM low", ["5", "39"])
 
 
 def test_exp_and_log_of_decimals_agree_with_python(session):

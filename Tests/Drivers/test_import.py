@@ -3,7 +3,7 @@
 
 import subprocess
 
-from node import BINARY
+from nodes import BINARY
 
 
 def test_an_import_goes_on_unless_its_table_was_emptied(node, session, tmp_path):

@@ -7,7 +7,7 @@ import lzma
 import subprocess
 
 import pytest
-from node import BINARY
+from nodes import BINARY
 from test_import_files import zipped, zstd
 
 FIRST, SECOND = b"id,v\n1,a\n2,b\n", b"3,c\n4,d\n"

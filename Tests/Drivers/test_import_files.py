@@ -14,7 +14,7 @@ import threading
 import zipfile
 
 import pytest
-from node import BINARY
+from nodes import BINARY
 
 CASES = pathlib.Path(__file__).parents[1] / "ImportTests/testdata/dialects"
 CLEAN = "id,v\n1,a\n2,Zoë\n"

@@ -7,7 +7,7 @@ import sys
 import time
 
 import pytest
-from node import BINARY
+from nodes import BINARY
 from test_cluster import Nodes
 
 CQLSH = pathlib.Path(sys.executable).parent / "cqlsh"

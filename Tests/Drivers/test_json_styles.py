@@ -4,7 +4,7 @@
 import subprocess
 
 import pytest
-from node import BINARY
+from nodes import BINARY
 
 SCRIPT = """
 CREATE KEYSPACE k WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1};

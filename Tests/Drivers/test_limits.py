@@ -3,7 +3,6 @@
 
 import contextlib
 import os
-import pathlib
 import resource
 import select
 import signal
@@ -12,7 +11,9 @@ import subprocess
 import time
 
 import pytest
-from node import BINARY, Node, free_ports, wait_until
+from node import Node
+from nodes import wait_for
+from ports import free_port
 
 KEYSPACE = "CREATE KEYSPACE k WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1}"
 
@@ -20,29 +21,16 @@ KEYSPACE = "CREATE KEYSPACE k WITH replication = {'class': 'SimpleStrategy', 're
 class LimitedNode(Node):
     """A node with all its ports open, started through a command such as prlimit."""
 
-    def __init__(self, folder, *prefix, options=("--shards", "2"), settings=""):
-        super().__init__(folder, started=False)
-        ports = free_ports(5)
-        self.port, self.shard_aware_port, self.admin_port, self.document_port, self.storage_port = ports
-        config = folder / "tholos.yaml"
-        config.write_text(f"storage_port: {self.storage_port}\n{settings}")
-        self.command = [*prefix, BINARY, "serve", "--data", self.data, "--config", config, *options]
-        for option, port in zip(["--cql-port", "--shard-aware-port", "--admin-port", "--document-port"], ports):
-            self.command += [option, str(port)]
-        self.start()
-
-    def start(self):
-        self.log_start = 0
-        with self.log.open("wb") as log:
-            self.process = subprocess.Popen(self.command, stdout=log, stderr=log, cwd=self.folder)
-        wait_until(lambda: "Ready in" in self.read_log() or self.process.poll() is not None)
+    def __init__(self, folder, *prefix, shards=2, **settings):
+        super().__init__(folder, started=False, shards=shards)
+        self.prefix = prefix
+        self.document_port = free_port()
+        self.settings = {"storage_port": self.storage_port} | settings
+        self.launch()
+        wait_for(lambda: "Ready in" in self.read_log() or self.process.poll() is not None)
 
     def descriptor_count(self):
         return len(os.listdir(f"/proc/{self.process.pid}/fd"))
-
-    def cpu_seconds(self):
-        fields = pathlib.Path(f"/proc/{self.process.pid}/stat").read_text().split()
-        return (int(fields[13]) + int(fields[14])) / os.sysconf("SC_CLK_TCK")
 
 
 def accepts_clients(node):
@@ -63,19 +51,18 @@ def is_closed(connection):
 
 
 def test_idle_connections_on_any_port_leave_storage_and_admin_working(tmp_path):
-    options = ("--shards", "2", "--seeds", "127.0.0.1")
-    with LimitedNode(tmp_path, "prlimit", "--nofile=200", options=options) as node, node.connect() as cluster:
+    with LimitedNode(tmp_path, "prlimit", "--nofile=200", seeds="127.0.0.1") as node, node.connect() as cluster:
         session = cluster.connect()
         session.execute(KEYSPACE)
         session.execute("CREATE TABLE k.t (id int PRIMARY KEY)")
         ports = [node.port, node.shard_aware_port, node.document_port, node.admin_port, node.storage_port]
         for row, port in enumerate(ports):
             with idle_connections(port, 250) as connections:
-                wait_until(lambda: sum(map(is_closed, connections)) > 150)
+                wait_for(lambda: sum(map(is_closed, connections)) > 150)
                 session.execute(f"INSERT INTO k.t (id) VALUES ({row})")
                 node.admin("flush")
                 assert node.descriptor_count() < 180
-            wait_until(lambda: accepts_clients(node))
+            wait_for(lambda: accepts_clients(node))
         assert session.execute("SELECT count(*) FROM k.t").one()[0] == len(ports)
         log = node.read_log()
         assert log.count("Refusing connections for CQL") == 1
@@ -89,7 +76,7 @@ def test_a_port_recovers_when_descriptors_ran_out(tmp_path):
         limits = resource.prlimit(node.process.pid, resource.RLIMIT_NOFILE)
         resource.prlimit(node.process.pid, resource.RLIMIT_NOFILE, (3, limits[1]))
         with idle_connections(node.port, 5):
-            wait_until(lambda: "Cannot accept a connection for CQL" in node.read_log())
+            wait_for(lambda: "Cannot accept a connection for CQL" in node.read_log())
             before = node.cpu_seconds()
             time.sleep(1)
             assert node.cpu_seconds() - before < 0.3
@@ -134,18 +121,18 @@ def test_more_sstables_than_descriptors_are_flushed_read_and_dropped(tmp_path):
             node.admin("compact")
             assert all(session.execute(f"SELECT count(*) FROM k.t{table}").one()[0] == 8 for table in tables)
             session.execute("DROP KEYSPACE k")
-        wait_until(lambda: not list(node.data.glob("data/k/*/*.sst")))
+        wait_for(lambda: not list(node.data.glob("data/k/*/*.sst")))
         assert "Too many open files" not in node.read_log()
 
 
 def test_a_limit_too_low_for_the_shards_is_explained(tmp_path):
-    with LimitedNode(tmp_path, "prlimit", "--nofile=100", options=("--shards", "64")) as node:
+    with LimitedNode(tmp_path, "prlimit", "--nofile=100", shards=64) as node:
         assert node.process.wait(timeout=60) == 1
         assert "the limit of 100 open files is too low for num_shards 64" in node.read_log()
 
 
 def test_shards_follow_the_affinity_mask_and_no_thread_can_starve(tmp_path):
-    with LimitedNode(tmp_path, "taskset", "-c", str(max(os.sched_getaffinity(0))), options=()) as node:
+    with LimitedNode(tmp_path, "taskset", "-c", str(max(os.sched_getaffinity(0))), shards=None) as node:
         assert " 1 shard," in node.read_log()
         for thread in map(int, os.listdir(f"/proc/{node.process.pid}/task")):
             with contextlib.suppress(ProcessLookupError):

@@ -16,12 +16,13 @@ import pytest
 from cassandra import Unauthorized
 from cassandra.auth import PlainTextAuthProvider
 from cassandra.cluster import NoHostAvailable
-from node import BINARY, Node, free_ports
-from test_malformed_frames import error, frame, is_closed, long_string, reply, startup
+from cql_frames import AUTH_RESPONSE, AUTH_SUCCESS, AUTHENTICATE, QUERY, RESULT, error, frame, long_string, query, reply, startup
+from node import Node
+from nodes import BINARY
+from test_malformed_frames import is_closed
 
 PASSWORD = "pä55 w:rd"
 ROOT = ("cassandra", PASSWORD)
-AUTHENTICATE, QUERY, AUTH_RESPONSE, AUTH_SUCCESS, RESULT = 0x03, 0x07, 0x0F, 0x10, 0x08
 KEYSPACE = "CREATE KEYSPACE {} WITH replication = {{'class': 'SimpleStrategy', 'replication_factor': 1}}"
 LOOKING = [
     "backupdone", "backuprows", "backupschema", "clientstats", "compactionhistory", "compactionstats", "describecluster",
@@ -44,10 +45,6 @@ def secured(folder, password=PASSWORD):
 def token(user, password):
     text = f"\0{user}\0{password}".encode()
     return frame(AUTH_RESPONSE, struct.pack(">i", len(text)) + text)
-
-
-def query(text):
-    return frame(QUERY, long_string(text) + b"\0\1\0")
 
 
 @contextlib.contextmanager
@@ -262,62 +259,43 @@ def test_an_open_data_folder_is_made_private(tmp_path, is_shared):
     assert [path for path in [folder, *folder.rglob("*")] if stat.S_IMODE(path.stat().st_mode) & 0o077] == others
 
 
-class Member(Node):
-    """A node that takes more options, and can be started without waiting for it."""
-
-    def __init__(self, folder):
-        folder.mkdir()
-        super().__init__(folder, started=False)
-        (self.storage_port,) = free_ports(1)
-
-    def launch(self, settings, *options):
-        config = self.folder / "tholos.yaml"
-        config.write_text(f"native_transport_port_shard_aware: 0\nstorage_port: {self.storage_port}\n{settings}")
-        command = [BINARY, "serve", "--data", self.data, "--cql-port", self.port, "--shards", 1, "--config", config]
-        command += ["--admin-port", 0, "--document-port", 0, *options]
-        self.log_start = 0
-        with self.log.open("wb") as log:
-            self.process = subprocess.Popen(list(map(str, command)), stdout=log, stderr=subprocess.STDOUT)
-        return self
-
-    def wait(self):
-        end = time.monotonic() + 120
-        while "Ready in" not in self.read_log():
-            assert self.process.poll() is None and time.monotonic() < end, self.read_log()
-            time.sleep(0.02)
-        return self
+def member(folder):
+    """A node, not yet started, with a storage port of its own."""
+    node = Node(folder, started=False, shards=1)
+    node.settings["storage_port"] = node.storage_port
+    return node
 
 
 def test_the_first_superuser_is_made_once_and_can_be_recovered(tmp_path):
-    with Member(tmp_path / "node") as node:
+    with member(tmp_path / "node") as node:
         for settings, problem in [("authenticator: PasswordAuthenticator", "needs initial_"), (secured(tmp_path, ""), "empty")]:
             assert node.launch(settings).process.wait(timeout=60) == 1 and problem in node.read_log()
         settings = secured(tmp_path)
-        node.launch(settings).wait()
+        node.start(settings)
         run(node, ROOT, "CREATE ROLE boss WITH PASSWORD = 'lost' AND LOGIN = true AND SUPERUSER = true")
         run(node, ("boss", "lost"), "DROP ROLE cassandra")
         node.kill()
-        node.launch(settings).wait()
+        node.start(settings)
         assert log_in(node, *ROOT) is not None and "these superusers exist: boss\n" in node.read_log()
         node.kill()
-        assert "serves everybody without a login" in node.launch("").wait().read_log()
+        assert "serves everybody without a login" in node.start("").read_log()
         node.kill()
-        node.launch(settings + "initial_superuser: boss", "--reset-superuser").wait()
+        node.start(settings + "initial_superuser: boss", "--reset-superuser")
         assert log_in(node, "boss", "lost") is not None and log_in(node, "boss", PASSWORD) is None
         audited(node, event="role_change", action="reset superuser")
 
 
 def test_logins_are_turned_on_in_a_running_cluster(tmp_path):
-    with Member(tmp_path / "one") as one, Member(tmp_path / "two") as two:
+    with member(tmp_path / "one") as one, member(tmp_path / "two") as two:
         seeds = f"seeds: 127.0.0.1:{one.storage_port}\n"
         for node in (one, two):
-            node.launch(seeds).wait()
+            node.start(seeds)
         app = ("app", "pw")
         run(one, None, KEYSPACE.format("k"), "CREATE ROLE app WITH PASSWORD = 'pw' AND LOGIN = true")
         run(one, None, "GRANT CREATE ON KEYSPACE k TO app")
         for node, other, password in [(one, two, "first"), (two, one, "second")]:
             assert node.terminate() == 0
-            node.launch(seeds + secured(node.folder, password)).wait()
+            node.start(seeds + secured(node.folder, password))
             run(node, app, f"CREATE TABLE k.{password} (id int PRIMARY KEY)")
             run(other, app, f"SELECT * FROM system_schema.tables WHERE keyspace_name = 'k' AND table_name = '{password}'")
         for node in (one, two):

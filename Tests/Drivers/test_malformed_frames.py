@@ -6,50 +6,8 @@ import struct
 import zlib
 
 import pytest
-
-ERROR, READY, SUPPORTED = 0x00, 0x02, 0x06
-STARTUP, OPTIONS, QUERY, EXECUTE, REGISTER, BATCH = 0x01, 0x05, 0x07, 0x0A, 0x0B, 0x0D
-PROTOCOL_ERROR = 0x000A
-
-
-def frame(opcode, body=b"", version=4, flags=0, stream=1, length=None):
-    length = len(body) if length is None else length
-    return struct.pack(">BBhBi", version, flags, stream, opcode, length) + body
-
-
-def string(text):
-    return struct.pack(">H", len(text)) + text.encode()
-
-
-def long_string(text):
-    return struct.pack(">i", len(text)) + text.encode()
-
-
-def startup(version=4):
-    body = struct.pack(">H", 1) + string("CQL_VERSION") + string("3.0.0")
-    return frame(STARTUP, body, version)
-
-
-def receive(connection, count):
-    data = b""
-    while len(data) < count:
-        part = connection.recv(count - len(data))
-        if not part:
-            return None
-        data += part
-    return data
-
-
-def reply(connection):
-    """The opcode and body of the next unframed reply; None when the connection was closed."""
-    try:
-        header = receive(connection, 9)
-        if header is None:
-            return None
-        _, _, _, opcode, length = struct.unpack(">BBhBi", header)
-        return opcode, receive(connection, length)
-    except ConnectionError:
-        return None
+from cql_frames import BATCH, EXECUTE, OPTIONS, PROTOCOL_ERROR, QUERY, READY, REGISTER, STARTUP, SUPPORTED
+from cql_frames import error, frame, long_string, receive, reply, startup, string
 
 
 def is_closed(connection):
@@ -62,13 +20,6 @@ def is_closed(connection):
         return True
     except TimeoutError:
         return False
-
-
-def error(answer):
-    """The code and text of an ERROR."""
-    assert answer is not None and answer[0] == ERROR, answer
-    code, length = struct.unpack(">iH", answer[1][:6])
-    return code, answer[1][6 : 6 + length].decode()
 
 
 @pytest.fixture

@@ -93,14 +93,9 @@ def test_select_star_is_linear_in_the_number_of_columns(fresh_node):
         seconds = []
         for count in (1_000, 16_000):
             session.execute(f"CREATE TABLE k.t{count} (id int PRIMARY KEY, {', '.join(f'c{n} int' for n in range(count))})")
-            before = cpu_seconds(fresh_node)
+            before = fresh_node.cpu_seconds()
             for _ in range(32_000 // count):
                 assert len(session.prepare(f"SELECT * FROM k.t{count} -- {time.monotonic()}\n").result_metadata) == count + 1
-            seconds.append(cpu_seconds(fresh_node) - before)
+            seconds.append(fresh_node.cpu_seconds() - before)
     # Both have seen as many columns in all. A quadratic cost makes the second 16 times the first.
     assert seconds[1] < 5 * seconds[0] + 0.1
-
-
-def cpu_seconds(node):
-    fields = pathlib.Path(f"/proc/{node.process.pid}/stat").read_text().rpartition(")")[2].split()
-    return (int(fields[11]) + int(fields[12])) / 100

@@ -6,7 +6,7 @@ import struct
 import pytest
 from cassandra.query import BatchStatement, BatchType
 from cassandra.util import Date, Duration, Time
-from test_malformed_frames import BATCH, EXECUTE, PROTOCOL_ERROR, QUERY, READY, error, frame, long_string, reply, startup
+from cql_frames import BATCH, EXECUTE, PROTOCOL_ERROR, QUERY, READY, error, frame, long_string, reply, startup
 
 RESULT = 0x08
 

@@ -2,14 +2,15 @@
 """CQL results, plans and prepared statements stay within their shares of `memory`."""
 
 import json
-import struct
 import urllib.request
 
 import pytest
 from cassandra import InvalidRequest
 from cassandra.concurrent import execute_concurrent_with_args
 from cassandra.query import SimpleStatement
-from node import Node, wait_until
+from cql_frames import query, startup
+from node import Node
+from nodes import wait_for
 
 MIB = 1 << 20
 VALUE = bytes(range(256)) * 4096
@@ -43,10 +44,6 @@ def used(node, kind):
         return next(part["used"] for part in json.load(response)["request_memory"]["kinds"] if part["kind"] == kind)
 
 
-def frame(stream, opcode, body):
-    return struct.pack(">BBhBi", 4, 0, stream, opcode, len(body)) + body
-
-
 def numbers(count):
     return ",".join(map(str, range(count)))
 
@@ -64,18 +61,17 @@ def test_many_reads_of_large_rows_wait_for_each_other(cql):
 
 
 def test_a_client_that_does_not_read_holds_little_and_stops_no_small_read(small, cql):
-    texts = [f"SELECT v FROM k.t WHERE p = {n % ROWS} AND c = 0".encode() for n in range(400)]
-    queries = b"".join(frame(n, 7, struct.pack(">i", len(text)) + text + b"\0\1\0") for n, text in enumerate(texts))
+    queries = b"".join(query(f"SELECT v FROM k.t WHERE p = {n % ROWS} AND c = 0", stream=n) for n in range(400))
     with small.raw() as connection:
-        connection.sendall(frame(0, 1, b"\0\1\0\x0bCQL_VERSION\0\x053.0.0"))
+        connection.sendall(startup())
         connection.recv(9)
         connection.sendall(queries)
-        wait_until(lambda: used(small, "responses") >= MIB)
+        wait_for(lambda: used(small, "responses") >= MIB)
         for _ in range(10):
             assert cql.execute("SELECT v FROM k.t WHERE p = -1").one().v == b"small"
             assert cql.execute("SELECT v FROM k.t WHERE p = -1 AND c = 0").one().v == b"small"
             assert used(small, "responses") < 64 * MIB
-    wait_until(lambda: used(small, "responses") == 0)
+    wait_for(lambda: used(small, "responses") == 0)
 
 
 def test_prepared_statements_are_evicted_and_prepared_again(small, cql):
@@ -91,7 +87,7 @@ def test_plans_that_can_never_fit_are_refused(small, cql):
         with pytest.raises(InvalidRequest, match="the setting memory"):
             cql.execute(f"SELECT c FROM k.t WHERE {condition}")
     assert len(cql.execute(f"SELECT c FROM k.t WHERE p IN ({numbers(500)})").all()) == ROWS
-    wait_until(lambda: used(small, "plans") == 0)
+    wait_for(lambda: used(small, "plans") == 0)
 
 
 def test_info_and_the_metrics_show_each_kind(small, cql):

@@ -14,7 +14,8 @@ from cassandra.cluster import EXEC_PROFILE_DEFAULT, Cluster, ExecutionProfile, N
 from cassandra.policies import WhiteListRoundRobinPolicy
 from cassandra.protocol import SyntaxException
 from cassandra.query import BatchStatement, SimpleStatement
-from node import ROOT, Node
+from node import Node
+from nodes import ROOT
 from test_cluster import Nodes
 
 REPLICATION = "WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1}"

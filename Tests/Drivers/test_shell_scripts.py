@@ -12,7 +12,7 @@ import sys
 import termios
 
 import pytest
-from node import BINARY
+from nodes import BINARY
 
 
 @pytest.fixture

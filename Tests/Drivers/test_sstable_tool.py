@@ -10,7 +10,8 @@ import subprocess
 import time
 
 import pytest
-from node import BINARY, Node, wait_until
+from node import Node
+from nodes import BINARY, wait_for
 
 FIXTURES = pathlib.Path(__file__).parent.parent / "StorageTests" / "fixtures"
 MANUAL = "compaction = {'class': 'UnifiedCompactionStrategy', 'enabled': 'false'}"
@@ -83,7 +84,7 @@ def db(tmp_path_factory):
             *(f"INSERT INTO t (p, c, v) VALUES ('LGA', {c}, {c})" for c in range(10, 20)),
             "ALTER TABLE t DROP gone",
         )
-        wait_until(lambda: not database.rows("SELECT c FROM t WHERE p = 'SFO'"))
+        wait_for(lambda: not database.rows("SELECT c FROM t WHERE p = 'SFO'"))
         yield database
 
 
@@ -161,7 +162,7 @@ def test_files_that_the_manifest_does_not_name_are_not_merged(db):
     (old,) = db.files("purged")
     content = old.read_bytes()
     db.write("DELETE FROM purged WHERE id = 1", "INSERT INTO purged (id) VALUES (2)")
-    wait_until(lambda: "grace" not in reasons(db.folder("purged")))
+    wait_for(lambda: "grace" not in reasons(db.folder("purged")))
     db.node.admin("cleanup", "k", "purged")
     db.node.admin("compact", "k", "purged")
     old.write_bytes(content)
@@ -197,7 +198,7 @@ def test_the_advice_of_why_kept_frees_tombstones(db):
     assert abs(found["grace"]["until"] - time.time() - 864000) < 600
     db.session.execute("ALTER TABLE kept WITH gc_grace_seconds = 0")
     db.session.execute("INSERT INTO kept (id) VALUES (3) USING TIMESTAMP 1")
-    wait_until(lambda: "grace" not in reasons(newer))
+    wait_for(lambda: "grace" not in reasons(newer))
     found = reasons(newer)
     assert set(found) == {"older_data", "commit_log"}
     for command in re.findall("tholos admin ([^&]*)", found["commit_log"]["remedy"]):
@@ -210,7 +211,7 @@ def test_why_kept_names_the_file_that_blocks_an_expired_one(db):
     db.write(f"CREATE TABLE events (id int PRIMARY KEY) WITH gc_grace_seconds = 0 AND {MANUAL}", *rows[:20])
     db.write(*(row + " USING TTL 1" for row in rows[20:]))
     blocker, expired = db.files("events")
-    wait_until(lambda: len(db.rows("SELECT id FROM events")) == 20 and "grace" not in reasons(expired))
+    wait_for(lambda: len(db.rows("SELECT id FROM events")) == 20 and "grace" not in reasons(expired))
     (file,) = objects("why-kept", expired)
     assert file["fullyExpired"] and file["expired"] == 20
     assert reasons(expired)["overlap"]["files"] == [str(blocker)]

@@ -4,11 +4,14 @@
 import subprocess
 
 import pytest
-from node import ROOT
+from nodes import ROOT
 
 # tools/tholos hands its arguments on.
-FILES = [path for path in sorted((ROOT / "tools").iterdir()) if path.is_file() and path.name != "tholos"]
+PATTERNS = ["*", "checks/*", "lib/*", "bench/*-bench"]
+PATHS = [path for pattern in PATTERNS for path in sorted((ROOT / "tools").glob(pattern))]
+FILES = [path for path in PATHS if path.is_file() and path.name != "tholos"]
 SCRIPTS = [path for path in FILES if path.read_bytes().startswith(b"#!/usr/bin/env bash\n")]
+assert {path.parent.name for path in SCRIPTS} == {"tools", "checks", "lib", "bench"}
 
 
 @pytest.mark.parametrize("path", SCRIPTS, ids=lambda path: path.name)

@@ -8,7 +8,7 @@ import pytest
 from cassandra import InvalidRequest, WriteTimeout
 from cassandra.concurrent import execute_concurrent
 from cassandra.query import BatchStatement, SimpleStatement
-from node import BINARY
+from nodes import BINARY
 
 FULL = "WITH transactional_mode = 'full'"
 COLUMNS = "p int, c int, s int static, v int, w text, l list<int>, m map<text, int>, u point"

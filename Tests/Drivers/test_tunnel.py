@@ -7,7 +7,8 @@ import subprocess
 import threading
 
 import pytest
-from node import BINARY, Node
+from node import Node
+from nodes import BINARY
 
 TUNNEL = "127.0.0.2"
 

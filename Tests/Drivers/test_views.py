@@ -2,25 +2,17 @@
 """Materialized views as drivers and cqlsh see them, and over restarts."""
 
 import random
-import time
 
 import pytest
 from cassandra import InvalidRequest
 from cassandra.concurrent import execute_concurrent_with_args
 from cassandra.query import SimpleStatement
+from processes import wait_for_value
 
 VIEW = (
     "CREATE MATERIALIZED VIEW by_v AS SELECT * FROM t"
     " WHERE v IS NOT NULL AND p IS NOT NULL AND c IS NOT NULL PRIMARY KEY (v, p, c)"
 )
-
-
-def eventually(read, wanted, seconds=60):
-    """Views follow a little later: reads until it is what is wanted."""
-    deadline = time.monotonic() + seconds
-    while (seen := read()) != wanted:
-        assert time.monotonic() < deadline, f"{seen} is still not {wanted}"
-        time.sleep(0.02)
 
 
 @pytest.fixture
@@ -36,12 +28,12 @@ def rows(session, query):
 def test_a_row_is_found_by_its_value_wherever_it_goes(table):
     table.execute(VIEW)
     table.execute("INSERT INTO t (p, c, v, x) VALUES (1, 1, 10, 'a')")
-    eventually(lambda: rows(table, "SELECT * FROM by_v"), [(10, 1, 1, "a")])
+    wait_for_value(lambda: rows(table, "SELECT * FROM by_v"), [(10, 1, 1, "a")])
     table.execute("UPDATE t SET v = 20 WHERE p = 1 AND c = 1")
-    eventually(lambda: rows(table, "SELECT * FROM by_v"), [(20, 1, 1, "a")])
+    wait_for_value(lambda: rows(table, "SELECT * FROM by_v"), [(20, 1, 1, "a")])
     assert rows(table, "SELECT * FROM by_v WHERE v = 10") == []
     table.execute("DELETE FROM t WHERE p = 1")
-    eventually(lambda: rows(table, "SELECT * FROM by_v"), [])
+    wait_for_value(lambda: rows(table, "SELECT * FROM by_v"), [])
 
 
 def test_rows_from_before_are_there_when_the_view_is_built(table):
@@ -50,7 +42,7 @@ def test_rows_from_before_are_there_when_the_view_is_built(table):
     execute_concurrent_with_args(table, insert, arguments, concurrency=100)
     table.execute(VIEW)
     built = f"SELECT * FROM system.built_views WHERE keyspace_name = '{table.keyspace}'"
-    eventually(lambda: [row.view_name for row in table.execute(built)], ["by_v"])
+    wait_for_value(lambda: [row.view_name for row in table.execute(built)], ["by_v"])
     statement = SimpleStatement("SELECT p, c, v FROM by_v", fetch_size=100)
     assert sorted(rows(table, statement)) == sorted(arguments)
     assert len(rows(table, "SELECT * FROM by_v WHERE v = 3 AND p > 3 AND p < 20")) == 20
@@ -63,11 +55,11 @@ def test_many_rows_of_a_partition_are_deleted_from_the_view(table):
     insert = table.prepare("INSERT INTO t (p, c, v) VALUES (1, ?, 5)")
     execute_concurrent_with_args(table, insert, [(c,) for c in range(3500)], concurrency=200)
     count = "SELECT count(*) FROM by_v WHERE v = 5"
-    eventually(lambda: table.execute(count).one().count, 3500)
+    wait_for_value(lambda: table.execute(count).one().count, 3500)
     table.execute("DELETE FROM t WHERE p = 1 AND c >= 100")
-    eventually(lambda: table.execute(count).one().count, 100)
+    wait_for_value(lambda: table.execute(count).one().count, 100)
     table.execute("DELETE FROM t WHERE p = 1")
-    eventually(lambda: table.execute(count).one().count, 0)
+    wait_for_value(lambda: table.execute(count).one().count, 0)
 
 
 def test_writes_at_once_leave_one_row(table):
@@ -77,7 +69,7 @@ def test_writes_at_once_leave_one_row(table):
     arguments = [(numbers.randrange(5), str(n), n % 10) for n in range(3000)]
     execute_concurrent_with_args(table, update, arguments, concurrency=100)
     wanted = sorted(rows(table, "SELECT v, p, c, x FROM t"))
-    eventually(lambda: sorted(rows(table, "SELECT v, p, c, x FROM by_v")), wanted)
+    wait_for_value(lambda: sorted(rows(table, "SELECT v, p, c, x FROM by_v")), wanted)
 
 
 def test_the_driver_knows_views(table, cluster):
@@ -145,10 +137,10 @@ def test_views_have_what_was_acknowledged_after_kill(fresh_node):
     with fresh_node.connect() as cluster, cluster.connect("d") as session:
         wanted = sorted(rows(session, "SELECT v, p, c FROM t"))
         assert len(wanted) > 400
-        eventually(lambda: sorted(rows(session, "SELECT v, p, c FROM by_v")), wanted)
+        wait_for_value(lambda: sorted(rows(session, "SELECT v, p, c FROM by_v")), wanted)
         # A view that a kill finds half built is built to its end.
         session.execute(VIEW.replace("by_v", "again"))
         fresh_node.kill()
     fresh_node.start()
     with fresh_node.connect() as cluster, cluster.connect("d") as session:
-        eventually(lambda: sorted(rows(session, "SELECT v, p, c FROM again")), wanted)
+        wait_for_value(lambda: sorted(rows(session, "SELECT v, p, c FROM again")), wanted)

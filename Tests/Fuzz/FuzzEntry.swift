@@ -8,7 +8,7 @@ import Glibc
 private let target: FuzzTarget = {
     let name = getenv("THOLOS_FUZZ_TARGET").map { String(cString: $0) } ?? ""
     if let target = FuzzTarget.named(name) { return target }
-    // For tools/fuzz, which goes through them, and for who has mistyped one.
+    // For tools/checks/fuzz, which goes through them, and for who has mistyped one.
     print(FuzzTarget.all.map(\.name).joined(separator: "\n"))
     exit(name == "list" ? 0 : 2)
 }()

@@ -4,7 +4,7 @@ package import Bytes
 internal import CQL
 internal import CQLProtocol
 
-/// One decoder of untrusted bytes, by the name that tools/fuzz takes.
+/// One decoder of untrusted bytes, by the name that tools/checks/fuzz takes.
 package struct FuzzTarget: Sendable {
     package let name: String
     package let run: @Sendable (ByteView) -> Void

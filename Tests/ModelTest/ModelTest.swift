@@ -4,7 +4,7 @@ import Bytes
 import Environment
 import Glibc
 
-/// Compares the engine with a model over many histories; `tools/model-test` builds and runs it.
+/// Compares the engine with a model over many histories; `tools/checks/model-test` builds and runs it.
 ///
 ///     ModelTest --operations N --first SEED --step N --status FILE    histories until N operations
 ///     ModelTest --seed SEED [--length N] [--options TEXT]             one history

@@ -100,7 +100,7 @@ private let manyStarts = FaultSchedule((1...45).map { Fault(time: $0 * 200, kind
     }
 
     /// Each with faults that bring it to light. Where they don't, since the code has changed, seeds are tried with all kinds of
-    /// faults. `tools/planted-bugs` looks for all bugs so.
+    /// faults. `tools/checks/planted-bugs` looks for all bugs so.
     @Test(arguments: [
         (.acknowledgeBeforeSync, .register, lateSyncs), (.purgeTombstoneEarly, .set, manyStarts),
     ] as [(PlantedBug, WorkloadKind, FaultSchedule)])

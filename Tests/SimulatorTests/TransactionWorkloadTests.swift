@@ -17,7 +17,7 @@ import Testing
         #expect(result.undecided == 0)
     }
 
-    /// A slow disk keeps groups between their locks and their parts. `tools/planted-bugs` looks for the other bugs.
+    /// A slow disk keeps groups between their locks and their parts. `tools/checks/planted-bugs` looks for the other bugs.
     @Test func aCloseThatPassesALockIsFound() {
         let isFound = (1...UInt64(20)).contains { seed in
             var options = SimulationOptions(seed: seed, nodeCount: 1)

@@ -12,7 +12,7 @@ import Testing
 /// whose memory is an arena.
 ///
 /// A debug build takes memory for loops over arrays, which it doesn't specialize: so the loops here are
-/// over numbers, and what has such loops is counted in release builds alone (`tools/allocation-test`).
+/// over numbers, and what has such loops is counted in release builds alone (`tools/checks/allocation-test`).
 @Suite("Allocations of hot reads and writes", .enabled(if: allocation_counting()))
 struct AllocationTests {
     private static let table = TableSchema(
@@ -77,7 +77,7 @@ struct AllocationTests {
 
     @Test(
         "a get of a row in cached blocks makes none",
-        .enabled(if: isOptimized, "counted by tools/allocation-test"),
+        .enabled(if: isOptimized, "counted by tools/checks/allocation-test"),
         arguments: [1, 3]
     )
     func cachedBlocks(fileCount: Int) throws {
@@ -107,7 +107,7 @@ struct AllocationTests {
     /// Each flush asks a thousand tables, maybe.
     @Test(
         "to know which part of the commit log a table needs takes none",
-        .enabled(if: isOptimized, "counted by tools/allocation-test")
+        .enabled(if: isOptimized, "counted by tools/checks/allocation-test")
     )
     func neededSegment() throws {
         let store = TableStore.test(Self.table)
@@ -125,7 +125,7 @@ struct AllocationTests {
     /// A table's transfer may bring thousands, and requests wait meanwhile.
     @Test(
         "SSTables that come together are put in their orders once",
-        .enabled(if: isOptimized, "counted by tools/allocation-test")
+        .enabled(if: isOptimized, "counted by tools/checks/allocation-test")
     )
     func filesThatComeTogether() throws {
         let files = MemoryFileSystem()
@@ -137,7 +137,7 @@ struct AllocationTests {
 
     @Test(
         "a read of a row for a coordinator makes none",
-        .enabled(if: isOptimized, "counted by tools/allocation-test")
+        .enabled(if: isOptimized, "counted by tools/checks/allocation-test")
     )
     func replicaRows() throws {
         let store = TableStore.test(Self.table)

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Transfers in transactions, audits of their total, and a change stream that follows them, for tools/cluster-faults."""
+"""Transfers in transactions, audits of their total, and a change stream that follows them, for tools/checks/cluster-faults."""
 
 import random
 import threading

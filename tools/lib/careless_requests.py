@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Oversized requests of both languages, and the data that they need, for `tools/overload-test`.
+"""Oversized requests of both languages, and the data that they need, for `tools/checks/overload-test`.
 
 They are sent as raw frames, so that no driver's checks, retries or decoding get in the way.
 """
@@ -11,6 +11,8 @@ import socket
 import struct
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass
+
+from cql_frames import ERROR, HEADER, PREPARE, QUERY, frame, long_string, startup
 
 MIB = 1 << 20
 TIME_LIMIT_MS = 5000
@@ -47,10 +49,9 @@ def command(document: Document) -> bytes:
     return struct.pack("<iiiiIB", 21 + len(body), 1, 0, 2013, 0, 0) + body
 
 
-def statement(text: str, page_size: int = 0, opcode: int = 7) -> bytes:
-    options = b"" if opcode == 9 else struct.pack(">HBi", 1, 4, page_size) if page_size else struct.pack(">HB", 1, 0)
-    body = struct.pack(">i", len(text)) + text.encode() + options
-    return struct.pack(">BBhBi", 4, 0, 1, opcode, len(body)) + body
+def statement(text: str, page_size: int = 0, opcode: int = QUERY) -> bytes:
+    options = b"" if opcode == PREPARE else struct.pack(">HBi", 1, 4, page_size) if page_size else struct.pack(">HB", 1, 0)
+    return frame(opcode, long_string(text) + options)
 
 
 class Client:
@@ -62,8 +63,7 @@ class Client:
         self.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         self.start = b""
         if is_cql:
-            startup = b"\0\1\0\x0bCQL_VERSION\0\x053.0.0"
-            self.must(struct.pack(">BBhBi", 4, 0, 1, 1, len(startup)) + startup)
+            self.must(startup())
 
     def read(self, count: int) -> bytes:
         """Reads `count` bytes, and returns the first 4 KiB of them."""
@@ -80,9 +80,9 @@ class Client:
         """Returns "ok" or the error's code. The reply begins with `start`."""
         self.socket.sendall(request)
         if self.is_cql:
-            opcode, size = struct.unpack(">4xBi", self.read(9))
+            *_, opcode, size = HEADER.unpack(self.read(HEADER.size))
             self.start = self.read(size)
-            return f"0x{self.start[2:4].hex()}" if opcode == 0 else "ok"
+            return f"0x{self.start[2:4].hex()}" if opcode == ERROR else "ok"
         self.start = self.read(int.from_bytes(self.read(4), "little") - 4)
         code = re.search(b"\x10code\0(....)", self.start, re.DOTALL)
         return str(int.from_bytes(code[1], "little")) if code else "ok"

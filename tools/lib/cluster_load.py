@@ -6,10 +6,7 @@ import itertools
 import json
 import logging
 import os
-import random
 import shutil
-import socket
-import subprocess
 import tempfile
 import threading
 import time
@@ -22,51 +19,34 @@ import pymongo
 from cassandra import ConsistencyLevel
 from cassandra.cluster import EXEC_PROFILE_DEFAULT, Cluster, ExecutionProfile
 from cassandra.policies import ConstantReconnectionPolicy, RoundRobinPolicy
+from nodes import LocalCluster, output_of
+from ports import free_port
+from processes import wait_for
 
-ROOT = Path(__file__).resolve().parent.parent
 KEYSPACE = "load"
-NODES_MAX = 4
+NET = os.environ.get("THOLOS_CLUSTER_NET", "127.0.0")
 PAGED_COUNT = 12
+# How many seconds to wait for a change of the cluster.
+PATIENCE = 300
 
 
 def say(text: str) -> None:
     print(f"{time.strftime('%H:%M:%S')} {text}", flush=True)
 
 
-def wait_for(condition: Callable[[], bool], what: str, seconds: float = 300) -> None:
-    deadline = time.monotonic() + seconds
-    while not condition():
-        if time.monotonic() > deadline:
-            raise SystemExit(f"timed out after {seconds} s waiting for {what}")
-        time.sleep(0.1)
-
-
 def address(number: int) -> str:
-    return f"127.0.0.{number}"
-
-
-def is_free(port: int) -> bool:
-    try:
-        for number in range(1, NODES_MAX + 1):
-            with socket.socket() as probe:
-                probe.bind((address(number), port))
-    except OSError:
-        return False
-    return True
+    return f"{NET}.{number}"
 
 
 @final
-class Nodes:
-    """Nodes on 127.0.0.N and free ports. Their folder is kept, with the logs, unless the run has passed."""
+class Nodes(LocalCluster):
+    """Nodes on loopback addresses and free ports. Their folder is kept, with the logs, unless the run has passed."""
 
     def __init__(self, binary: str) -> None:
-        self.binary = binary  # Of the nodes that start from now on, and of `admin`.
-        self.home = Path(tempfile.mkdtemp(prefix="tholos-load-"))
+        super().__init__(Path(tempfile.mkdtemp(prefix="tholos-load-")), NET, binary)
         self.members = [1, 2, 3]
         self.has_passed = False
-        # Below the ports of outgoing connections, so that a restarted node gets its own back.
-        ports = filter(is_free, random.sample(range(20_000, 30_000), 200))
-        self.cql_port, self.document_port, self.admin_port, storage_port = itertools.islice(ports, 4)
+        self.cql_port, self.document_port, self.admin_port, storage_port = (free_port() for _ in range(4))
         settings = {
             "native_transport_port": self.cql_port,
             "native_transport_port_shard_aware": 0,
@@ -76,11 +56,11 @@ class Nodes:
             "num_shards": 1,
             "memory": "512MiB",
         }
-        (self.home / "tholos.yaml").write_text("".join(f"{name}: {value}\n" for name, value in settings.items()))
+        (self.folder / "tholos.yaml").write_text("".join(f"{name}: {value}\n" for name, value in settings.items()))
 
     def __enter__(self) -> "Nodes":
         try:
-            self.run("up", len(self.members), "--config", self.home / "tholos.yaml")
+            self.run("up", len(self.members), "--config", self.folder / "tholos.yaml")
             self.wait_until_up()
         except BaseException:
             self.__exit__()
@@ -88,23 +68,16 @@ class Nodes:
         return self
 
     def __exit__(self, *_: object) -> None:
-        for folder in self.home.glob("node*"):
-            self.run("kill", folder.name.removeprefix("node"))
+        self.kill_all()
         if self.has_passed:
-            shutil.rmtree(self.home)
+            shutil.rmtree(self.folder)
         else:
-            say(f"data and logs are kept in {self.home}")
-
-    def run(self, *arguments: object) -> None:
-        """Runs `tools/cluster`."""
-        variables = {"THOLOS_CLUSTER": str(self.home), "THOLOS_CLUSTER_NET": "127.0.0", "THOLOS_BINARY": self.binary}
-        command = [str(ROOT / "tools/cluster"), *map(str, arguments)]
-        subprocess.run(command, env=os.environ | variables, stdout=subprocess.DEVNULL, check=True)
+            say(f"data and logs are kept in {self.folder}")
 
     def admin(self, number: int, *arguments: str) -> Any:
         """The JSON output of `tholos admin`."""
-        command = [self.binary, "admin", "--host", address(number), "--port", str(self.admin_port), "--json", *arguments]
-        return json.loads(subprocess.run(command, stdout=subprocess.PIPE, check=True).stdout)
+        place = ["--host", address(number), "--port", self.admin_port]
+        return json.loads(output_of(self.binary, "admin", *place, "--json", *arguments))
 
     def status(self, number: int) -> list[dict[str, Any]]:
         """The members as one of them sees them."""
@@ -114,7 +87,7 @@ class Nodes:
         def sees_all(number: int) -> bool:
             return [(node["is_up"], node["state"]) for node in self.status(number)] == [(True, "normal")] * len(self.members)
 
-        wait_for(lambda: all(map(sees_all, self.members)), "all nodes to be up")
+        wait_for(lambda: all(map(sees_all, self.members)), "all nodes to be up", PATIENCE)
 
 
 @dataclass
@@ -270,8 +243,8 @@ class Load:
 
     def wait_for_requests(self) -> None:
         """Waits until every thread has gone through all its requests again."""
-        wanted = [writer.increments[1] + 2 for writer in self.writers]
-        wait_for(lambda: all(w.increments[1] >= count for w, count in zip(self.writers, wanted, strict=True)), "requests")
+        wanted = {writer: writer.increments[1] + 2 for writer in self.writers}
+        wait_for(lambda: all(writer.increments[1] >= count for writer, count in wanted.items()), "requests", PATIENCE)
 
     def wait_until_connected(self) -> None:
         """Waits until all members are up, and both drivers know that."""
@@ -283,7 +256,7 @@ class Load:
             knows_all = all(server.is_server_type_known for server in servers if server.address[0] in members)
             return knows_all and members <= {host.address for host in self.cluster.metadata.all_hosts() if host.is_up}
 
-        wait_for(is_connected, "the drivers to connect")
+        wait_for(is_connected, "the drivers to connect", PATIENCE)
 
     def finish(self) -> list[str]:
         """Stops, reads every acknowledged write back, and returns a sentence for each failure and violation."""

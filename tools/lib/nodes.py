@@ -1,40 +1,41 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Starts, stops, kills and restarts `tholos serve` for tests that use the document port.
+"""Starts, stops, kills and restarts `tholos serve`, alone or through tools/cluster.
 
-THOLOS_BINARY names the program.
+THOLOS_BINARY names the program. Tests default to the debug build, and measurements to the release build.
 """
 
+from __future__ import annotations
+
 import os
-import pathlib
 import subprocess
-import time
+from collections.abc import Callable, Iterable, Mapping
+from pathlib import Path
+from typing import TYPE_CHECKING, Any
 
-import pymongo
 from ports import free_port
+from processes import Process
+from processes import wait_for as wait_for  # noqa: PLC0414 - most users of a node also wait.
 
-ROOT = pathlib.Path(__file__).resolve().parents[2]
+if TYPE_CHECKING:
+    from typing_extensions import Self
+
+ROOT = Path(__file__).resolve().parents[2]
 BINARY = os.environ.get("THOLOS_BINARY", str(ROOT / ".build/debug/tholos"))
+RELEASE_BINARY = os.environ.get("THOLOS_BINARY", str(ROOT / ".build/release/tholos"))
 
 
-def wait_for(condition, what, seconds=60):
-    """Returns the first true result of `condition`."""
-    start = time.monotonic()
-    while not (result := condition()):
-        waited = time.monotonic() - start
-        assert waited < seconds, f"timed out after {seconds} s waiting for {what}"
-        # Many conditions start a process, so a long wait asks less often.
-        time.sleep(min(0.02 + waited / 10, 0.5))
-    return result
+class Node(Process):
+    """One `tholos serve` on free ports, with its data in `folder`. `settings` are lines of its configuration file."""
 
-
-class Node:
-    """One `tholos serve` with its data in `folder`. `settings` are lines of its configuration file."""
-
-    def __init__(self, folder, **settings):
+    def __init__(self, folder: Path, binary: str = BINARY, **settings: object) -> None:
         folder.mkdir(parents=True, exist_ok=True)
+        super().__init__(folder / "log.txt")
         self.folder = folder
+        self.binary = binary
+        # A command that runs the binary, such as prlimit.
+        self.prefix: list[str] = []
         self.data = folder / "data"
-        self.log = folder / "log.txt"
+        # `port` is the document port.
         self.port, self.cql_port, self.admin_port, self.storage_port = (free_port() for _ in range(4))
         self.uri = f"mongodb://127.0.0.1:{self.port}"
         self.settings = {
@@ -46,72 +47,77 @@ class Node:
             "admin_port": self.admin_port,
             "storage_port": self.storage_port,
         } | settings
-        self.process = None
 
-    def launch(self):
-        """Starts the process. A setting whose value is None keeps its default."""
+    def launch(self, lines: str = "", *options: object) -> Self:
+        """Starts the process, with more `lines` of configuration. A setting whose value is None keeps its default."""
         config = self.folder / "tholos.yaml"
-        config.write_text("".join(f"{name}: {value}\n" for name, value in self.settings.items() if value is not None))
-        with self.log.open("wb") as log:
-            self.process = subprocess.Popen([BINARY, "serve", "--config", config], stdout=log, stderr=subprocess.STDOUT)
-
-    def wait_until_ready(self):
-        def is_ready():
-            assert self.process.poll() is None, f"the node stopped:\n{self.read_log()}"
-            return "Ready in" in self.read_log()
-
-        wait_for(is_ready, "the node to start", seconds=120)
+        config.write_text("".join(f"{name}: {value}\n" for name, value in self.settings.items() if value is not None) + lines)
+        self.spawn(*self.prefix, self.binary, "serve", "--config", config, *options)
         return self
 
-    def start(self):
-        self.launch()
-        return self.wait_until_ready()
+    def wait_until_ready(self) -> Self:
+        self.wait_for_output("Ready in")
+        return self
 
-    def read_log(self):
-        """What the node has written since its last start."""
-        return self.log.read_text(errors="replace")
+    def start(self, lines: str = "", *options: object) -> Self:
+        return self.launch(lines, *options).wait_until_ready()
 
-    def terminate(self):
-        """Stops the node in order (SIGTERM) and returns its exit code."""
-        self.process.terminate()
-        return self.process.wait(timeout=60)
-
-    def kill(self):
-        """Stops the node at once (SIGKILL)."""
-        if self.process:
-            self.process.kill()
-            self.process.wait()
-
-    def connect(self, **options):
+    def connect(self, **options: Any) -> Any:
         return connect([self], **options)
 
-    def admin(self, *arguments):
+    def admin(self, *arguments: object) -> str:
         """The output of `tholos admin`."""
-        done = subprocess.run(
-            [BINARY, "admin", "--port", str(self.admin_port), *arguments], capture_output=True, text=True, check=False
-        )
+        return output_of(self.binary, "admin", "--port", self.admin_port, *arguments)
+
+
+class LocalCluster:
+    """The nodes of tools/cluster in `folder`. Node I has the address `net`.I."""
+
+    def __init__(self, folder: Path, net: str, binary: str = BINARY) -> None:
+        self.folder = folder
+        self.net = net
+        # Of the nodes that start from now on.
+        self.binary = binary
+
+    def attempt(self, *arguments: object) -> subprocess.CompletedProcess[str]:
+        variables = {"THOLOS_CLUSTER": str(self.folder), "THOLOS_CLUSTER_NET": self.net, "THOLOS_BINARY": self.binary}
+        command = [str(ROOT / "tools/cluster"), *map(str, arguments)]
+        return subprocess.run(command, env=os.environ | variables, capture_output=True, text=True, check=False)
+
+    def run(self, *arguments: object) -> str:
+        """The output of tools/cluster, which must succeed."""
+        done = self.attempt(*arguments)
         assert done.returncode == 0, done.stdout + done.stderr
         return done.stdout
 
+    def kill_all(self) -> None:
+        """Leaves the data and the logs."""
+        for folder in self.folder.glob("node*"):
+            self.run("kill", folder.name.removeprefix("node"))
 
-def connect(nodes, **options):
-    """A client that may use any of the nodes."""
-    return pymongo.MongoClient([f"127.0.0.1:{node.port}" for node in nodes], **{"socketTimeoutMS": 120_000} | options)
+
+def output_of(*command: object) -> str:
+    done = subprocess.run(list(map(str, command)), capture_output=True, text=True, check=False)
+    assert done.returncode == 0, done.stdout + done.stderr
+    return done.stdout
 
 
-def without_times(reply):
+def connect(nodes: Iterable[Node], **options: Any) -> Any:
+    """A pymongo client that may use any of the nodes."""
+    # Some users of this module have no pymongo.
+    import pymongo
+
+    return pymongo.MongoClient([f"127.0.0.1:{node.port}" for node in nodes], **{"socketTimeoutMS": 120_000, **options})
+
+
+def without_times(reply: Mapping[str, object]) -> dict[str, object]:
     """A reply without the cluster time that each one in a session has."""
     return {name: value for name, value in reply.items() if name not in ("operationTime", "$clusterTime")}
 
 
-def resident_growth(node, action):
+def resident_growth(node: Node, action: Callable[[], object]) -> int:
     """By how many MiB the node's resident memory grows at most while `action` runs."""
-    process = pathlib.Path(f"/proc/{node.process.pid}")
-
-    def peak():
-        return int((process / "status").read_text().split("VmHWM:")[1].split()[0]) >> 10
-
-    (process / "clear_refs").write_text("5")
-    before = peak()
+    Path(f"/proc/{node.started.pid}/clear_refs").write_text("5")
+    before = node.mebibytes("VmHWM")
     action()
-    return peak() - before
+    return node.mebibytes("VmHWM") - before

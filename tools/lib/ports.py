@@ -7,23 +7,24 @@ THOLOS_FIRST_PORT makes them start at that one instead of 20000.
 import contextlib
 import os
 import socket
+from collections.abc import Iterator
 
 BLOCK_SIZE = 50
 # Below the range from which the system takes the ports of outgoing connections: a killed node must get its own back.
 BLOCKS = range(int(os.environ.get("THOLOS_FIRST_PORT", "20000")), 32_700, BLOCK_SIZE)
 # Fixed ports of the tests and of other servers.
 RESERVED = {27017}
-LOCKS = []
+LOCKS: list[socket.socket] = []
 
 
-def is_bound(probe, address):
+def is_bound(probe: socket.socket, address: str | tuple[str, int]) -> bool:
     with contextlib.suppress(OSError):
         probe.bind(address)
         return True
     return False
 
 
-def candidates():
+def candidates() -> Iterator[int]:
     for first in BLOCKS:
         # An abstract socket is a lock that ends with its process.
         lock = socket.socket(socket.AF_UNIX)
@@ -37,7 +38,7 @@ def candidates():
 CANDIDATES = candidates()
 
 
-def free_port():
+def free_port() -> int:
     for port in CANDIDATES:
         with socket.socket() as probe:
             if is_bound(probe, ("127.0.0.1", port)):

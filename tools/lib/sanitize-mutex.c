@@ -2,7 +2,7 @@
 
 // Tells the thread sanitizer when Swift's `Mutex` is taken and given back by the part of it that is in Swift's library, which the
 // sanitizer can't see: without this, what two threads do under a lock for which one had to wait looks like a race.
-// `tools/sanitize thread` builds it and loads it before the tests.
+// `tools/checks/sanitize thread` builds it and loads it before the tests.
 
 #define _GNU_SOURCE
 #include <dlfcn.h>

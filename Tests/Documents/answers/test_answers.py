@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """Commands like those of applications, against the answers that MongoDB 8.3.7 gave.
 
-`python answers/run.py URI answers/practice.jsonl.gz --check --only CATEGORY` shows the differences of one category.
+`python run.py URI practice.jsonl.gz --check --only CATEGORY` shows the differences of one category.
 `rules.jsonl.gz` has argument rules, windows, and stored text that looks like operators; `--record` renews its answers.
 """
 
@@ -14,7 +14,7 @@ import sys
 
 import pytest
 
-ANSWERS = pathlib.Path(__file__).parent / "answers"
+ANSWERS = pathlib.Path(__file__).parent
 # Both `$set` a field that exists and then `$project` it. MongoDB returns it last, and Tholos in its old place.
 DIFFERING = {"practice.jsonl.gz": ["summaries-003 step 34", "summaries-003 step 36"]}
 

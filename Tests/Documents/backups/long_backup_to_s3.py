@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The slower tests of backups to S3, which only `tools/s3-test` runs."""
+"""The slower tests of backups to S3, which only `tools/checks/s3-test` runs."""
 
 import collections
 import json

@@ -30,13 +30,13 @@ class MinIO:
         self.variables = {"AWS_ENDPOINT_URL": self.url, "AWS_ACCESS_KEY_ID": KEY, "AWS_SECRET_ACCESS_KEY": SECRET}
 
     def __enter__(self):
-        found = subprocess.run([ROOT / "tools/minio", "--version"], stdout=subprocess.DEVNULL, check=False)
+        found = subprocess.run([ROOT / "tools/lib/minio", "--version"], stdout=subprocess.DEVNULL, check=False)
         if found.returncode == 127:
             pytest.skip("needs minio or micromamba on PATH")
         found.check_returncode()
         settings = {"MINIO_ROOT_USER": KEY, "MINIO_ROOT_PASSWORD": SECRET, "MINIO_UPDATE": "off", "MINIO_BROWSER": "off"}
         command = [
-            ROOT / "tools/minio",
+            ROOT / "tools/lib/minio",
             "server",
             "--quiet",
             "--address",

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Backups to `s3://` addresses. `tools/s3-test` also runs the slower tests of long_backup_to_s3.py."""
+"""Backups to `s3://` addresses. `tools/checks/s3-test` also runs the slower tests of long_backup_to_s3.py."""
 
 import pathlib
 

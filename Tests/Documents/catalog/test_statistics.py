@@ -1,7 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 """Counts, sizes and samples of a whole collection need no scan."""
 
-import time
 from collections import Counter
 
 import pytest
@@ -23,13 +22,6 @@ def assert_exact(collection):
     found = totals(collection)
     documents = list(collection.find(hint={"$natural": 1}))
     assert found == ([len(documents)] * 4, [sum(len(encode(each)) for each in documents)] * 2)
-
-
-def cpu_of(node, action):
-    clock = ~node.process.pid << 3 | 2
-    start = time.clock_gettime(clock)
-    action()
-    return time.clock_gettime(clock) - start
 
 
 def test_a_small_collection_has_exact_totals_after_every_change(new_node):
@@ -62,7 +54,7 @@ def test_a_small_collection_has_exact_totals_after_every_change(new_node):
 
 def test_a_large_collection_is_counted_cheaply_and_exactly_once_it_is_quiet(db, node):
     def cheapest(action):
-        return min(cpu_of(node, action) for _ in range(3))
+        return min(node.cpu_seconds_of(action) for _ in range(3))
 
     db.c.insert_many({"_id": number, "text": "x" * (number % 50)} for number in range(LARGE))
     size = sum(len(encode({"_id": 0, "text": "x" * (number % 50)})) for number in range(LARGE))
@@ -75,7 +67,7 @@ def test_a_large_collection_is_counted_cheaply_and_exactly_once_it_is_quiet(db, 
         assert db.c.estimated_document_count() == pytest.approx(left, rel=0.02)
         assert db.c.count_documents({}) == left
         wait_for(lambda left=left: totals(db.c)[0] == [left] * 4, "exact counts")
-    scan = cpu_of(node, lambda: db.command("count", "c", hint={"$natural": 1}))
+    scan = node.cpu_seconds_of(lambda: db.command("count", "c", hint={"$natural": 1}))
     for action in (db.c.estimated_document_count, lambda: db.c.count_documents({}), lambda: db.command("collStats", "c")):
         assert cheapest(action) < scan / 5
     assert db.command("count", "c", skip=10)["n"] == db.c.count_documents({}, skip=10) == left - 10

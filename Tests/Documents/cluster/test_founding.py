@@ -8,7 +8,7 @@ import urllib.error
 import urllib.request
 
 import pytest
-from nodes import BINARY, free_port, wait_for
+from nodes import free_port, wait_for
 
 SMALL = {"num_shards": 1, "num_tokens": 2, "auto_repair": "disabled"}
 PATIENT = {"read_request_timeout": "20s", "write_request_timeout": "10s", "cas_contention_timeout": "10s"}
@@ -89,25 +89,22 @@ def test_a_second_cluster_stops_serving_and_keeps_its_data(new_node):
     assert order_ids(first.start()) == [7]
 
 
-def test_seed_names_that_resolve_late_and_readiness_meanwhile(new_node, tmp_path, monkeypatch):
+def test_seed_names_that_resolve_late_and_readiness_meanwhile(new_node, tmp_path):
     if not shutil.which("unshare") or subprocess.run([*UNSHARE, "true"], capture_output=True, check=False).returncode:
         pytest.skip("the nodes need a mount namespace for an /etc/hosts of their own")
-    hosts, switch, program = tmp_path / "hosts", tmp_path / "nsswitch.conf", tmp_path / "tholos"
+    hosts, switch = tmp_path / "hosts", tmp_path / "nsswitch.conf"
     switch.write_text("hosts: files\n")
     mounts = f"mount --bind {hosts} /etc/hosts && mount --bind {switch} /etc/nsswitch.conf"
-    program.write_text(f"""#!/bin/sh\nexec {" ".join(UNSHARE)} sh -c '{mounts} && exec "$0" "$@"' {BINARY} "$@"\n""")
-    program.chmod(0o755)
     port = free_port()
     nodes = [new_node(**SMALL, storage_port=port, seeds="db-0,db-1") for _ in range(3)]
 
     def start_before_the_names_resolve(network, is_waiting):
         hosts.write_text("")
-        with monkeypatch.context() as patch:
-            patch.setattr("nodes.BINARY", str(program))
-            for index, node in enumerate(nodes):
-                node.kill()
-                node.settings["listen_address"] = f"{network}.{index + 1}"
-                node.launch()
+        for index, node in enumerate(nodes):
+            node.kill()
+            node.prefix = [*UNSHARE, "sh", "-c", f'{mounts} && exec "$0" "$@"']
+            node.settings["listen_address"] = f"{network}.{index + 1}"
+            node.launch()
         wait_for(lambda: all(is_waiting(node) for node in nodes), "the nodes to wait for their seeds")
         hosts.write_text(f"{network}.1 db-0\n{network}.2 db-1\n")
         wait_until_all_are_up(nodes)

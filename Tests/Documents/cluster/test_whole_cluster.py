@@ -105,7 +105,7 @@ def prometheus(cluster, tmp_path):
     }  # fmt: skip
     (tmp_path / "prometheus.yml").write_text(json.dumps({"scrape_configs": [job]}))
     address = f"127.0.0.1:{free_port()}"
-    program = ROOT / "tools/prometheus"
+    program = ROOT / "tools/lib/prometheus"
     subprocess.run([program, "--version"], check=True)
     options = ["--config.file=prometheus.yml", "--storage.tsdb.path=data", "--scrape.discovery-reload-interval=100ms"]
     server = subprocess.Popen([program, *options, f"--web.listen-address={address}"], cwd=tmp_path)

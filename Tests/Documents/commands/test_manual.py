@@ -7,16 +7,14 @@ the comment after a `print` is its output. `…` stands for any text, and the am
 
 import dataclasses
 import os
-import pathlib
 import re
 import subprocess
 import sys
 import time
 
 import pytest
+from nodes import BINARY, ROOT
 
-ROOT = pathlib.Path(__file__).resolve().parents[2]
-BINARY = os.path.abspath(os.environ.get("THOLOS_BINARY", ROOT / ".build/debug/tholos"))
 PAGES = [ROOT / "README.md", *sorted(ROOT.glob("docs/**/*.md"))]
 NETWORK = "127.0.145"
 # Stands in for tools/tholos, which would build a release, and moves the default address to this file's network.
@@ -74,7 +72,7 @@ class Reader:
         (folder / "tools/tholos").write_text(LAUNCHER)
         (folder / "tools/tholos").chmod(0o755)
         environment = {name: value for name, value in os.environ.items() if not name.startswith("THOLOS_")}
-        environment |= {"THOLOS_BINARY": BINARY, "THOLOS_CLUSTER_NET": NETWORK, "THOLOS_NUM_SHARDS": "2"}
+        environment |= {"THOLOS_BINARY": os.path.abspath(BINARY), "THOLOS_CLUSTER_NET": NETWORK, "THOLOS_NUM_SHARDS": "2"}
         # A debug build on a loaded machine can miss the default deadlines.
         environment |= {f"THOLOS_{name}_TIMEOUT": "20s" for name in ["READ_REQUEST", "WRITE_REQUEST", "CAS_CONTENTION"]}
         self.options = {"shell": True, "cwd": folder, "env": environment, "stderr": subprocess.STDOUT, "encoding": "utf-8"}

@@ -2,21 +2,12 @@
 """Indexes and plans stay cheap, and right, for large arrays, texts, shapes and lists."""
 
 import math
-import time
 
 import pytest
 from nodes import connect
 from pymongo.errors import BulkWriteError, DuplicateKeyError, ExecutionTimeout, OperationFailure, WriteError
 
 SECRET = "078-05-1120"
-
-
-def cpu_of(node, action):
-    """The node's CPU time for an action, in seconds."""
-    clock = ~node.process.pid << 3 | 2
-    start = time.clock_gettime(clock)
-    action()
-    return time.clock_gettime(clock) - start
 
 
 def ids(cursor):
@@ -63,7 +54,7 @@ def test_a_range_over_one_large_array_is_linear(node, db):
         collection.create_index("a")
         collection.insert_one({"a": list(range(length))})
         assert collection.count_documents({"a": {"$gte": 1}}) == 1
-        return cpu_of(node, lambda: collection.count_documents({"a": {"$gte": 0}}))
+        return node.cpu_seconds_of(lambda: collection.count_documents({"a": {"$gte": 0}}))
 
     assert cost(5000) < 30 * cost(500)
 
@@ -96,8 +87,8 @@ def test_an_index_on_polygons_costs_about_as_much_as_a_scan(node, db):
     db.c.update_one({"_id": 7}, {"$set": {"at": triangle(3, 2)}})
     query = {"at": {"$geoWithin": {"$geometry": polygon([[-1, 0], [5, 0], [5, 3], [-1, 3]])}}}
     assert sorted(ids(db.c.find(query).batch_size(30))) == list(range(200))
-    scan = cpu_of(node, lambda: db.command("count", "c", query=query, hint={"$natural": 1}))
-    assert cpu_of(node, lambda: db.command("count", "c", query=query)) < 4 * scan
+    scan = node.cpu_seconds_of(lambda: db.command("count", "c", query=query, hint={"$natural": 1}))
+    assert node.cpu_seconds_of(lambda: db.command("count", "c", query=query)) < 4 * scan
 
 
 def test_deferred_postings_are_found_at_once_and_after_a_flush_or_a_crash(new_node):

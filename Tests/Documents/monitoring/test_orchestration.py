@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""What systemd, a kubelet and a load balancer need of a node. tools/deployment-test has the long scenarios."""
+"""What systemd, a kubelet and a load balancer need of a node. tools/checks/deployment-test has the long scenarios."""
 
 import http.client
 import socket

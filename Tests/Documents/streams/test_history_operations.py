@@ -177,7 +177,7 @@ def test_a_restored_snapshot_ends_streams(node, db):
 
 
 def test_a_backup_of_format_3_is_restored_without_a_history(node, client):
-    node.admin("restore", pathlib.Path(__file__).parent / "backup-3")
+    node.admin("restore", pathlib.Path(__file__).parents[1] / "backups/backup-3")
     assert [client.bank3[name].find_one()["balance"] for name in "ab"] == [89, 11]
     assert history(node, "bank3") is None
     client.drop_database("bank3")
