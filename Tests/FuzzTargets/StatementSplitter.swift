@@ -2,7 +2,7 @@
 
 package import Bytes
 
-@testable import CQL
+@testable internal import CQL
 
 /// Finds where statements end in a text of several, such as a script or what is typed in a shell.
 ///
