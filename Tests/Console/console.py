@@ -12,12 +12,13 @@ from selenium.common.exceptions import JavascriptException
 PATIENCE = "read_request_timeout: 1m\nrange_request_timeout: 1m\nwrite_request_timeout: 1m\n"
 
 
-class Nodes(LocalCluster):
+class Nodes:
     """A node for each of `settings`. Requests go to the first."""
 
     def __init__(self, folder, net, settings):
-        super().__init__(folder, net)
-        self.count = len(settings)
+        self.folder, self.net, self.count = folder, net, len(settings)
+        self.cluster = LocalCluster(folder, net)
+        self.run = self.cluster.run
         self.host = f"{net}.1:7780"
         for number, text in enumerate(settings, 1):
             (folder / f"node{number}").mkdir()
@@ -33,7 +34,7 @@ class Nodes(LocalCluster):
         return self
 
     def __exit__(self, *_):
-        self.kill_all()
+        self.cluster.kill_all()
 
     def shell(self, statement):
         """Runs a statement on the CQL port."""
