@@ -1,17 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// A target imports only its dependencies in Package.swift, and those stand below it in docs/layout.md.
+/// A target imports only its dependencies in Package.swift.
 enum ImportRule {
-    /// The dependencies of each target that the manifest declares.
-    static let dependencies: [String: Set<String>] = parse(manifest: lines(of: "Package.swift"))
-
-    /// The row of each target in the first table of docs/layout.md.
-    static let rows: [String: Int] = {
-        let table = lines(of: "docs/layout.md").drop { !$0.hasPrefix("|") }.prefix { $0.hasPrefix("|") }
-        let names = table.enumerated().flatMap { row, line in quoted(in: line.split(separator: "|")[0], by: "`").map { ($0, row) } }
-        return Dictionary(names) { first, _ in first }
-    }()
-
     /// The modules of the toolchain, which need no declaration, and who may import them.
     private static let toolchain: [String: Set<String>] = [
         "Foundation": ["Admin", "Server"],
@@ -21,39 +11,6 @@ enum ImportRule {
         ]),
     ]
 
-    private static func lines(of path: String) -> [String] { Repository.files.first { $0.path == path }?.lines ?? [] }
-
-    private static func quoted(in text: Substring, by mark: Character) -> [String] {
-        text.split(separator: mark, omittingEmptySubsequences: false).enumerated().filter { $0.offset % 2 == 1 }.map { String($0.element) }
-    }
-
-    /// Reads the names in quotes between a target's `dependencies:` and its `swiftSettings:`, and those of `clientTLS`.
-    static func parse(manifest: [String]) -> [String: Set<String>] {
-        let tls: String = manifest.drop { !$0.hasPrefix("let clientTLS") }.dropFirst().first ?? ""
-        let code: String = manifest.filter { !$0.trimmed.hasPrefix("//") }.joined()
-        var found: [String: Set<String>] = [:]
-        for declaration in code.split(separator: "arget(").dropFirst() {
-            guard let name = quoted(in: declaration, by: "\"").first else { continue }
-            let list = declaration.split(separator: "swiftSettings:")[0].split(separator: "dependencies:").dropFirst().first ?? ""
-            // The names of packages, which are in lower case or repeat a product's, may stay: nothing imports them.
-            found[name] = Set(quoted(in: list + (list.contains("clientTLS") ? tls : ""), by: "\""))
-        }
-        return found
-    }
-
-    /// The edges of the manifest that do not lead down in the layout, and the targets that it lacks.
-    static func misplaced(_ dependencies: [String: Set<String>], rows: [String: Int]) -> [String] {
-        dependencies.sorted { $0.key < $1.key }.flatMap { target, needs -> [String] in
-            guard let row = rows[target] else { return ["docs/layout.md doesn't say what \(target) is for"] }
-            return needs.sorted().filter { rows[$0] ?? .max <= row }.map { "\(target) depends on \($0), which is not below it" }
-        }
-    }
-
-    /// Everything that is built for a target.
-    static func closure(of target: String) -> Set<String> {
-        (dependencies[target] ?? []).reduce([target]) { $0.union(closure(of: $1)) }
-    }
-
     /// What a person runs: these may use Foundation sparingly, print, and read the time.
     static let tools: Set<String> = [
         "Admin", "Bench", "Export", "Import", "SSTableTool", "Server", "Shell", "tholos",
@@ -61,7 +18,7 @@ enum ImportRule {
 
     static func violations(in file: SourceFile) -> [Violation] {
         guard let target = file.target, file.isSwift else { return [] }
-        guard let modules = dependencies[target] else {
+        guard let modules = Manifest.current[target]?.dependencies else {
             return [Violation(file: file.path, line: 1, sentence: "target \(target) isn't in Package.swift")]
         }
         var found: [Violation] = []

@@ -9,6 +9,14 @@ import Testing
         "Execute/Prepared/", "Execute/Batch/", "Execute/QueryProcessor+Schema.swift", "Describe/", "Explain/", "System/",
     ].map { "Sources/Query/CQL/" + $0 }
 
+    /// These ask whether the node is alone, to take a cheaper route or to poll less. Try `StorageProxy` before adding one.
+    private static let mayAskIfAlone = [
+        "Capped/CappedCommitter", "Capped/TailScan", "ChangeStreams/ChangeFeed", "DocumentService", "Indexes/CollationRebuild",
+        "Read/Plan/GroupScan", "Read/Plan/PlanOpener", "Read/TokenScan", "Write/BulkInsert", "Write/DocumentWriter",
+        "Write/QueueHead",
+        "Write/RowUpdate",
+    ].map { "Sources/Query/Documents/\($0).swift" }
+
     private static func violations(in file: SourceFile) -> [Violation] {
         guard file.isSwift, file.target == "CQL" || file.target == "Documents" else { return [] }
         var words: [String] = ["store.write("]
@@ -24,13 +32,26 @@ import Testing
         for violation in Repository.files.flatMap(Self.violations) { Issue.record("\(violation.description)") }
     }
 
+    @Test func everyExceptionMatchesAFile() {
+        let paths = Repository.files.filter { $0.target == "CQL" }.map(\.path)
+        #expect(Self.mayUseCoordinator.filter { prefix in !paths.contains { $0.hasPrefix(prefix) } } == [])
+    }
+
+    @Test func onlyTheListedFilesOfDocumentsAskIfTheNodeIsAlone() {
+        let asking = Repository.files.filter { file in
+            file.target == "Documents"
+                && ["isAlone", "isOnItsOwn"].contains { word in file.has(word) && file.code.contains { $0.contains(word) } }
+        }
+        #expect(Set(asking.map(\.path)).symmetricDifference(Self.mayAskIfAlone) == [])
+    }
+
     @Test(arguments: [
-        ("Documents/Read/A.swift", "let view = node.coordinator?.view", 1),
-        ("CQL/Execute/Write/A.swift", "let remote: Coordinator", 1),
-        ("CQL/Execute/Prepared/A.swift", "shard.store.write(mutation) { _ in }", 1),
-        ("CQL/Execute/Prepared/A.swift", "let view = node.coordinator?.view", 0),
-        ("CQL/Execute/A.swift", #"row["coordinator"] = address  // The coordinator's."#, 0),
-        ("Node/Proxy/A.swift", "let view = node.coordinator?.view", 0),
+        ("Query/Documents/Read/A.swift", "let view = node.coordinator?.view", 1),
+        ("Query/CQL/Execute/Write/A.swift", "let remote: Coordinator", 1),
+        ("Query/CQL/Execute/Prepared/A.swift", "shard.store.write(mutation) { _ in }", 1),
+        ("Query/CQL/Execute/Prepared/A.swift", "let view = node.coordinator?.view", 0),
+        ("Query/CQL/Execute/A.swift", #"row["coordinator"] = address  // The coordinator's."#, 0),
+        ("Engine/Node/Proxy/A.swift", "let view = node.coordinator?.view", 0),
     ])
     func ruleFindsOnlyWhatItForbids(path: String, line: String, count: Int) {
         #expect(Self.violations(in: SourceFile(path: "Sources/" + path, text: line + "\n")).count == count)

@@ -25,17 +25,33 @@ import Testing
         #expect(ImportRule.violations(in: unknown).count == 1)
     }
 
-    @Test func dependencyThatLeadsUpIsFound() {
-        let manifest = [
-            #".target(name: "Low", dependencies: ["High"], swiftSettings: s),"#, #".executableTarget(name: "High","#,
-            #"// "Gone""#, #"dependencies: ["Low"], swiftSettings: [.define("X")]), .target(name: "New")"#,
-        ]
-        let dependencies = ImportRule.parse(manifest: manifest)
-        #expect(dependencies == ["Low": ["High"], "High": ["Low"], "New": []])
+    @Test func targetIsTheFolderInsideALayer() {
+        #expect(file("Sources/Engine/Storage/Read/A.swift").target == "Storage")
+        #expect(file("Sources/TholosClient/A.swift").target == "TholosClient")
+        #expect(file("Tests/StorageTests/A.swift").target == nil)
+    }
+
+    @Test func misplacedDependenciesAreFound() {
+        let text = """
+            package.targets += layer("Protocols", module("Wire", "Store", [.unsafeFlags(["-O"])]), system("CZip", "libzip-dev"))
+            package.targets += layer(
+                "Engine",
+                // module("Gone", ""),
+                module("Store", "CZip " + "NIOCore"),
+            )
+            package.targets += [.executableTarget(name: "main", dependencies: named("Store Wire"))]
+            package.targets += [.target(name: "Helper", path: "Tests/Helper")]
+            """
+        let manifest = Manifest(lines: file("Package.swift", text).lines)
         #expect(
-            ImportRule.misplaced(dependencies, rows: ["High": 1, "Low": 2]) == [
-                "Low depends on High, which is not below it", "docs/layout.md doesn't say what New is for",
+            manifest.targets == [
+                .init(name: "Wire", layer: "Protocols", dependencies: ["Store"]), .init(name: "CZip", layer: "Protocols"),
+                .init(name: "Store", layer: "Engine", dependencies: ["CZip", "NIOCore"]),
+                .init(name: "main", layer: nil, dependencies: ["Store", "Wire"]),
             ]
+        )
+        #expect(
+            manifest.misplaced == ["Wire depends on Store, which is above it", "Store depends on CZip, but Engine does not use Protocols"]
         )
     }
 

@@ -33,8 +33,11 @@ struct SourceFile {
     var isSwift: Bool { path.hasSuffix(".swift") }
     var isMarkdown: Bool { path.hasSuffix(".md") }
 
-    /// `Storage` for `Sources/Engine/Storage/…`; nil outside of Sources.
-    var target: String? { folder(under: "Sources") }
+    /// `Storage` for `Sources/Engine/Storage/…`, and `tholos` for `Sources/tholos/…`; nil outside of Sources.
+    var target: String? {
+        guard let folder = folder(under: "Sources") else { return nil }
+        return Manifest.current.layers.contains(folder) ? String(path.split(separator: "/")[2]) : folder
+    }
 
     /// `StorageTests` for `Tests/StorageTests/…`; nil outside of Tests.
     var testTarget: String? { folder(under: "Tests") }

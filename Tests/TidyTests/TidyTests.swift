@@ -21,17 +21,30 @@ import Testing
         report(Repository.files.flatMap(ImportRule.violations))
     }
 
-    @Test func dependenciesLeadDownInTheLayout() {
+    @Test func dependenciesLeadDown() {
+        let manifest = Manifest.current
+        #expect(manifest.layers == ["System", "Core", "Protocols", "Engine", "Query", "Network", "Commands", "Verification"])
+        #expect(manifest.misplaced == [])
+    }
+
+    @Test func theManifestAndTheManualNameEveryTarget() throws {
         let targets = Set(Repository.files.compactMap(\.target))
-        let declared = Dictionary(uniqueKeysWithValues: targets.map { ($0, ImportRule.dependencies[$0] ?? []) })
-        #expect(ImportRule.misplaced(declared, rows: ImportRule.rows) == [])
-        #expect(Set(ImportRule.rows.keys).subtracting(targets) == [], "docs/layout.md names targets that don't exist")
+        #expect(targets.symmetricDifference(Manifest.current.targets.map(\.name)) == [], "Package.swift differs from Sources")
+        let page = try #require(Repository.files.first { $0.path == "docs/layout.md" })
+        let cells = page.lines.prefix { $0 != "## Tools" }.filter { $0.hasPrefix("|") }.map { $0.split(separator: "|")[1] }
+        let names = cells.filter { $0.contains("`") }.flatMap { $0.split { !$0.isLetter && !$0.isNumber } }
+        #expect(targets.symmetricDifference(names.map(String.init)) == [], "docs/layout.md differs from Sources")
+    }
+
+    @Test func exceptionsNameTargetsOrFilesThatExist() {
+        let exceptions = Set(WordRule.all.flatMap(\.except))
+        #expect(exceptions.filter { Manifest.current[$0] == nil && !Repository.exists($0) } == [])
     }
 
     @Test func theClientLibraryNeedsNoLibraryOfTheDocuments() {
-        let built = ImportRule.closure(of: "TholosClient")
+        let built = Manifest.current.closure(of: "TholosClient")
         #expect(built.isSuperset(of: ["Client", "TLS", "CLZ4"]))
-        #expect(built.isDisjoint(with: ["CICU", "CDecimal", "Storage"]))
+        #expect(built.isDisjoint(with: ["CICU", "CDecimal", "Cluster", "Storage"]))
     }
 
     @Test func wordsStandWhereTheyMay() {
