@@ -18,20 +18,22 @@ private struct CorpusFile: Decodable {
     let valid: [Valid]?
     let decodeErrors, parseErrors: [[String: String]]?
 
-    static let folder = URL(fileURLWithPath: #filePath).deletingLastPathComponent()
-        .appendingPathComponent("../../../shared/vectors/bson-corpus").standardized
-    static let names = ((try? FileManager.default.contentsOfDirectory(atPath: folder.path)) ?? [])
+    static let folder = ProcessInfo.processInfo.environment["THOLOS_TEST_VECTORS"].map { $0 + "/bson-corpus" }
+    static let names = (folder.flatMap { try? FileManager.default.contentsOfDirectory(atPath: $0) } ?? [])
         .filter { $0.hasSuffix(".json") }.sorted()
 
     static func read(_ name: String) throws -> CorpusFile {
         let decoder = JSONDecoder()
         decoder.keyDecodingStrategy = .convertFromSnakeCase
-        return try decoder.decode(CorpusFile.self, from: Data(contentsOf: folder.appendingPathComponent(name)))
+        let path = try #require(folder) + "/" + name
+        return try decoder.decode(CorpusFile.self, from: Data(contentsOf: URL(fileURLWithPath: path)))
     }
 }
 
-@Suite(.enabled(if: !CorpusFile.names.isEmpty, "the BSON corpus is not in ../shared/vectors/bson-corpus"))
+@Suite(.enabled(if: CorpusFile.folder != nil, "THOLOS_TEST_VECTORS names no folder with the BSON corpus"))
 struct CorpusTests {
+    @Test func corpusIsFound() { #expect(!CorpusFile.names.isEmpty, "THOLOS_TEST_VECTORS has no bson-corpus/*.json") }
+
     private func document(hex: String) throws -> Document {
         let digits = Array(hex)
         let bytes = stride(from: 0, to: digits.count, by: 2).compactMap { UInt8(String(digits[$0...$0 + 1]), radix: 16) }

@@ -2,6 +2,7 @@
 """`tholos import --format cassandra`, with SSTables that Cassandra wrote."""
 
 import json
+import os
 import pathlib
 import re
 import shutil
@@ -11,12 +12,12 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 from cassandra import InvalidRequest
-from nodes import BINARY, ROOT
+from nodes import BINARY
 
 FIXTURES = pathlib.Path(__file__).parent / "cassandra"
 EXPECTED = json.loads((FIXTURES / "expected.json").read_text())
 SCHEMA = [text.strip() for text in re.sub(r"(?m)^--.*", "", (FIXTURES / "schema.cql").read_text()).split(";")][:-1]
-VECTORS = ROOT.parent / "shared/vectors/cassandra-sstables"
+VECTORS = os.environ.get("THOLOS_TEST_VECTORS")
 
 
 def definitions(table):
@@ -204,10 +205,10 @@ def test_a_node_refuses_a_malformed_mutation(session):
     assert session.execute("SELECT v FROM t").one().v == 7
 
 
-@pytest.mark.skipif(not VECTORS.is_dir(), reason="the SSTables are not in ../shared/vectors/cassandra-sstables")
+@pytest.mark.skipif(not VECTORS, reason="THOLOS_TEST_VECTORS names no folder with Cassandra's SSTables")
 @pytest.mark.parametrize("version", ["mc", "md", "me", "na", "nb", "oa", "da"])
 def test_cassandras_own_files_have_what_its_tests_expect(session, load, version):
-    folders = sorted((VECTORS / version / "legacy_tables").iterdir())
+    folders = sorted(pathlib.Path(VECTORS, "cassandra-sstables", version, "legacy_tables").iterdir())
     assert len(folders) >= 4
     for name in (folder.name for folder in folders):
         if name.endswith("inaccurate_min_max"):
