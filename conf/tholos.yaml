@@ -73,6 +73,11 @@
 # Values: a text, or none.
 # replace_address_first_boot: none
 
+# The highest feature level that is enabled automatically. 3 keeps the way back to 0.2.0 open until
+# tholos admin raisefeaturelevel.
+# Values: a whole number from 3 to 4, or auto.
+# feature_level: auto
+
 # Whether the node repairs its primary ranges automatically, within each table's gc_grace_seconds.
 # Values: one of enabled, disabled.
 # auto_repair: enabled

@@ -92,6 +92,24 @@ extension AdminCommand {
         }
     }
 
+    struct RaiseFeatureLevel: AdminSubcommand {
+        static let configuration = CommandConfiguration(
+            commandName: "raisefeaturelevel",
+            abstract: "Enable this release's features and formats on all nodes, for good.",
+            discussion: """
+                It ends a hold by the setting feature_level. Run it on one node, when all nodes are upgraded and up. \
+                Afterwards no node can return to the previous release.
+                """
+        )
+
+        @OptionGroup var connection: Connection
+        @ParentCommand var parent: AdminCommand
+
+        var request: AdminRequest { AdminRequest(command: "raisefeaturelevel") }
+
+        func text(_ answer: FeatureLevelFacts) -> String { answer.summary + "\n" }
+    }
+
     struct Cleanup: AdminSubcommand {
         static let configuration = CommandConfiguration(
             commandName: "cleanup",

@@ -34,7 +34,7 @@ package struct AdminCommand: AsyncParsableCommand {
                 subcommands: [
                     Status.self, Ring.self, DescribeCluster.self, GossipInfo.self, NetStats.self, GetEndpoints.self,
                     Repair.self, RepairAdmin.self, Rebuild.self, Cleanup.self, Decommission.self, RemoveNode.self,
-                    Move.self, Abort.self, ResetVoters.self, ReloadSSL.self,
+                    Move.self, Abort.self, ResetVoters.self, ReloadSSL.self, RaiseFeatureLevel.self,
                 ]
             ),
             CommandGroup(

@@ -25,6 +25,7 @@ enum AnswerText {
             }
             text += table.text(gap: 2) + "\n"
         }
+        if let level = answer.featureLevel { text += level.summary + "\n" }
         return text + (answer.warnings ?? []).map { "Warning: \($0)\n" }.joined()
     }
 

@@ -50,6 +50,7 @@ package final class Node: Sendable {
     let loginMemory: LoginMemory
     private let privilegeCache: PrivilegeCache = PrivilegeCache()
     let files: TableFiles
+    let folderVersion: FolderVersion
     private let lock: any FileLock
     private let deferredStart: DeferredStart?
     private let state: Mutex<State>
@@ -91,6 +92,7 @@ package final class Node: Sendable {
         files = parts.files
         snapshots = Snapshots(parts.files)
         viewBuilder = ViewBuilder(parts.environment, dataDirectory: parts.options.dataDirectory)
+        folderVersion = parts.version
         lock = parts.lock
         deferredStart = parts.deferred
         systemKeyspaces = parts.systemKeyspaces
@@ -327,6 +329,7 @@ package final class Node: Sendable {
                     return .failure(.refused(error))
                 }
                 guard !edits.isEmpty else { return .success((old, old)) }
+                if member == nil, let reason = raiseNeeded(for: edits) { return .failure(.untimely(reason)) }
                 do throws(StorageError) {
                     try state.metadata.append(edits, version: version, to: old)
                 } catch {

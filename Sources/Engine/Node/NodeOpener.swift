@@ -38,6 +38,7 @@ struct NodeOpener {
         let metadata: MetadataLog
         let files: TableFiles
         let lock: any FileLock
+        let version: FolderVersion
         let recovery: RecoveryReport
         let timestampBound: TimestampBound
         let clock: HybridClock
@@ -72,20 +73,22 @@ struct NodeOpener {
         let lock = try takeLock()
         let refusal: NodeError
         do throws(StorageError) {
-            let version = FolderVersion(fileSystem, root: root)
-            let isMarked = try version.check()
+            // No older release looks at the mark, so this level needs none.
+            let minimum = min(options.allowedFeatureLevel, .replicationChanges)
+            let version = try FolderVersion(fileSystem, root: root, minimum: minimum)
             if let damage = try StopRecord(fileSystem, root: root).damagedLogs().first { throw .corruption(damage.error) }
             if options.isOnItsOwn, try hasCluster() {
                 refusal = .withoutSeeds(root)
             } else if options.isEmbedded, try !isAlone() {
                 refusal = .shared(root)
             } else {
-                if !isMarked { version.write() }
+                // After a failure, as on a full disk, the next start tries again.
+                _ = version.raise(to: try raisesFeatureLevel() ? options.allowedFeatureLevel : minimum)
                 do throws(StorageError) {
-                    return try open(lock, diskFull: nil)
+                    return try open(lock, version, diskFull: nil)
                 } catch {
                     guard error.isOfFullDisk else { throw error }
-                    return try open(lock, diskFull: FileError(operation: .append, path: root, reason: .diskFull))
+                    return try open(lock, version, diskFull: FileError(operation: .append, path: root, reason: .diskFull))
                 }
             }
         } catch {
@@ -94,6 +97,14 @@ struct NodeOpener {
         }
         lock.close()
         throw refusal
+    }
+
+    /// Whether this start decides the folder's feature level. That of a member follows its cluster's.
+    private func raisesFeatureLevel() throws(StorageError) -> Bool {
+        guard !options.hasSeeds, try !isMember() else { return false }
+        guard options.isEmbedded, options.featureLevelLimit == nil else { return true }
+        // A tool does not read the server's settings, which may hold the level. So it decides only for a new folder.
+        return try storing { () throws(FileError) in try list("\(root)/metadata").isEmpty }
     }
 
     private func takeLock() throws(NodeError) -> any FileLock {
@@ -107,7 +118,7 @@ struct NodeOpener {
     }
 
     /// - Parameter diskFull: set to open the folder without writing to it; `DeferredStart` does that later.
-    private func open(_ lock: any FileLock, diskFull: FileError?) throws(StorageError) -> Parts {
+    private func open(_ lock: any FileLock, _ version: FolderVersion, diskFull: FileError?) throws(StorageError) -> Parts {
         try checkIsWhole()
         try StopRecord(fileSystem, root: root).remove()
         var report = RecoveryReport()
@@ -176,6 +187,7 @@ struct NodeOpener {
             metadata: metadata,
             files: files,
             lock: lock,
+            version: version,
             recovery: report,
             timestampBound: timestampBound,
             clock: clock,

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+package import Cluster
 package import Storage
 
 /// The settings of a node's engine.
@@ -27,12 +28,21 @@ package struct NodeOptions: Sendable {
     /// Whether the server that uses the folder has no part in a cluster. Then one that has isn't opened: the node would answer
     /// from its own copy, take writes that no other gets, and make tables that its cluster drops later.
     package var isOnItsOwn = false
+    /// Whether the node will join or found a cluster, which then decides the feature level.
+    package var hasSeeds = false
+    /// The highest feature level that the node enables by itself; nil if the operator has named none.
+    package var featureLevelLimit: Int?
+    /// The values of `featureLevelLimit` that an operator can give. Releases 0.1.0 neither record a level nor check one.
+    package static let featureLevelLimits = Int(FeatureLevel.replicationChanges.rawValue)...Int(FeatureLevel.current.rawValue)
     package var security: SecurityOptions = SecurityOptions()
 
     package init(dataDirectory: String, shardCount: Int) {
         self.dataDirectory = dataDirectory
         self.shardCount = shardCount
     }
+
+    /// The highest feature level that the node agrees to without an operator's command.
+    package var allowedFeatureLevel: FeatureLevel { featureLevelLimit.map { FeatureLevel(rawValue: UInt64($0)) } ?? .current }
 
     /// The most bytes that a shard writes at once: they have to fit into half of a segment of its commit log, too.
     package var writeSizeMax: Int { min(store.mutationSizeMax, commitLog.segmentSize / 2) }

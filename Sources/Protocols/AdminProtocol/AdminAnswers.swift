@@ -242,9 +242,12 @@ package struct ClusterStatus: Codable, Sendable, Equatable {
     package var dataCenters: [DataCenter]
     /// What an operator should act on; absent if there is nothing.
     package var warnings: [String]?
+    /// Absent before release 0.3.0.
+    package var featureLevel: FeatureLevelFacts?
 
-    package init(dataCenters: [DataCenter], warnings: [String] = []) {
+    package init(dataCenters: [DataCenter], warnings: [String] = [], featureLevel: FeatureLevelFacts? = nil) {
         self.dataCenters = dataCenters
+        self.featureLevel = featureLevel
         self.warnings = warnings.isEmpty ? nil : warnings
     }
 }

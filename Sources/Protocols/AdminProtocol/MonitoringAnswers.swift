@@ -21,8 +21,13 @@ package struct ProblemList: Codable, Sendable, Equatable {
 
     /// The critical ones first.
     package let problems: [Problem]
+    /// States that an operator has chosen and should not forget; absent if there are none.
+    package let notes: [String]?
 
-    package init(problems: [Problem]) { self.problems = problems }
+    package init(problems: [Problem], notes: [String] = []) {
+        self.problems = problems
+        self.notes = notes.isEmpty ? nil : notes
+    }
 }
 
 /// The answer to `toppartitions`.

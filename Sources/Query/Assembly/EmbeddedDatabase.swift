@@ -31,11 +31,13 @@ package final class EmbeddedDatabase: Sendable {
         environment given: Environment? = nil,
         memtableSpace: Int? = nil
     ) async throws(Failure) {
+        let featureLevelLimit = try Self.featureLevelLimit(for: folder)
         let environment = given ?? .system()
         let background = given == nil ? environment.background as? ThreadPoolExecutor : nil
         let shards = (0..<shardCount).map { ThreadExecutor(name: "shard \($0)") }
         var options = NodeOptions(dataDirectory: folder, shardCount: shardCount)
         options.isEmbedded = true
+        options.featureLevelLimit = featureLevelLimit
         if let share = memtableSpace.map({ max($0 / shardCount, 4 << 20) }) {
             (options.store.memtableSpace, options.store.unflushedSpaceMax) = (share, 2 * share)
             (options.store.blockCacheSize, options.store.postingMemory) = (share, share / 4)
@@ -59,6 +61,16 @@ package final class EmbeddedDatabase: Sendable {
             throw Failure(action: "replay the logged batches in \(folder)", reason: error.message)
         }
         database.documents.indexMaintenance.startTrimming(database.documents)
+    }
+
+    /// Reads the variable of the server's setting `feature_level`; nil if it is not set.
+    private static func featureLevelLimit(for folder: String) throws(Failure) -> Int? {
+        guard let text = ProcessVariables.value(of: "THOLOS_FEATURE_LEVEL") else { return nil }
+        let limits = NodeOptions.featureLevelLimits
+        if text == "auto" { return limits.upperBound }
+        if let limit = Int(text), limits.contains(limit) { return limit }
+        let expected = "a whole number from \(limits.lowerBound) to \(limits.upperBound), or auto"
+        throw Failure(action: "open \(folder)", reason: "THOLOS_FEATURE_LEVEL: expected \(expected), got \(text.debugDescription)")
     }
 
     /// Whether the folder has been used for a database.

@@ -95,6 +95,8 @@ final class TestCluster {
     var leavesAtOnce = true
     /// The `node_name` of the nodes that start from now on.
     var nodeName: String?
+    /// The `feature_level` of the nodes that start from now on.
+    var featureLevelLimit: Int?
     /// By what a node comes to its disk.
     private let access: (MemoryFileSystem) -> any FileSystem
 
@@ -145,6 +147,8 @@ final class TestCluster {
         let node = try TestNode(access(disk), clock: clock, seed: starts, systemSchema: system) { [self] in
             options(&$0)
             $0.nodeName = nodeName
+            $0.hasSeeds = true
+            $0.featureLevelLimit = featureLevelLimit
         }
         let control = ManualExecutor(clock: clock)
         let notices = Box<[String]>([])

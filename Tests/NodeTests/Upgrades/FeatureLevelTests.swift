@@ -133,8 +133,9 @@ import Testing
         let files = MemoryFileSystem()
         let root = try TestNode(files).node.options.dataDirectory
         let copy = files.crashClone(keepUnsynced: .all)
-        #expect(try FolderVersion(copy, root: root).check())
-        FolderVersion(copy, root: root).write(Self.next, release: "9.9.9")
+        let version = try FolderVersion(copy, root: root)
+        #expect(version.level == .current)
+        #expect(version.raise(to: Self.next, release: "9.9.9") == nil)
         let error = try #require(throws: NodeError.self) { try TestNode(copy) }
         #expect("\(error)".contains("Tholos 9.9.9"))
     }

@@ -17,8 +17,9 @@ struct Doctor: AdminSubcommand {
     var request: AdminRequest { AdminRequest(command: "doctor") }
 
     func text(_ answer: ProblemList) -> String {
-        guard !answer.problems.isEmpty else { return "No problems found.\n" }
-        return answer.problems.map { "\($0.severity.rawValue.uppercased()): \($0.text)\n  \($0.advice)\n" }.joined()
+        let notes = (answer.notes ?? []).map { "NOTE: \($0).\n" }.joined()
+        guard !answer.problems.isEmpty else { return "No problems found.\n" + notes }
+        return answer.problems.map { "\($0.severity.rawValue.uppercased()): \($0.text)\n  \($0.advice)\n" }.joined() + notes
     }
 
     func isWell(_ answer: ProblemList) -> Bool { answer.problems.isEmpty }

@@ -174,6 +174,7 @@ extension NodeCommand {
         keyspace: String?
     ) async throws(AdminFailure) -> ClusterStatus {
         let load = await context.load()
+        let featureLevel = await FeatureLevelFacts(context.node)
         guard context.node.member != nil else {
             if let keyspace { _ = try context.tables(keyspace: keyspace) }
             var own = ClusterStatus.Node()
@@ -184,7 +185,8 @@ extension NodeCommand {
             own.version = ProductVersion.text
             own.tokens = context.system.tokens.sorted().map(\.description)
             return ClusterStatus(
-                dataCenters: [.init(name: context.system.dataCenter, nodes: [own])]
+                dataCenters: [.init(name: context.system.dataCenter, nodes: [own])],
+                featureLevel: featureLevel
             )
         }
         let member = try participant(context)
@@ -220,7 +222,8 @@ extension NodeCommand {
         }
         return ClusterStatus(
             dataCenters: centers.sorted { $0.key < $1.key }.map { .init(name: $0.key, nodes: $0.value) },
-            warnings: context.documents.replicationWarnings
+            warnings: context.documents.replicationWarnings,
+            featureLevel: featureLevel
         )
     }
 

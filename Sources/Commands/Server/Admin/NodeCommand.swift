@@ -61,7 +61,7 @@ struct NodeCommand: Sendable {
     static let all = (
         MonitoringCommands.all + tableCommands + nodeCommands + clientCommands + measureCommands + clusterCommands + transferCommands
             + hintCommands + snapshotCommands + scrubCommands + BackupCommands.all + OverloadCommands.all
-            + ConsoleCommands.all + SettingCommands.all + ClusterReports.commands
+            + ConsoleCommands.all + SettingCommands.all + ClusterReports.commands + FeatureLevelCommands.all
     ).sorted {
         $0.description.name < $1.description.name
     }

@@ -15,6 +15,8 @@ extension NodeOptions {
     init(_ configuration: Configuration, shardCount: Int, compactors: Int) {
         self.init(dataDirectory: configuration.dataDirectory, shardCount: shardCount)
         isOnItsOwn = configuration.seeds == nil
+        hasSeeds = !isOnItsOwn
+        featureLevelLimit = configuration.featureLevel
         nodeName = configuration.nodeName
         if let space = configuration.answerSpace { answerSpaceMax = space }
         memory = configuration.memory

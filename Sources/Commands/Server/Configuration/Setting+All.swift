@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import Environment
+internal import Node
 internal import TextFormat
 
 extension Setting {
@@ -111,6 +112,14 @@ extension Setting {
                     \.replaceAddress,
                     absent: "none",
                     "The address of a dead node that this new node replaces."
+                ),
+                .number(
+                    "feature_level",
+                    \.featureLevel,
+                    NodeOptions.featureLevelLimits,
+                    absent: "auto",
+                    "The highest feature level that is enabled automatically. 3 keeps the way back to 0.2.0 open until tholos admin"
+                        + " raisefeaturelevel."
                 ),
                 .choice(
                     "auto_repair",

@@ -35,8 +35,11 @@ struct Doctor {
         var doctor: Doctor = Doctor(state)
         await doctor.checkService(context)
         await doctor.checkSchema(state, context)
+        let featureLevel = await FeatureLevelFacts(context.node)
         return ProblemList(
-            problems: doctor.problems.filter { $0.severity == .critical } + doctor.problems.filter { $0.severity != .critical }
+            problems: doctor.problems.filter { $0.severity == .critical } + doctor.problems.filter { $0.severity != .critical },
+            // A hold is no problem: scripts wait for a clean result between the nodes of a rolling upgrade.
+            notes: featureLevel.isHeld ? [featureLevel.summary] : []
         )
     }
 

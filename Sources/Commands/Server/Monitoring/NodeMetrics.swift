@@ -25,6 +25,7 @@ struct NodeMetrics {
     static func text(_ context: AdminContext) async -> [UInt8] {
         var metrics: NodeMetrics = NodeMetrics(context: context, state: await NodeCondition(context))
         metrics.addNode()
+        metrics.addFeatureLevel(await FeatureLevelFacts(context.node))
         metrics.addRequests(await context.latencies.totals())
         metrics.addLimits()
         metrics.addTables()
@@ -51,6 +52,12 @@ struct NodeMetrics {
         text.sample(1, labels)
         text.gauge("tholos_ready", context.unreadiness == nil ? 1 : 0, "1 if the node serves clients, as /ready says.")
         text.gauge("tholos_shards", context.node.shards.count, "Shards, each with one thread.")
+    }
+
+    private mutating func addFeatureLevel(_ facts: FeatureLevelFacts) {
+        text.gauge("tholos_feature_level", facts.level, "The feature level in force.")
+        text.gauge("tholos_feature_level_supported", facts.supported, "The feature level of this node's release.")
+        text.gauge("tholos_feature_level_held", facts.isHeld ? 1 : 0, "1 while the setting feature_level of a node keeps it down.")
     }
 
     private mutating func addRequests(_ counters: RequestCounters) {

@@ -36,12 +36,14 @@ package struct StateKey: Hashable, Comparable, Sendable, CustomStringConvertible
     package static let serving = StateKey(rawValue: 13)
     /// `true` if the node accepts `ReadRequest.wantsUsage`.
     package static let readUsage: StateKey = StateKey(rawValue: 14)
-    /// The `FeatureLevel` of the node's binary; absent in releases 0.1.0.
+    /// The `FeatureLevel` that the node allows: that of its binary, unless it holds a lower one. Absent in releases 0.1.0.
     package static let featureLevel: StateKey = StateKey(rawValue: 15)
     /// The `FeatureLevel` that the node's cluster has enabled.
     package static let clusterLevel: StateKey = StateKey(rawValue: 16)
     /// The node's `ReplicaSetMember`; absent without `document_replica_set`.
     package static let replicaSet: StateKey = StateKey(rawValue: 17)
+    /// The `FeatureLevel` of the node's binary; absent if that is `featureLevel`.
+    package static let supportedLevel: StateKey = StateKey(rawValue: 18)
 
     /// The value of `status` after a clean stop.
     package static let shutdownStatus = "shutdown"
@@ -51,7 +53,7 @@ package struct StateKey: Hashable, Comparable, Sendable, CustomStringConvertible
     private static let names = [
         "STATUS", "LOAD", "SCHEMA", "DC", "RACK", "RELEASE_VERSION", "HOST_ID", "RPC_ADDRESS",
         "METADATA_EPOCH", "SHARDS", "SEVERITY", "SETTLED", "BUILT_VIEWS", "RPC_READY", "READ_USAGE",
-        "FEATURE_LEVEL", "CLUSTER_LEVEL", "REPLICA_SET",
+        "FEATURE_LEVEL", "CLUSTER_LEVEL", "REPLICA_SET", "SUPPORTED_LEVEL",
     ]
 
     /// The name that users of `nodetool gossipinfo` know.

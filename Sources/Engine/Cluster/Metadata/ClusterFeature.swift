@@ -4,7 +4,8 @@ package import Model
 
 /// A generation of messages and formats.
 ///
-/// A binary understands every level up to its own. A cluster uses a level once all of its members understand it, and never goes back.
+/// A binary understands every level up to its own. A cluster uses a level once all of its members understand it and none holds it
+/// back. A level never falls.
 package struct FeatureLevel: Hashable, Comparable, Sendable {
     package let rawValue: UInt64
 
@@ -26,7 +27,7 @@ package struct FeatureLevel: Hashable, Comparable, Sendable {
 
 /// A capability that nodes below some level cannot understand.
 ///
-/// The raw value names it in error messages.
+/// Ask `StorageProxy.isEnabled` before using one. The raw value names it in error messages.
 package enum ClusterFeature: String, Sendable {
     case collections = "document collections"
     case chainedRounds = "chained rounds of Paxos"
@@ -41,6 +42,8 @@ package enum ClusterFeature: String, Sendable {
     case clusterSettings = "cluster-wide settings"
     case nodeReports = "the figures of other nodes"
     case cappedCollections = "capped collections"
+    case collationRebuilds = "rebuilding indexes after an ICU change"
+    case guessedInserts = "unique inserts without a prior read"
     case deletionsOnFullDisks = "conditional deletes on a full disk"
     case transactions = "transactions, snapshot reads and change streams"
 
@@ -51,7 +54,7 @@ package enum ClusterFeature: String, Sendable {
         case .collections, .roles, .columnMasks, .readdedColumns, .partitionRateLimits, .vectorIndexes: .documents
         case .clusterSettings, .nodeReports: .replicationChanges
         case .replicationChanges, .deletionsOnFullDisks, .transactions: .replicationChanges
-        case .cappedCollections: .replicationChanges
+        case .cappedCollections, .collationRebuilds, .guessedInserts: .replicationChanges
         }
     }
 }

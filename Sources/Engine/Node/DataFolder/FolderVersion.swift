@@ -5,38 +5,56 @@ internal import Cluster
 internal import Environment
 internal import Model
 internal import Storage
+import Synchronization
 
-/// The newest release that has opened a data folder, so that an older one refuses it before it changes anything.
+/// The feature level whose formats a data folder may hold, so that an older release refuses the folder before it changes anything.
 ///
-///     DATA/feature-level: feature level (varint), release (length-prefixed text), as a `CheckedFile`
-struct FolderVersion {
-    private let path: String
+///     DATA/feature-level: feature level (varint), release that set it (length-prefixed text), as a `CheckedFile`
+final class FolderVersion: Sendable {
     private let file: CheckedFile
+    /// The level in the file. The lock is held while the file is written.
+    private let marked: Mutex<FeatureLevel>
+    private let enabled: Atomic<UInt64>
 
-    init(_ fileSystem: any FileSystem, root: String) {
-        path = "\(root)/feature-level"
-        file = CheckedFile(path, fileSystem)
-    }
-
-    /// Returns whether the folder is marked with this binary's level.
+    /// Reads the mark. A missing or damaged file stops no start, since every other file names its own format.
     ///
-    /// A missing or damaged file stops no start, since every other file names its own format.
-    func check() throws(StorageError) -> Bool {
+    /// - Parameter minimum: the level that is in force even if the mark is lower.
+    /// - Throws: `.unsupported` if the folder is of a newer release.
+    init(_ fileSystem: any FileSystem, root: String, minimum: FeatureLevel = .tables) throws(StorageError) {
+        let path = "\(root)/feature-level"
+        let file = CheckedFile(path, fileSystem)
         var (level, release) = (FeatureLevel.tables, "")
         _ = file.read { (reader: inout ByteReader) throws(MalformedBytes) in
             level = FeatureLevel(rawValue: try reader.readVarint())
             release = String(decoding: try reader.readLengthPrefixed().array, as: UTF8.self)
         }
-        guard level > .current else { return level == .current }
-        let supported = "those of Tholos \(ProductVersion.text) and older"
-        throw .unsupported(UnsupportedFormatError(path: path, feature: "the formats of Tholos \(release)", supported: supported))
+        guard level <= .current else {
+            let supported = "those of Tholos \(ProductVersion.text) and older"
+            throw .unsupported(
+                UnsupportedFormatError(path: path, feature: "the formats of Tholos \(release)", supported: supported)
+            )
+        }
+        self.file = file
+        marked = Mutex(level)
+        enabled = Atomic(max(level, minimum).rawValue)
     }
 
-    /// Marks the folder; after a failure, the next start tries again.
-    func write(_ level: FeatureLevel = .current, release: String = ProductVersion.text) {
-        var contents = ByteWriter(capacity: 32)
-        contents.appendVarint(level.rawValue)
-        Array(release.utf8).withView { contents.appendLengthPrefixed($0) }
-        _ = file.write(contents.view)
+    /// The level in force on a node outside a cluster.
+    var level: FeatureLevel { FeatureLevel(rawValue: enabled.load(ordering: .acquiring)) }
+
+    /// Marks the folder durably, unless it has that level or a higher one.
+    ///
+    /// - Returns: why that failed, or nil. The level is unchanged after a failure.
+    func raise(to level: FeatureLevel, release: String = ProductVersion.text) -> String? {
+        marked.withLock { marked in
+            guard level > marked else { return nil }
+            var contents = ByteWriter(capacity: 32)
+            contents.appendVarint(level.rawValue)
+            Array(release.utf8).withView { contents.appendLengthPrefixed($0) }
+            if let failure = file.write(contents.view) { return failure }
+            marked = level
+            enabled.store(max(level, self.level).rawValue, ordering: .releasing)
+            return nil
+        }
     }
 }

@@ -86,7 +86,7 @@ extension ClusterMember {
 
     private func found() {
         do throws(MetadataRefusal) {
-            let metadata: ClusterMetadata = try Self.founding(node, settings)
+            let metadata: ClusterMetadata = try Self.founding(node, settings, allowedLevel: allowedLevel)
             discovery.hasFounded = true
             LogLevel.info.write("Founding a new cluster, because no seed belongs to one", to: notice)
             perform(group.receive(MetadataMessage(identity: metadata.identity, .snapshot(metadata)), from: id, now: now))

@@ -131,7 +131,7 @@ package final class ClusterMember: @unchecked Sendable {  // Owner: `control`.
             !node.userSchemaEdits.isEmpty || environment.planted.contains(.foundTwice)
         {
             do throws(MetadataRefusal) {
-                try recovery.replay(.snapshot(try founding(node, settings)))
+                try recovery.replay(.snapshot(try founding(node, settings, allowedLevel: node.options.allowedFeatureLevel)))
             } catch {
                 invariantFailure("a new cluster's metadata is refused: \(error)")
             }
@@ -178,7 +178,8 @@ package final class ClusterMember: @unchecked Sendable {  // Owner: `control`.
     /// The metadata of a cluster of this node alone, with what it has.
     static func founding(
         _ node: Node,
-        _ settings: ClusterSettings
+        _ settings: ClusterSettings,
+        allowedLevel: FeatureLevel
     ) throws(MetadataRefusal) -> ClusterMetadata {
         let random = node.environment.random
         var generator = SourceGenerator(random)
@@ -205,7 +206,9 @@ package final class ClusterMember: @unchecked Sendable {  // Owner: `control`.
                 edits: node.userSchemaEdits,
                 epoch: node.schema.epoch,
                 version: node.schema.version
-            )
+            ),
+            // The folder may hold the formats of its level already.
+            featureLevel: max(allowedLevel, node.folderVersion.level)
         )
     }
 
@@ -503,6 +506,8 @@ package final class ClusterMember: @unchecked Sendable {  // Owner: `control`.
         let old = coordinator.view
         // Most epochs change the schema only; what is new in it is told at the proofs' next look.
         if view.placementEpoch != old.placementEpoch { proofs.tellShards(view, self) }
+        // After a failure the next view tries again. Meanwhile the cluster log keeps older releases out.
+        _ = node.folderVersion.raise(to: view.featureLevel)
         coordinator.adopt(view)
         tell(of: view, after: old)
         gossip.adopt(view, self)

@@ -15,7 +15,7 @@ package final class ClusterView: Sendable {
     package let placementEpoch: UInt64
     /// By id.
     package let nodes: [NodeRecord]
-    /// The level whose messages and formats every member understands.
+    /// The level whose messages and formats the cluster may use. Code that also runs on a lone node asks `StorageProxy.isEnabled`.
     package let featureLevel: FeatureLevel
     package let replicationChanges: [ReplicationChange]
     /// This node's data center; empty before it is registered.

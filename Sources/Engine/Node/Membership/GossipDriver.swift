@@ -41,11 +41,12 @@ final class GossipDriver: @unchecked Sendable {  // Owner: the member's control 
                 (.clientAddress, settings.clientAddress.description),
                 (.shards, String(node.shards.count)),
                 (.readUsage, "true"),
-                (.featureLevel, String(FeatureLevel.current.rawValue)),
+                (.featureLevel, String(node.options.allowedFeatureLevel.rawValue)),
             ],
             configuration: Gossiper.Configuration(cluster: settings.clusterName)
         )
         generator = SourceGenerator(node.environment.random)
+        if node.options.allowedFeatureLevel < .current { gossiper.set(.supportedLevel, String(FeatureLevel.current.rawValue)) }
     }
 
     func begin(_ member: ClusterMember) { round(member) }

@@ -16,8 +16,8 @@ extension StorageProxy {
     /// The other nodes that own tokens.
     package var otherOwners: [NodeID] { members.filter { $0.id.uuid != node.hostID && $0.state.ownsTokens }.map(\.id) }
 
-    /// The level whose messages and formats every member understands.
-    package var featureLevel: FeatureLevel { node.coordinator?.view.featureLevel ?? .current }
+    /// Whether a feature's messages and formats may be used, on a lone node or in a cluster. Once true, it stays true.
+    package func isEnabled(_ feature: ClusterFeature) -> Bool { node.featureLevel >= feature.level }
 
     /// Whether this node is the first live one that owns tokens. It does the work that one node should do for all.
     package var isFirstLiveNode: Bool {

@@ -82,7 +82,7 @@ struct CollationRebuild: Sendable {
     /// Claims need all nodes, and a temporary collection must stay writable for its command.
     private var elected: [Collection.Index] {
         // A node of release 0.1.0 would fill the new index with its old sort keys.
-        guard node.proxy.featureLevel >= .replicationChanges else { return [] }
+        guard node.proxy.isEnabled(.collationRebuilds) else { return [] }
         guard members.allSatisfy(isAlive), !CollectionTables.isTemporary(collection.table) else { return [] }
         return collection.indexes.filter { index in
             index.isOutdated && 2 * members.count { vote(of: $0, on: index) == index.definition.collationVersion } > members.count

@@ -213,7 +213,7 @@ enum UserCommands {
             throw DocumentError(50692, "the password has a character that SASLprep (RFC 4013) prohibits")
         }
         // Earlier releases accept both mechanisms and store SCRAM-SHA-256, so that request must not fail during an upgrade.
-        let isUpgraded: Bool = invocation.operation.proxy.featureLevel >= ClusterFeature.documentRoles.level
+        let isUpgraded: Bool = invocation.operation.proxy.isEnabled(.documentRoles)
         let sha1User: String? = mechanisms.contains(.sha1) && (isUpgraded || !mechanisms.contains(.sha256)) ? user : nil
         switch await invocation.service.node.logins.makeVerifier(password: password, sha1User: sha1User) {
         case .success(let verifier) where !mechanisms.contains(.sha256) && verifier.sha1 == nil:

@@ -163,7 +163,7 @@ final class DocumentWriter {
         let planted = operation.service.planted
         let needsPlan = updates.count > 1 ? isOrdered || isUnique || !isInsert : isUnique && isInsert
         // Earlier releases do not renew the tombstone that makes such a claim stale.
-        let mayGuess: Bool = needsPlan && updates.count == 1 && operation.proxy.featureLevel >= .replicationChanges
+        let mayGuess: Bool = needsPlan && updates.count == 1 && operation.proxy.isEnabled(.guessedInserts)
         let guess: PlannedChange? = mayGuess && !updates[0].needsPlan ? updates[0].planAsNew() : nil
         if needsPlan && guess == nil || planted.contains(.skipDocumentCondition) {
             try await plan(&updates, isOrdered: isOrdered)

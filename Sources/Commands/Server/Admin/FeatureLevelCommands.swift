@@ -1,0 +1,37 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import AdminProtocol
+internal import Cluster
+import Model
+internal import Node
+
+/// The admin command that ends a hold of the feature level.
+enum FeatureLevelCommands {
+    static let all: [NodeCommand] = [
+        NodeCommand("raisefeaturelevel", .change, "Enable this release's features and formats on all nodes, for good.") {
+            (_, context) throws(AdminFailure) in
+            if context.node.member != nil { _ = try NodeCommand.participant(context) }
+            let failure = await withCheckedContinuation { continuation in
+                context.node.raiseFeatureLevel { continuation.resume(returning: $0) }
+            }
+            if let failure { throw AdminFailure(.failed, failure) }
+            return await FeatureLevelFacts(context.node)
+        }
+    ]
+}
+
+extension FeatureLevelFacts {
+    init(_ node: Node) async {
+        self = await withCheckedContinuation { continuation in
+            node.featureLevelHold { isHeld, holders in
+                let facts = FeatureLevelFacts(
+                    level: Int(node.featureLevel.rawValue),
+                    supported: Int(FeatureLevel.current.rawValue),
+                    isHeld: isHeld,
+                    heldBy: holders.map(\.description)
+                )
+                continuation.resume(returning: facts)
+            }
+        }
+    }
+}
