@@ -153,15 +153,23 @@ final class WriteDriver: @unchecked Sendable {  // Owner: the shard's executor.
 
     private func writeHere() {
         if request.isWrittenHere { return perform(operation.answered(by: route.view.local)) }
-        let terms = RequestTerms(epoch: route.view.epoch)
+        let isClearing = coordinator.replica.clearing.isClosed
+        let terms = RequestTerms(epoch: route.view.epoch, waitsForClearing: !(isClearing && handsOnViewDeletions))
         // Of what follows from other writes, as rows of views, another shard may have the partition.
-        guard coordinator.node.shardMap.shard(of: request.token) == owner.index else {
+        guard coordinator.node.shardMap.shard(of: request.token) == owner.index, !isClearing else {
             return coordinator.replica.write(mutation, token: request.token, terms) { [self] failure in
                 owner.run { [self] _ in end(failure) }
             }
         }
         if let failure = coordinator.replica.staleness(of: terms) { return end(failure) }
         owner.store.write(message.view.dropFirst(mutationStart)) { [self] error in end(error.map { RequestFailure($0) }) }
+    }
+
+    /// Whether it goes to all replicas of a view, as its deletions do before this node clears them.
+    private var handsOnViewDeletions: Bool {
+        var reader = MutationReader(message.view.dropFirst(mutationStart))
+        guard request.settles, request.base == nil, let group = try? reader.nextGroup() else { return false }
+        return owner.store.table(storageID: group.storageID)?.schema.view != nil
     }
 
     /// This node has written its part, or couldn't.

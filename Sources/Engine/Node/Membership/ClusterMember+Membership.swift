@@ -39,6 +39,7 @@ extension ClusterMember {
         }
         guard discovery.supersession == nil else { return spreadSupersession() }
         checkReach()
+        startClearing()
         endReplicationWaits()
         guard !membership.isBusy, !isTooOld() else { return }
         membership.waitsFor = nil

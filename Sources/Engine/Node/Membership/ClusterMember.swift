@@ -169,6 +169,7 @@ package final class ClusterMember: @unchecked Sendable {  // Owner: `control`.
             options: options,
             notice: notice
         )
+        member.holdWrites(for: member.coordinator.view)
         node.join(member)
         member.coordinator.listen()
         control.execute { member.begin() }
@@ -508,6 +509,7 @@ package final class ClusterMember: @unchecked Sendable {  // Owner: `control`.
         if view.placementEpoch != old.placementEpoch { proofs.tellShards(view, self) }
         // After a failure the next view tries again. Meanwhile the cluster log keeps older releases out.
         _ = node.folderVersion.raise(to: view.featureLevel)
+        holdWrites(for: view)
         coordinator.adopt(view)
         tell(of: view, after: old)
         gossip.adopt(view, self)

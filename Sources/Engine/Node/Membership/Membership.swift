@@ -25,6 +25,8 @@ struct Membership {
     var fetches: [TransferRecord.Task: Fetch] = [:]
     /// Transfers of movements that are over, as long as something of them is on its way: it may still bring rows of others.
     var abandoned: [RangeTransfer] = []
+    /// The movements whose gained ranges this node has yet to clear. Writes to these ranges wait.
+    var uncleared: [Movement] = []
     /// The movements that this node sees through, by their numbers.
     var handovers: [UInt64: Handover] = [:]
     /// Since when nodes that join have been away, in `ClusterMember.now`.

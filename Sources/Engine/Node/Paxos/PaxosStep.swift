@@ -64,6 +64,7 @@ final class PaxosStep: @unchecked Sendable {  // Owner: the shard's executor.
         shard.run { [self] _ in
             if let failure = service.staleness(of: terms) { return done(.failure(failure)) }
             guard !service.isExpired(terms) else { return }
+            if isInUnclearedRange { return waitForClearing() }
             shard.store.read { [self] () throws(RequestFailure) in
                 try plan()
             } done: { [self] result in
@@ -71,6 +72,20 @@ final class PaxosStep: @unchecked Sendable {  // Owner: the shard's executor.
                 if case .failure(let failure) = result { done(.failure(failure)) } else { write() }
             }
         }
+    }
+
+    private var isInUnclearedRange: Bool {
+        service.clearing.isClosed
+            && service.clearing.covers(message.storageID, message.partition.withView { Key.token(of: $0) }, on: shard)
+    }
+
+    private func waitForClearing() {
+        let size: Int =
+            switch message.request {
+            case .propose(let vote), .commit(let vote): vote.value.bytes.count
+            default: 0
+            }
+        service.clearing.hold(size: size, on: shard, refused: { done(.failure($0)) }, retry: { [self] in start() })
     }
 
     private func write() {

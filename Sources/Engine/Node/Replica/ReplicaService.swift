@@ -15,15 +15,18 @@ struct RequestTerms: Sendable {
     var deadline = UInt64.max
     /// What is asked for, which those are counted by that come too late.
     var kind = MessageKind.read
+    /// Whether a write waits at the `ClearingGate`. One that the clearing itself waits for must not.
+    var waitsForClearing = true
 
     /// What this node does of its own accord.
-    static let own = RequestTerms(epoch: .max)
+    static let own = RequestTerms(epoch: .max, waitsForClearing: false)
 }
 
 /// What this node does as a replica: reads and writes of its own store that a coordinator asks for, this node
 /// or another.
 final class ReplicaService: Sendable {
     let node: Node
+    let clearing = ClearingGate()
     /// The most bytes that a shard writes at once.
     private let writeSizeMax: Int
     /// The first epoch since which rows have been where they are.
@@ -148,7 +151,9 @@ final class ReplicaService: Sendable {
         done: @escaping @Sendable (WriteError?) -> Void
     ) -> Bool {
         var reader = ByteReader(body)
-        guard (try? reader.readVarint()) != nil, staleness(of: RequestTerms(epoch: epoch)) == nil else { return false }
+        guard (try? reader.readVarint()) != nil, staleness(of: RequestTerms(epoch: epoch)) == nil, !clearing.isClosed else {
+            return false
+        }
         let mutation = body.dropFirst(reader.offset)
         guard mutation.count <= writeSizeMax, let owner = try? shard(ofAll: mutation), owner.executor.isCurrent,
             ReplicaService.refusal(of: mutation, on: owner) == nil
@@ -181,8 +186,13 @@ final class ReplicaService: Sendable {
         isForeign: Bool = false,
         done: @escaping @Sendable (RequestFailure?) -> Void
     ) {
-        run(on: token, terms, refused: done) { shard in
+        run(on: token, terms, refused: done) { [self] shard in
             if isForeign, let failure = ReplicaService.refusal(of: mutation, on: shard) { return done(failure) }
+            if terms.waitsForClearing, clearing.covers(mutation, on: shard) {
+                return clearing.hold(size: mutation.count, on: shard, refused: done) { [self] in
+                    write(mutation, token: token, terms, isForeign: isForeign, done: done)
+                }
+            }
             mutation.withView { view in
                 shard.store.write(view) { done($0.map { RequestFailure($0) }) }
             }

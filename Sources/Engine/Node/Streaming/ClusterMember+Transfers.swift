@@ -37,7 +37,7 @@ struct Handover {
 /// How ranges change owners: whoever gains some fetches the rows, all in the same way. The node that moves sees it through;
 /// if it is lost, the first of the others does.
 ///
-///     fetch ── everybody has all rows ──> hand over ── enough old owners know ──> end
+///     clear ──> fetch ── everybody has all rows ──> hand over ── enough old owners know ──> end
 ///
 /// Nothing of it is kept where it could be lost: who sees it through asks until it has all answers, who is asked goes on
 /// where it was.
@@ -124,7 +124,7 @@ extension ClusterMember {
     // MARK: Fetching
 
     /// Fetches what this node gains by a movement, if it hasn't begun; returns how far that is.
-    private func fetch(_ movement: Movement) -> (isDone: Bool, progress: TransferProgress) {
+    func fetch(_ movement: Movement) -> (isDone: Bool, progress: TransferProgress) {
         let task = TransferRecord.Task.movement(movement.number)
         // What an earlier one still brings must not come when this one has removed what was there.
         if membership.abandoned.isEmpty { fetch(task, movement.purpose) }
@@ -141,9 +141,7 @@ extension ClusterMember {
                 return clear(for: .replication(change)) { [self] in noteDone(task, TransferProgress()) }
             }
             // What a movement has brought before a restart stays.
-            guard case .gain(let mover) = purpose, !transferNotes.record.has(task), transferNotes.isComplete else {
-                return transfer(task, purpose)
-            }
+            guard case .gain(let mover) = purpose, needsClearing(.node(mover)) else { return transfer(task, purpose) }
             clear(for: .node(mover)) { [self] in noteBeginning(of: task) { [self] in transfer(task, purpose) } }
         }
     }
@@ -261,72 +259,6 @@ extension ClusterMember {
     /// Goes on with what the process before this one was asked for.
     func resumeRebuilds() { for task in transferNotes.record.rebuilds { rebuild(task) } }
 
-    // MARK: What is left from before
-
-    /// Removes what this node has of the ranges that it gains: from when it owned them before, or from a movement that was given
-    /// up. Rows that were deleted since would come back where the deletions are purged by now.
-    ///
-    /// What was written since this movement began goes, too, and comes back with the rest: beside this node, as many owners have
-    /// it as its level asks for.
-    private func clear(for movement: Movement, then body: @escaping @Sendable () -> Void) {
-        // A removal that is forced makes this node an owner at any moment.
-        let isAwaited = { @Sendable [coordinator] in coordinator.view.movements.contains { $0.number == movement.number } }
-        node.remove(remains(before: movement), while: isAwaited) { [self] error in
-            control.execute { [self] in
-                guard !isStopped else { return }
-                // Nothing comes to a full disk either. When there is room again, what was there before must not be left.
-                if let error, error.isOfFullDisk, isAwaited() {
-                    return control.schedule(after: Self.noteDelay) { [self] in clear(for: movement, then: body) }
-                }
-                if let error {
-                    notice(
-                        "Cannot remove this node's old data in the ranges that it is receiving, so rows deleted"
-                            + " since then may reappear: \(error)"
-                    )
-                }
-                body()
-            }
-        }
-    }
-
-    /// Of each table, by storage id, the tokens that this node gains and that are to be had from others.
-    private func remains(before movement: Movement) -> [UUID: [TokenRange]] {
-        let view = coordinator.view
-        let lost = movement.purpose.lost(view.nodes)
-        var gained: [ReplicationStrategy: [TokenRange]] = [:]
-        var remains: [UUID: [TokenRange]] = [:]
-        for table in node.schema.tables where movement.purpose.concerns(table.keyspace) {
-            guard let map = view.placement(of: table.keyspace)?.map else { continue }
-            if gained[map.strategy] == nil {
-                let parts = movement.gains(from: map, in: view)
-                gained[map.strategy] = parts.filter { Self.isQuorumLeft(of: $0.replicas.natural, without: lost, view) }
-                    .map(\.range)
-            }
-            if let ranges = gained[map.strategy], !ranges.isEmpty { remains[table.storageID] = ranges }
-        }
-        return remains
-    }
-
-    /// Whether a quorum of some owners isn't lost, in each data center. Else what this node has may be all that is left.
-    private static func isQuorumLeft(of owners: [NodeID], without lost: [NodeID], _ view: ClusterView) -> Bool {
-        let byCenter = Dictionary(grouping: owners) { view.dataCenter(of: $0) }
-        return !owners.isEmpty
-            && byCenter.values.allSatisfy { owners in owners.count { !lost.contains($0) } > owners.count / 2 }
-    }
-
-    /// Calls `body` when the notes of transfers say, also after a restart, that a task has begun: cleared once more, this node
-    /// would lack rows that it has told the others of.
-    private func noteBeginning(of task: TransferRecord.Task, then body: @escaping @Sendable () -> Void) {
-        guard !isStopped, membership.fetches[task] != nil else { return }
-        transferNotes.begin(task) { [self] isKept in
-            if isKept { return body() }
-            control.schedule(after: Self.noteDelay) { [self] in noteBeginning(of: task, then: body) }
-        }
-    }
-
-    /// Between two times that it is tried to keep notes, in nanoseconds.
-    private static let noteDelay: UInt64 = 1_000_000_000
-
     // MARK: Removals
 
     /// A node that was given up for lost and is still to leave.
@@ -397,7 +329,8 @@ extension ClusterMember {
                 }
             }
             for change in coordinator.view.replicationChanges {
-                let progress = membership.handovers[change.movement]?.progress
+                let progress =
+                    membership.handovers[change.movement]?.progress
                     ?? membership.fetches[.movement(change.movement)]?.transfer?.progress
                 all.append(("replication change of \(change.keyspace) (\(change.phase.name))", progress ?? TransferProgress()))
             }
@@ -426,11 +359,12 @@ extension ClusterMember {
     }
 
     private func name(of mover: NodeRecord) -> String {
-        let name = switch mover.state {
-        case .moving: "move"
-        case .leaving: mover.isLost ? "removal" : "decommission"
-        default: "join"
-        }
+        let name =
+            switch mover.state {
+            case .moving: "move"
+            case .leaving: mover.isLost ? "removal" : "decommission"
+            default: "join"
+            }
         return mover.id == id ? name : "\(name) of \(mover.address)"
     }
 }
