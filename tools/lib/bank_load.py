@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Transfers in transactions, audits of their total, and a change stream that follows them, for tools/checks/cluster-faults."""
+"""Transfers in transactions, audits of their total, and a change stream that follows them."""
 
 import random
 import threading
