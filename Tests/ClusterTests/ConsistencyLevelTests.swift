@@ -32,31 +32,45 @@ import Testing
         return ConsistencyRule(level, factors, localDataCenter: "dc1")
     }
 
-    /// - Parameter pending: how many will own the range; they are in the coordinator's data center.
-    private static func needs(_ level: Consistency, pending: Int) -> [Need] {
+    private static func needs(_ level: Consistency) -> [Need] {
         let everywhere = ["dc1", "dc2"]
         switch level {
-        case .any, .one: return [Need(dataCenters: everywhere, count: 1 + pending)]
-        case .two: return [Need(dataCenters: everywhere, count: 2 + pending)]
-        case .three, .quorum, .serial: return [Need(dataCenters: everywhere, count: 3 + pending)]
-        case .all: return [Need(dataCenters: everywhere, count: 5 + pending)]
-        case .localOne: return [Need(dataCenters: ["dc1"], count: 1 + pending)]
-        case .localQuorum, .localSerial: return [Need(dataCenters: ["dc1"], count: 2 + pending)]
-        case .eachQuorum: return [Need(dataCenters: ["dc1"], count: 2 + pending), Need(dataCenters: ["dc2"], count: 2)]
+        case .any, .one: return [Need(dataCenters: everywhere, count: 1)]
+        case .two: return [Need(dataCenters: everywhere, count: 2)]
+        case .three, .quorum, .serial: return [Need(dataCenters: everywhere, count: 3)]
+        case .all: return [Need(dataCenters: everywhere, count: 5)]
+        case .localOne: return [Need(dataCenters: ["dc1"], count: 1)]
+        case .localQuorum, .localSerial: return [Need(dataCenters: ["dc1"], count: 2)]
+        case .eachQuorum: return [Need(dataCenters: ["dc1"], count: 2), Need(dataCenters: ["dc2"], count: 2)]
         }
     }
 
-    /// Five replicas, of which one in six is down, and now and then one that will own the range.
+    /// Five replicas, of which one in six is down, and now and then one that will own the range in place of the first.
     private static func replicas(_ random: inout SplitMix64) -> [Replica] {
         let count = random.next() % 3 == 0 ? 6 : 5
         var replicas: [Replica] = []
         for index in 0..<count {
             let id = NodeID(UUID(high: 0, low: UInt64(index + 1)))
-            let isRemote = index == 3 || index == 4
+            let dataCenter = index == 3 || index == 4 ? "dc2" : "dc1"
             let isAlive = random.next() % 6 > 0
-            replicas.append(Replica(id, dataCenter: isRemote ? "dc2" : "dc1", isAlive: isAlive, isPending: index == 5))
+            let moved: UInt64 = count == 6 && index > 0 ? 1 : 0
+            replicas.append(Replica(id, dataCenter: dataCenter, isAlive: isAlive, isPending: index == 5, moved: moved))
         }
         return replicas
+    }
+
+    /// During a movement, the level must be met by the old replicas and by the new ones.
+    private func checkMoving(_ outcome: ReplicaOutcome, _ known: Known, _ place: String) {
+        func isMet(by replicas: [Replica]) -> Bool {
+            let sides = [replicas.filter { !$0.isPending }, replicas.filter { $0.moved != 0 }]
+            return sides.allSatisfy { side in known.needs.allSatisfy { $0.found(in: side) >= $0.count } }
+        }
+        switch outcome {
+        case .success: #expect(isMet(by: known.answered), "\(place)")
+        case .unavailable, .failure: #expect(!isMet(by: known.able), "\(place)")
+        case .timeout(let received, let required, _): #expect(!isMet(by: known.answered) && received < required, "\(place)")
+        case .overloaded: Issue.record("\(place): nothing else was asked for")
+        }
     }
 
     private func check(_ outcome: ReplicaOutcome, _ known: Known, _ place: String) {
@@ -88,7 +102,7 @@ import Testing
             var random = SplitMix64(seed: seed)
             let replicas = Self.replicas(&random)
             let alive = replicas.filter(\.isAlive)
-            var known = Known(needs: Self.needs(level, pending: replicas.count - 5), able: alive)
+            var known = Known(needs: Self.needs(level), able: alive)
             var write = WriteOperation(Self.rule(level), replicas: replicas)
             var hintCount = 0
             var outcomes: [ReplicaOutcome] = []
@@ -103,6 +117,8 @@ import Testing
                         outcomes.append(outcome)
                         if level == .any, hintCount > 0 {
                             #expect(outcome == .success, "seed \(seed)")
+                        } else if replicas.count > 5, level != .any {
+                            checkMoving(outcome, known, "seed \(seed)")
                         } else {
                             check(outcome, known, "seed \(seed)")
                         }
@@ -132,7 +148,7 @@ import Testing
         for seed in 0..<UInt64(Effort.seeds(300)) {
             var random = SplitMix64(seed: seed)
             let replicas = Self.replicas(&random)
-            var known = Known(needs: Self.needs(level, pending: 0), able: replicas.filter { $0.isAlive && !$0.isPending })
+            var known = Known(needs: Self.needs(level), able: replicas.filter { $0.isAlive && !$0.isPending })
             var read = ReadOperation(Self.rule(level), candidates: replicas)
             var asked: [(id: NodeID, isDigest: Bool)] = []
             var sources: Set<NodeID> = []

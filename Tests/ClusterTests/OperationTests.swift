@@ -14,6 +14,7 @@ private func replicas(
     _ letters: String,
     dead: String = "",
     pending: String = "",
+    moved: String = "",
     dataCenter: (Character) -> String = { _ in "dc1" }
 ) -> [Replica] {
     letters.map {
@@ -21,7 +22,8 @@ private func replicas(
             node($0),
             dataCenter: dataCenter($0),
             isAlive: !dead.contains($0),
-            isPending: pending.contains($0)
+            isPending: pending.contains($0),
+            moved: moved.contains($0) ? 1 : 0
         )
     }
 }
@@ -183,12 +185,11 @@ private let twoCenters = ReplicationFactors(byDataCenter: [("dc1", 3), ("dc2", 2
         )
     }
 
-    @Test func eachPendingReplicaNeedsOneAnswerMore() {
-        var write = WriteOperation(rule(.quorum), replicas: replicas("abcd", pending: "d"))
-        _ = write.start()
-        _ = write.answered(by: node("a"))
-        #expect(write.answered(by: node("b")) == [])
-        #expect(write.answered(by: node("d")) == [.complete(.success)])
+    @Test(arguments: [("ab", true), ("ac", false), ("ad", false), ("acd", true), ("cd", false)])
+    func aMovementNeedsAQuorumOfTheOldAndOfTheNewReplicas(answering: String, succeeds: Bool) {
+        var write = WriteOperation(rule(.quorum), replicas: replicas("abcd", pending: "d", moved: "abd"))
+        let actions = write.start() + answering.flatMap { write.answered(by: node($0)) }
+        #expect(actions.contains(.complete(.success)) == succeeds)
     }
 
     @Test func theTimeoutTellsHowManyAnswered() {
@@ -363,6 +364,18 @@ private let twoCenters = ReplicationFactors(byDataCenter: [("dc1", 3), ("dc2", 2
         // Clients go on reading while a node with a full disk joins.
         let failure = ReplicaFailure(node("d"), RequestFailure(.diskFull, "the disk is full"))
         #expect(failing.repairFailed(failure) == [.complete(.success, from: nil)])
+    }
+
+    @Test func anotherFutureOwnerStandsInForOneThatHangs() {
+        var read = ReadOperation(rule(.quorum), candidates: replicas("abcd", pending: "d", moved: "acd"))
+        _ = read.start()
+        _ = read.answered(by: node("a"), digest: same, hasData: true)
+        _ = read.answered(by: node("b"), digest: other, hasData: false)
+        _ = read.answered(by: node("b"), digest: other, hasData: true)
+        _ = read.merged(lacking: [node("b")])
+        #expect(read.repaired(node("b")) == [])
+        #expect(read.speculate() == [.repairPending(node("c"))])
+        #expect(read.repaired(node("c")) == [.complete(.success, from: nil)])
     }
 
     /// A read by replicas a and b, of which b lacks something.

@@ -11,18 +11,22 @@ package struct ReplicaSet: Hashable, Sendable {
     package let natural: [NodeID]
     /// Those that will own it when what is under way is finished, or did before it was handed over: they get the
     /// writes, too, and no reads.
-    ///
-    /// A write waits for so many acknowledgements more as there are pending nodes.
     package let pending: [NodeID]
-    /// While the keyspace's replication changes, all replicas under the other replication. A write then needs its level of these
-    /// too, instead of one more acknowledgement for each pending node.
+    /// While the keyspace's replication changes, all replicas under the other replication.
     package let joint: [NodeID]
+    /// While nodes move, all replicas on the other side of each movement that brings a pending node, sorted.
+    package let moved: [[NodeID]]
 
-    package init(natural: [NodeID], pending: [NodeID] = [], joint: [NodeID] = []) {
+    package init(natural: [NodeID], pending: [NodeID] = [], joint: [NodeID] = [], moved: [[NodeID]] = []) {
         self.natural = natural
         self.pending = pending
         self.joint = joint
+        self.moved = moved
     }
+
+    /// The replicas before and after each change. A write needs its level of each of these groups, so that it holds whichever
+    /// counts in the end, and a node that fails while it joins stops no more than any other.
+    package var groups: [[NodeID]] { [natural] + (joint.isEmpty ? [] : [joint]) + moved }
 }
 
 /// A run of tokens that have the same replicas.
@@ -88,13 +92,13 @@ package final class ReplicaMap: Sendable {
             let natural = placement.replicas(of: range.last)
             let others = other?.replicas(of: range.last) ?? []
             var pending = others.filter { !natural.contains($0) }
+            var moved: [[NodeID]] = []
             for index in placements.indices {
-                for node in placements[index].replicas(of: range.last)
-                where !natural.contains(node) && !pending.contains(node) {
-                    pending.append(node)
-                }
+                let future = placements[index].replicas(of: range.last)
+                pending += future.filter { !natural.contains($0) && !pending.contains($0) }
+                if !future.allSatisfy(natural.contains), !moved.contains(future.sorted()) { moved.append(future.sorted()) }
             }
-            let replicas = ReplicaSet(natural: natural, pending: pending, joint: others)
+            let replicas = ReplicaSet(natural: natural, pending: pending, joint: others, moved: moved)
             if let last = ranges.last, last.replicas == replicas {
                 let joined = TokenRange(last.range.first, range.last)
                 ranges[ranges.count - 1] = ReplicatedRange(range: joined, replicas: replicas)
@@ -110,10 +114,10 @@ package final class ReplicaMap: Sendable {
 
     private static func readRanges(_ ranges: [ReplicatedRange]) -> [TokenRange] {
         var joined: [TokenRange] = []
-        var (owners, successors) = (Set<NodeID>(), Set<NodeID>())
+        var (owners, successors) = (Set<NodeID>(), [Set<NodeID>]())
         for part in ranges {
             // Those that will own it get what a read repairs.
-            let (own, pending) = (Set(part.replicas.natural), Set(part.replicas.pending))
+            let (own, pending) = (Set(part.replicas.natural), ([part.replicas.pending] + part.replicas.moved).map { Set($0) })
             if let last = joined.last, own == owners, pending == successors {
                 joined[joined.count - 1] = TokenRange(last.first, part.range.last)
             } else {

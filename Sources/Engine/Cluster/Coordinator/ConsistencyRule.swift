@@ -123,19 +123,14 @@ package struct ConsistencyRule: Hashable, Sendable {
     }
 
     /// Whether answers from these data centers, one for each answer, are enough.
-    ///
-    /// - Parameter pending: the data centers of those that will own the range: for each of them one answer more
-    ///   is needed there.
-    package func isMet(by dataCenters: [String], pending: [String] = []) -> Bool {
-        guard lack(of: dataCenters, pending: pending) == nil else { return false }
-        return dataCenters.count(where: counts) >= required + pending.count(where: counts)
+    package func isMet(by dataCenters: [String]) -> Bool {
+        lack(of: dataCenters) == nil && dataCenters.count(where: counts) >= required
     }
 
     /// EACH_QUORUM: how many answers are needed from the first data center that gives too few, and how many it gives; nil if
     /// none does, and for all other levels.
-    func lack(of dataCenters: [String], pending: [String]) -> (required: Int, found: Int)? {
-        for (name, count) in requiredByDataCenter {
-            let required = count + pending.count { $0 == name }
+    func lack(of dataCenters: [String]) -> (required: Int, found: Int)? {
+        for (name, required) in requiredByDataCenter {
             let found = dataCenters.count { $0 == name }
             if found < required { return (required, found) }
         }
@@ -143,12 +138,9 @@ package struct ConsistencyRule: Hashable, Sendable {
     }
 
     /// How many of these answers count: with EACH_QUORUM of each data center no more than are needed there.
-    func countMet(by dataCenters: [String], pending: [String]) -> Int {
+    func countMet(by dataCenters: [String]) -> Int {
         guard !requiredByDataCenter.isEmpty else { return dataCenters.count(where: counts) }
-        return requiredByDataCenter.reduce(0) { sum, part in
-            let required = part.count + pending.count { $0 == part.name }
-            return sum + min(required, dataCenters.count { $0 == part.name })
-        }
+        return requiredByDataCenter.reduce(0) { sum, part in sum + min(part.count, dataCenters.count { $0 == part.name }) }
     }
 
     package static func == (a: ConsistencyRule, b: ConsistencyRule) -> Bool {

@@ -12,42 +12,54 @@ package struct Quorum: Hashable, Sendable {
         self.count = count
     }
 
-    func isMet(by hasAnswered: (NodeID) -> Bool) -> Bool { replicas.count(where: hasAnswered) >= count }
+    package func isMet(by hasAnswered: (NodeID) -> Bool) -> Bool { replicas.count(where: hasAnswered) >= count }
 
-    /// The majorities of a Paxos round while a keyspace's replication changes: one under each replication.
+    /// More than half of some replicas.
+    package init(majorityOf replicas: [NodeID]) { self.init(replicas: replicas, count: replicas.count / 2 + 1) }
+
+    /// The majorities of a Paxos round while replicas change: one before and one after each change. Empty at other times.
     package static func jointMajorities(of participants: [Replica]) -> [Quorum] {
-        let majority = { (replicas: [Replica]) in Quorum(replicas: replicas.map(\.id), count: replicas.count / 2 + 1) }
-        let joint = participants.filter(\.isJoint)
         // A data center without replicas under the other replication decides nothing under it.
-        return [majority(participants.filter { !$0.isPending })] + (joint.isEmpty ? [] : [majority(joint)])
+        let others: [[Replica]] = ([participants.filter(\.isJoint)] + participants.movedGroups).filter { !$0.isEmpty }
+        guard !others.isEmpty || participants.contains(where: \.isPending) else { return [] }
+        return ([participants.filter { !$0.isPending }] + others).map { Quorum(majorityOf: $0.map(\.id)) }
+    }
+}
+
+extension [Replica] {
+    /// The members of each group of `ReplicaSet.moved`.
+    var movedGroups: [[Replica]] {
+        let bits: UInt64 = reduce(0) { $0 | $1.moved }
+        return (0..<UInt64.bitWidth - bits.leadingZeroBitCount).map { bit in filter { $0.moved >> bit & 1 == 1 } }
     }
 }
 
 extension ConsistencyRule {
     /// The acknowledgements that a write needs.
     package func quorums(of replicas: [Replica]) -> [Quorum] {
-        if level == .any { return [] }
-        guard let (strategy, localDataCenter) = joint else { return ownQuorums(of: replicas) { $0.count(where: \.isPending) } }
-        // A local level must not leave a write only in a data center that is losing its replicas.
-        let spread: Consistency = level == .localOne ? .one : .quorum
-        let isDropped = [.localOne, .localQuorum].contains(level) && strategy.factor(in: localDataCenter) == 0
-        let other = ConsistencyRule(isDropped ? spread : level, ReplicationFactors(strategy), localDataCenter: localDataCenter)
-        // The other replication may have fewer replicas than the level names.
-        let others = other.ownQuorums(of: replicas.filter(\.isJoint)) { _ in 0 }
-            .map { Quorum(replicas: $0.replicas, count: min($0.count, $0.replicas.count)) }
-        return ownQuorums(of: replicas.filter { !$0.isPending }) { _ in 0 } + others
+        level == .any ? [] : ownQuorums(of: replicas.filter { !$0.isPending }) + otherQuorums(of: replicas)
     }
 
-    /// - Parameter extra: how many answers more than the level's are needed of a group.
-    private func ownQuorums(of replicas: [Replica], extra: ([Replica]) -> Int) -> [Quorum] {
-        let quorum = { (group: [Replica], count: Int, extra: Int) in Quorum(replicas: group.map(\.id), count: count + extra) }
+    /// Those of `quorums` that only a change of the replicas asks for.
+    func otherQuorums(of replicas: [Replica]) -> [Quorum] {
+        var quorums: [Quorum] = replicas.movedGroups.flatMap(ownQuorums)
+        if let (strategy, localDataCenter) = joint {
+            // A local level must not leave a write only in a data center that is losing its replicas.
+            let spread: Consistency = level == .localOne ? .one : .quorum
+            let isDropped = [.localOne, .localQuorum].contains(level) && strategy.factor(in: localDataCenter) == 0
+            let other = ConsistencyRule(isDropped ? spread : level, ReplicationFactors(strategy), localDataCenter: localDataCenter)
+            quorums += other.ownQuorums(of: replicas.filter(\.isJoint))
+        }
+        // The other side may have fewer replicas than the level names.
+        return quorums.map { Quorum(replicas: $0.replicas, count: min($0.count, $0.replicas.count)) }
+    }
+
+    private func ownQuorums(of replicas: [Replica]) -> [Quorum] {
         guard !requiredByDataCenter.isEmpty else {
-            let group = replicas.filter { counts($0.dataCenter) }
-            return [quorum(group, required, extra(group))]
+            return [Quorum(replicas: replicas.filter { counts($0.dataCenter) }.map(\.id), count: required)]
         }
         return requiredByDataCenter.map { name, count in
-            let group = replicas.filter { $0.dataCenter == name }
-            return quorum(group, count, extra(group))
+            Quorum(replicas: replicas.filter { $0.dataCenter == name }.map(\.id), count: count)
         }
     }
 }

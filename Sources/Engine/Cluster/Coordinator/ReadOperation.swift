@@ -19,7 +19,7 @@ package import Model
 /// is told of nobody who lacks anything, as for tables whose reads don't repair: then a later read may find less.
 ///
 /// Those that will own the rows, and aren't read yet, get what was repaired, too: when the range is theirs, who reads them finds
-/// what was shown before. It is on one answer more for each of them, as what is written is.
+/// what was shown before. While one of them is slow, the level among the other future owners will do, as for a write.
 ///
 /// Where replicas choose what they send, as by conditions, digests say little: all send their data, which is merged.
 package struct ReadOperation: Sendable {
@@ -67,6 +67,8 @@ package struct ReadOperation: Sendable {
     private let needed: [NodeID]
     /// Those that will own the rows and are alive.
     private let pending: [NodeID]
+    /// What a repair must reach if not all of `pending`.
+    private let futureQuorums: [Quorum]
     private var answers: [Answer]
     private var phase = Phase.comparing
     private var failures: [ReplicaFailure] = []
@@ -78,6 +80,10 @@ package struct ReadOperation: Sendable {
     private var standIns: [Int: NodeID] = [:]
     /// Those of `pending` to whom one is.
     private var unrepairedPending: Set<NodeID> = []
+    /// The candidates that get what a slow one of `pending` gets; nil until one is slow.
+    private var spares: [NodeID]?
+    /// Those of `pending` and `spares` that have it.
+    private var repairedOthers: Set<NodeID> = []
 
     /// - Parameters:
     ///   - candidates: the replicas whose answers count, the best first; and those that will own the rows.
@@ -94,6 +100,7 @@ package struct ReadOperation: Sendable {
         if !comparesDigests { phase = .reconciling }
         let alive = candidates.filter { rule.counts($0.dataCenter) && $0.isAlive }
         pending = alive.filter(\.isPending).map(\.id)
+        futureQuorums = pending.isEmpty ? [] : rule.otherQuorums(of: candidates)
         var ordered = alive.filter { !$0.isPending }
         Self.putFirst(needed, in: &ordered)
         ordered = Self.order(ordered, rule)
@@ -139,7 +146,7 @@ package struct ReadOperation: Sendable {
     package var canSpeculate: Bool {
         switch phase {
         case .comparing, .reconciling: answers.contains(.unasked)
-        case .repairing: slowRepair != nil
+        case .repairing: slowRepair != nil || !unrepairedPending.isEmpty && spares == nil
         case .merging, .over: false
         }
     }
@@ -148,7 +155,7 @@ package struct ReadOperation: Sendable {
         guard isMet(by: { _ in true }) else {
             phase = .over
             // In all there may be enough.
-            let lack = rule.lack(of: candidates.map(\.dataCenter), pending: [])
+            let lack = rule.lack(of: candidates.map(\.dataCenter))
             let outcome = ReplicaOutcome.unavailable(
                 required: lack?.required ?? required,
                 alive: lack?.found ?? candidates.count
@@ -165,8 +172,11 @@ package struct ReadOperation: Sendable {
     /// Those that were asked are slow: another is asked, for its data, or gets what one of them lacks.
     package mutating func speculate() -> [Action] {
         guard canSpeculate else { return [] }
-        guard phase == .repairing, let (lacking, other) = slowRepair else { return askAnother() }
-        return [repair(other, insteadOf: lacking)]
+        guard phase == .repairing else { return askAnother() }
+        if let (lacking, other) = slowRepair { return [repair(other, insteadOf: lacking)] }
+        let others = candidates.indices.filter { !holders.contains($0) && answers[$0] != .failed }.map { candidates[$0].id }
+        spares = others
+        return others.map { .repairPending($0) } + succeedIfRepaired()
     }
 
     /// Who is asked next. If the level asks for some of each data center: of one where too few are left that could answer, or
@@ -245,9 +255,11 @@ package struct ReadOperation: Sendable {
 
     /// A replica has what it, or another, lacked.
     package mutating func repaired(_ id: NodeID) -> [Action] {
-        guard phase == .repairing,
-            unrepairedPending.remove(id) != nil || unrepaired.removeValue(forKey: id) != nil
-        else { return [] }
+        guard phase == .repairing else { return [] }
+        if unrepaired.removeValue(forKey: id) == nil {
+            guard unrepairedPending.remove(id) != nil || spares?.contains(id) == true else { return [] }
+            repairedOthers.insert(id)
+        }
         return succeedIfRepaired()
     }
 
@@ -306,7 +318,10 @@ package struct ReadOperation: Sendable {
     }
 
     private mutating func succeedIfRepaired() -> [Action] {
-        unrepairedPending.isEmpty && isMet(by: { isRepaired($0) }) ? succeed(from: nil) : []
+        guard isMet(by: { isRepaired($0) }) else { return [] }
+        guard !unrepairedPending.isEmpty else { return succeed(from: nil) }
+        let repaired = repairedOthers.union(candidates.indices.filter { isRepaired($0) }.map { candidates[$0].id })
+        return spares != nil && futureQuorums.allSatisfy { $0.isMet(by: repaired.contains) } ? succeed(from: nil) : []
     }
 
     /// The deadline has come.
@@ -328,7 +343,7 @@ package struct ReadOperation: Sendable {
         let answered = candidates.indices.filter {
             phase == .repairing ? isRepaired($0) : answers[$0].digest != nil
         }
-        return rule.countMet(by: answered.map { candidates[$0].dataCenter }, pending: [])
+        return rule.countMet(by: answered.map { candidates[$0].dataCenter })
     }
 
     private var hasData: Bool { answers.contains(where: \.isData) }

@@ -11,8 +11,18 @@ package struct Replica: Hashable, Sendable {
     package let isPending: Bool
     /// Whether it is among `ReplicaSet.joint`.
     package let isJoint: Bool
+    /// A bit for each group of `ReplicaSet.moved` that it is among.
+    package let moved: UInt64
 
-    package init(_ id: NodeID, dataCenter: String, isAlive: Bool, isPending: Bool = false, isJoint: Bool = false) {
+    package init(
+        _ id: NodeID,
+        dataCenter: String,
+        isAlive: Bool,
+        isPending: Bool = false,
+        isJoint: Bool = false,
+        moved: UInt64 = 0
+    ) {
+        self.moved = moved
         self.id = id
         self.dataCenter = dataCenter
         self.isAlive = isAlive

@@ -11,9 +11,8 @@ package import Model
 ///       ├── too many failures ─> failure ─┤ the deadline gets a hint, whatever the
 ///       └── deadline ──────────> timeout ─┘ client was told
 ///
-/// A replica that will own the partition (`isPending`) gets the write like all others, and the level asks for
-/// one answer more for each of them: so that a quorum of the old owners and one of the new have it, whichever
-/// counts in the end. The driver performs the actions in their order and feeds back what comes of them.
+/// A replica that will own the partition (`isPending`) gets the write like all others, and the level must be met among
+/// the old owners and among the new, whichever count in the end. The driver performs the actions in their order and feeds back what comes of them.
 ///
 /// A mutation that is forgotten afterwards, as one of the batch log, is settled, at ANY: success comes when each replica has
 /// it or a hint for it, but for those that have been down for too long to get any.
@@ -165,12 +164,12 @@ package struct WriteOperation: Sendable {
     }
 
     private var receivedCount: Int {
-        let count = replicas.rule.countMet(by: dataCenters { $0 == .done }, pending: replicas.pending)
+        let count = replicas.rule.countMet(by: dataCenters { $0 == .done })
         // Clients take a count that reaches the required one for a success.
         return meetsJointQuorums { $0 == .done } ? count : min(count, required - 1)
     }
 
-    /// Whether the replicas whose answers `isWanted` picks satisfy both replications of a change.
+    /// Whether the replicas whose answers `isWanted` picks satisfy both sides of a change.
     private func meetsJointQuorums(_ isWanted: (Answer) -> Bool) -> Bool {
         replicas.jointQuorums.allSatisfy { quorum in
             quorum.isMet { id in replicas.ids.firstIndex(of: id).map { isWanted(answers[$0]) } ?? false }
@@ -182,7 +181,7 @@ package struct WriteOperation: Sendable {
         guard countedCount >= required, meetsJointQuorums({ $0 == .done }) else { return false }
         // Only EACH_QUORUM asks where they are.
         return replicas.rule.requiredByDataCenter.isEmpty
-            || replicas.rule.isMet(by: dataCenters { $0 == .done }, pending: replicas.pending)
+            || replicas.rule.isMet(by: dataCenters { $0 == .done })
     }
 
     /// Whether each replica has the mutation, or it is known whether there is a hint for it.
@@ -201,7 +200,7 @@ package struct WriteOperation: Sendable {
             return replicas.success
         }
         guard !failures.isEmpty, replicas.rule.level != .any,
-            !replicas.rule.isMet(by: dataCenters { $0 == .done || $0 == .missing }, pending: replicas.pending)
+            !replicas.rule.isMet(by: dataCenters { $0 == .done || $0 == .missing })
                 || !meetsJointQuorums({ $0 == .done || $0 == .missing })
         else { return [] }
         isComplete = true

@@ -9,9 +9,7 @@ package final class WriteReplicas: Sendable {
     package let all: [Replica]
     /// Their ids, in the same order: what is searched.
     package let ids: [NodeID]
-    /// The data centers of those that will own the range.
-    let pending: [String]
-    /// While the keyspace's replication changes, what the level asks for under both replications; else empty.
+    /// While the replicas change, what the level asks for before and after the change; else empty.
     let jointQuorums: [Quorum]
     /// Whether the answer of each counts for the level.
     let counted: [Bool]
@@ -25,23 +23,21 @@ package final class WriteReplicas: Sendable {
     let success = [WriteOperation.Action.complete(.success)]
 
     package init(_ rule: ConsistencyRule, _ replicas: [Replica]) {
-        let jointQuorums = rule.joint == nil ? [] : rule.quorums(of: replicas)
-        let pending = rule.joint == nil ? replicas.filter(\.isPending).map(\.dataCenter) : []
-        let required = rule.required + pending.count(where: rule.counts)
+        let jointQuorums = rule.joint == nil && !replicas.contains(where: \.isPending) ? [] : rule.quorums(of: replicas)
+        let required = rule.required
         let alive = replicas.filter(\.isAlive).map(\.dataCenter)
         self.rule = rule
         all = replicas
         ids = replicas.map(\.id)
-        self.pending = pending
         counted = replicas.map { rule.counts($0.dataCenter) }
         self.required = required
         self.jointQuorums = jointQuorums
         let isAlive = { (id: NodeID) in replicas.contains { $0.id == id && $0.isAlive } }
         if let lack = jointQuorums.first(where: { !$0.isMet(by: isAlive) }) {
             unavailable = .unavailable(required: lack.count, alive: lack.replicas.count(where: isAlive))
-        } else if rule.level == .any || rule.isMet(by: alive, pending: pending) {
+        } else if rule.level == .any || rule.isMet(by: alive) {
             unavailable = nil
-        } else if let lack = rule.lack(of: alive, pending: pending) {
+        } else if let lack = rule.lack(of: alive) {
             // In all there may be enough.
             unavailable = .unavailable(required: lack.required, alive: lack.found)
         } else {

@@ -108,10 +108,9 @@ package struct PaxosProposer: Sendable {
     package struct Request: Sendable {
         /// Those that decide: all replicas, or those of the local data center (LOCAL_SERIAL).
         package var participants: [NodeID]
-        /// How many of them make a majority, if more than half of them: while a range moves, so many that any two
-        /// majorities of the owners before and after meet.
+        /// How many of them make a majority, if some of them are pending and so do not count.
         package var majority: Int?
-        /// What a majority must also include while the keyspace's replication changes.
+        /// What a majority must also include while the replicas change.
         package var jointMajorities: [Quorum] = []
         /// Those of them whose ranges move. Who has yet to get the rows may know that something was committed, and not have it:
         /// it removes what it had of them from before.

@@ -235,7 +235,8 @@ package final class Coordinator: Sendable {
                 dataCenter: view.dataCenter(of: id) ?? "",
                 isAlive: id == view.local || alive.place(of: id) != nil && (suspects.isEmpty || suspects[id] != .unreachable),
                 isPending: isPending,
-                isJoint: set.joint.contains(id)
+                isJoint: set.joint.contains(id),
+                moved: set.moved.indices.reduce(0) { $0 | (set.moved[$1].contains(id) ? 1 << $1 : 0) }
             )
         }
         var replicas: [Replica] = []

@@ -94,6 +94,8 @@ final class ReadDriver: @unchecked Sendable {  // Owner: the shard's executor.
             // Other reads may leave room for it soon: who asks a node that has just died would wait for it until the deadline.
             guard statistics.maySpeculate(table) else { return requests.remind(number) }
             perform(operation.speculate())
+            // A future owner may be slow too.
+            if merged != nil, operation.canSpeculate { requests.remind(number) }
         case .unreachable(let id):
             noteAnswer(id, isFailure: true)
             let failure = ReplicaFailure(id, .unreachable)

@@ -399,7 +399,7 @@ extension ClusterMember {
         }
     }
 
-    /// Gives up the join of a node that has been away for long: others wait for it, and writes need its answers.
+    /// Gives up the join of a node that has been away for long: other movements wait for it.
     private func giveUpJoin() {
         let gone = group.metadata.nodes.first { node in
             membership.awaySince[node.id].map { now - $0 >= Self.absenceMax } ?? false

@@ -29,10 +29,9 @@ final class PaxosRoute: Sendable {
     init(_ key: Key, _ replicas: [Replica], _ factors: ReplicationFactors, in view: ClusterView) {
         let participants: [Replica] =
             key.serial == .localSerial ? replicas.filter { $0.dataCenter == view.localDataCenter } : replicas
-        let pendingCount: Int = factors.joint == nil ? participants.count(where: \.isPending) : 0
         var request: PaxosProposer.Request = PaxosProposer.Request(
             participants: participants.map(\.id),
-            majority: participants.count { !$0.isPending } / 2 + 1 + pendingCount,
+            majority: participants.count { !$0.isPending } / 2 + 1,
             pending: participants.filter(\.isPending).map(\.id),
             alive: participants.filter(\.isAlive).map(\.id),
             commitTargets: replicas.filter(\.isAlive).map(\.id),
@@ -41,7 +40,7 @@ final class PaxosRoute: Sendable {
             isRead: key.level == nil,
             deadline: 0
         )
-        if factors.joint != nil { request.jointMajorities = Quorum.jointMajorities(of: participants) }
+        request.jointMajorities = Quorum.jointMajorities(of: participants)
         (self.view, self.participants, self.request) = (view, participants, request)
         dead = replicas.filter { !$0.isAlive }.map(\.id)
         isThrifty = participants.allSatisfy { !$0.isPending && !$0.isJoint && $0.dataCenter == view.localDataCenter }

@@ -62,15 +62,7 @@ final class ClockRound: @unchecked Sendable {  // Owner: the shard's executor.
 
     /// The worst shortfall of some nodes against the majorities of the ranges; nil if there is none.
     private func lack(among nodes: Set<NodeID>) -> (found: Int, required: Int)? {
-        var needs: [(found: Int, required: Int)] = []
-        for set in sets {
-            let found: Int = set.natural.count(where: nodes.contains)
-            guard !set.joint.isEmpty else {
-                needs.append((found + set.pending.count(where: nodes.contains), set.natural.count / 2 + 1 + set.pending.count))
-                continue
-            }
-            needs += [(found, set.natural.count / 2 + 1), (set.joint.count(where: nodes.contains), set.joint.count / 2 + 1)]
-        }
+        let needs: [(found: Int, required: Int)] = sets.flatMap(\.groups).map { ($0.count(where: nodes.contains), $0.count / 2 + 1) }
         return needs.filter { $0.found < $0.required }.min { $0 < $1 }
     }
 
