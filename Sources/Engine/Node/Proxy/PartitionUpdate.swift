@@ -91,7 +91,7 @@ package protocol PartitionUpdate: Sendable {
     var partition: [UInt8] { get }
     /// The time by which replicas judge expiry, in seconds since 1970; nil for the present.
     var expiryTime: Int64? { get }
-    /// Whether it only deletes, or is a step of a deletion. Replicas then keep its Paxos state below `disk_reserve` too.
+    /// Whether it only deletes, or is a step of a deletion or of a lock's end. Replicas then keep its Paxos state below `disk_reserve` too.
     var isDeletion: Bool { get }
     /// Whether it reads the partition's lock itself. In a tracked keyspace, any other fails with `ProxyError.locked` at a lock.
     var managesLocks: Bool { get }

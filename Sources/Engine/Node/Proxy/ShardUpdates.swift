@@ -31,6 +31,8 @@ final class ShardUpdates<Update: PartitionUpdate>: Sendable {
         /// The partitions that steps of groups lock, and those that they leave without a lock.
         var locked: [TablePartition] = []
         var unlocked: [TablePartition] = []
+        /// Whether all of its updates are steps that bring a group to its end, which may use the disk's reserve.
+        var endsLocks: Bool = true
         /// Tracked writes get later timestamps than this; 0 if the keyspace is not tracked.
         let clock: Int64
         /// That of the other writes.
@@ -181,6 +183,7 @@ final class ShardUpdates<Update: PartitionUpdate>: Sendable {
             }
             if !chunk.results.isEmpty, chunk.mutation.count + decision.mutation.count > sizeMax { break }
             chunk.results.append(UpdateResult(isApplied: !decision.mutation.isEmpty, value: decision.value))
+            if !update.managesLocks || !update.isDeletion { chunk.endsLocks = false }
             if tracked != nil {
                 chunk.trackedTime = max(chunk.trackedTime, TrackedKeyspace.latestTimestamp(in: decision.mutation, of: update.table))
                 let partition: TablePartition = TablePartition(update.table.storageID, update.partition)
@@ -233,9 +236,11 @@ final class ShardUpdates<Update: PartitionUpdate>: Sendable {
         let copy: [UInt8] = if case .withCopy(let copy) = logging { copy } else { [] }
         let timing: WriteTiming = logging == .unsynced ? .unsynced : .prompt
         let home: Int? = logging == .unsynced ? nil : home
+        let changes: ViewChanges? = chunk.viewChanges
         let needsSync: Bool = options.durable && !shard.store.syncsInGroups
         chunk.mutation.withView { view in
-            shard.store.write(view, atOnce: true, copy: copy, chunk.viewChanges, for: home, timing: timing) { [self] error in
+            shard.store.write(view, atOnce: true, usesReserve: chunk.endsLocks, copy: copy, changes, for: home, timing: timing) {
+                [self] error in
                 guard error == nil, needsSync else { return report(error.map { .write($0) }) }
                 shard.store.beforeTelling { failure in
                     guard case .commitLog(let cause) = failure else { return report(nil) }
@@ -266,7 +271,9 @@ final class ShardUpdates<Update: PartitionUpdate>: Sendable {
             shard.openWrites.open(write, in: partition, of: keyspace, shard, node)
         }
         let refusal: Collected<WriteError?> = Collected(nil)
-        if !rows.isEmpty { rows.withView { shard.store.write($0, atOnce: true) { error in refusal.change { $0 = error } } } }
+        if !rows.isEmpty {
+            rows.withView { shard.store.write($0, atOnce: true, usesReserve: chunk.endsLocks) { error in refusal.change { $0 = error } } }
+        }
         if let error = refusal.value {
             report(.write(error))
             return nil

@@ -213,7 +213,8 @@ struct GroupDriver {
         let part: GroupPart? = if case .lock(let partition) = step { parts[partition] } else { nil }
         let rule: @Sendable (LockRecord?, [[UInt8]?], Int64) -> GroupRules.Result = rule(of: step, part)
         let clock: any Clock = node.environment.clock
-        var update: Update = Update((part?.rows ?? []) + [lock]) { fragments, timestamp in
+        // Only a lock is refused on a full disk. Its group must be able to end, or snapshots, streams and drops would wait for ever.
+        var update: Update = Update((part?.rows ?? []) + [lock], isDeletion: part == nil) { fragments, timestamp in
             do throws(MalformedBytes) {
                 let found: LockRecord? = try TrackedKeyspace.record(in: fragments[fragments.count - 1])
                 let (effect, reply): GroupRules.Result = rule(found, fragments.dropLast(), timestamp)
