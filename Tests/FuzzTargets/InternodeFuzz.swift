@@ -42,6 +42,8 @@ enum InternodeFuzz {
         case .orderedReadAnswer: read(body, as: OrderedReadAnswer.self)
         case .nearest: read(body, as: NearestRequest.self)
         case .nearestAnswer: read(body, as: NearestAnswer.self)
+        case .survey: read(body, as: PaxosSurvey.self)
+        case .surveyAnswer: read(body, as: PaxosSurveyAnswer.self)
         case .clock: read(body, as: ClockMessage.self)
         case .clockAnswer: read(body, as: ClockAnswer.self)
         case .failure: read(body, as: RequestFailure.self)

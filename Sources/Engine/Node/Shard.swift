@@ -27,6 +27,7 @@ package final class Shard: @unchecked Sendable {  // Owner: its executor.
     var paxosStatistics: ThriftyRounds.Statistics = ThriftyRounds.Statistics()
     var recentProposals: RecentProposals = RecentProposals()
     let openWrites: OpenWriteTracker = OpenWriteTracker()
+    let openPromises: OpenPromises = OpenPromises()
     /// As of the schema that the store is ready for.
     private(set) var trackedKeyspaces: [String: TrackedKeyspace] = [:]
 

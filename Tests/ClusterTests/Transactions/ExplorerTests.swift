@@ -69,6 +69,17 @@ import Testing
         #expect(Explorer(world, faults: 2).counterexample != nil)
     }
 
+    @Test func aMajoritySettlesAFencedWrite() {
+        let explorer = Explorer(SurveyWorld(reads: 1 + extraFaults), faults: 0)
+        #expect(explorer.counterexample == nil)
+        #expect(explorer.stateCount > 100)
+    }
+
+    @Test(arguments: SurveyWorld.Bug.allCases)
+    func aBugOfSurveysIsFound(bug: SurveyWorld.Bug) {
+        #expect(Explorer(SurveyWorld(reads: 1, bug: bug), faults: 0).counterexample != nil)
+    }
+
     @Test func noWriteAppearsAfterADrain() {
         let explorer = Explorer(CloseWorld([.write], quorumCount: 3, isDrain: true), faults: 1 + extraFaults)
         #expect(explorer.counterexample == nil)

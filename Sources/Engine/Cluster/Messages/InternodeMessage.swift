@@ -46,6 +46,9 @@ package enum MessageKind: UInt8, Sendable, CaseIterable {
     /// Asks for a node's figures for the console, and answers. Both bodies are JSON.
     case report = 35
     case reportAnswer = 36
+    /// `PaxosSurvey`, and what answers it.
+    case survey = 40
+    case surveyAnswer = 41
 
     /// Written out, since other modules reach what the compiler would derive through a table of functions alone, and each message
     /// is asked some times.

@@ -7,9 +7,10 @@ package import Model
 ///
 ///     body = timeout (varint, microseconds) storage-id (16) partition (length-prefixed)
 ///            count (varint) read* request [index-fence (varint)]
-///            [flags (1) [digest (16)] [coordinator (16) [index-fence of a prepare]]]
+///            [flags (1) [digest (16)] [coordinator (16)] [index-fence of a prepare]]
 ///     read = `ReadRequest`, length-prefixed
-///     flags = 01 uses the reserve, 02 has a coordinator, 04 concludes, 08 is unawaited, 10 has a digest
+///     flags = 01 uses the reserve, 02 has a coordinator, 04 concludes, 08 is unawaited, 10 has a digest,
+///             20 is a prepare with a fence and without a coordinator
 package struct PaxosMessage: MessageBody {
     /// The most runs of keys that a conditional write reads: a row for each statement of the largest batch, and the static row.
     package static let readsMax = 65_536
@@ -23,7 +24,7 @@ package struct PaxosMessage: MessageBody {
     /// What is to be read with a promise.
     package var reads: [ReadRequest]
     package var request: PaxosRequest
-    /// The `nextIndexID` of the schema that a proposal or a tracked prepare was planned with. A replica with a later one refuses it.
+    /// The `nextIndexID` of the schema that a proposal or a prepare was planned with. A replica with a later one refuses it.
     package var indexFence: UInt32?
     /// Whether the step belongs to a deletion or a serial read, which a replica serves below `disk_reserve` too.
     package var usesReserve: Bool = false
@@ -60,6 +61,7 @@ package struct PaxosMessage: MessageBody {
         // The flag follows a proposal's fence, and the highest fence refuses nothing.
         var flags: UInt8 = (usesReserve ? 1 : 0) | (coordinator == nil ? 0 : 2)
         flags |= (concludes ? 4 : 0) | (isUnawaited ? 8 : 0) | (knownDigest == nil ? 0 : 16)
+        if case .prepare = request, coordinator == nil, indexFence != nil { flags |= 32 }
         if case .propose = request, indexFence != nil || flags != 0 { writer.appendVarint(UInt64(indexFence ?? .max)) }
         if flags != 0 { writer.append(flags) }
         if let knownDigest {
@@ -67,7 +69,7 @@ package struct PaxosMessage: MessageBody {
             writer.appendBigEndian(knownDigest.low)
         }
         if let coordinator { writer.appendUUID(coordinator.uuid) }
-        if case .prepare = request, coordinator != nil, let indexFence { writer.appendVarint(UInt64(indexFence)) }
+        if case .prepare = request, let indexFence { writer.appendVarint(UInt64(indexFence)) }
     }
 
     package init(from reader: inout ByteReader) throws(MalformedBytes) {
@@ -86,11 +88,11 @@ package struct PaxosMessage: MessageBody {
         if case .propose = request, !reader.isAtEnd { indexFence = UInt32(try reader.readCount(max: Int(UInt32.max))) }
         guard !reader.isAtEnd else { return }
         let flags: UInt8 = try reader.readByte()
-        guard (1...31).contains(flags) else { throw MalformedBytes(offset: reader.offset - 1, expected: "the flags of a step") }
+        guard (1...63).contains(flags) else { throw MalformedBytes(offset: reader.offset - 1, expected: "the flags of a step") }
         (usesReserve, concludes, isUnawaited) = (flags & 1 != 0, flags & 4 != 0, flags & 8 != 0)
         if flags & 16 != 0 { knownDigest = ReadAnswer.Digest(high: try reader.readBigEndian(), low: try reader.readBigEndian()) }
         if flags & 2 != 0 { coordinator = NodeID(try reader.readUUID()) }
-        if case .prepare = request, coordinator != nil, !reader.isAtEnd {
+        if case .prepare = request, flags & 32 != 0 || coordinator != nil && !reader.isAtEnd {
             indexFence = UInt32(try reader.readCount(max: Int(UInt32.max)))
         }
     }

@@ -46,9 +46,11 @@ package enum ClusterFeature: String, Sendable {
     case guessedInserts = "unique inserts without a prior read"
     case deletionsOnFullDisks = "conditional deletes on a full disk"
     case transactions = "transactions, snapshot reads and change streams"
+    case paxosSurveys = "unique indexes and first transactions while a node is down"
 
     package var level: FeatureLevel {
         switch self {
+        case .paxosSurveys: .majorities
         case .chainedRounds, .readDigests: .replicationChanges
         case .documentRoles: .replicationChanges
         case .collections, .roles, .columnMasks, .readdedColumns, .partitionRateLimits, .vectorIndexes: .documents

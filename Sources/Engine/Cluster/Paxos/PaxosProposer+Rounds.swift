@@ -120,7 +120,7 @@ extension PaxosProposer {
             return
         }
         if unfinished == nil, !hasCompleteReads { return prepare(moment) }
-        if request.isRead, isSettled {
+        if request.isRead, !request.confirmsLastCommit, isSettled {
             phase = .over
             actions.append(.finish(.read(reads)))
             return

@@ -123,6 +123,8 @@ package struct PaxosProposer: Sendable {
         /// gets a hint from the driver.
         package var commitNeeds: [Quorum]
         package var isRead: Bool
+        /// Whether a read also brings the last commit to a majority where nothing is unfinished.
+        package var confirmsLastCommit: Bool = false
         /// When the request ends at the latest, in the clock of `PaxosMoment.now`.
         package var deadline: Int64
         /// As for `PaxosAcceptor`: what attempts from before have written has reached all replicas, or is given up.

@@ -66,6 +66,7 @@ package final class Coordinator: Sendable {
         var alive: [NodeID] = []
         /// Those of `alive` that have failed since their last message: gossip takes 20 s to mark a node down.
         var suspects: [NodeID: Suspicion] = [:]
+        var patience: [NodeID: Patience] = [:]
         /// The schema that this node's shards have.
         var schemaVersion: UUID?
         /// The schemas that the others have, as they say.
@@ -120,6 +121,7 @@ package final class Coordinator: Sendable {
     func listen() {
         network.receiveInPlace { [self] address, bytes in receive(bytes, from: address) }
         network.onUnreachable { [self] address in noteUnreachable(address) }
+        for shard in node.shards { shard.executor.execute { [node] in shard.openPromises.load(pages: 1, shard, node) { _ in } } }
     }
 
     // MARK: The cluster
@@ -290,6 +292,11 @@ package final class Coordinator: Sendable {
         state.withLock { if id != local, $0.alive.place(of: id) != nil, $0.suspects[id] == nil { suspect(id, .silent, &$0) } }
     }
 
+    /// For how many nanoseconds a node's answer is worth waiting for, if the request can do without it.
+    func patience(with id: NodeID) -> UInt64 {
+        state.withLock { ($0.patience[id] ?? Patience()).timeout(at: node.environment.clock.monotonicNanoseconds()) }
+    }
+
     private func noteUnreachable(_ address: NodeAddress) {
         guard let id = view.node(at: address), id != local else { return }
         let isNew = state.withLock { state in
@@ -318,6 +325,9 @@ package final class Coordinator: Sendable {
     private func suspect(_ id: NodeID, _ suspicion: Suspicion?, _ state: inout State) {
         if state.suspects[id] == .unreachable || suspicion == .unreachable { changeCount.add(1, ordering: .releasing) }
         state.suspects[id] = suspicion
+        let now = node.environment.clock.monotonicNanoseconds()
+        if suspicion == .silent { state.patience[id, default: Patience()].noteSilence(at: now) }
+        if suspicion == nil { state.patience[id]?.noteMessage(at: now) }
         hasSuspects.store(!state.suspects.isEmpty, ordering: .relaxed)
     }
 
@@ -408,7 +418,7 @@ package final class Coordinator: Sendable {
     private func receive(_ message: InternodeMessage, from address: NodeAddress) {
         switch message.kind {
         case .writeAnswer, .readAnswer, .failure, .paxosAnswer, .counterAnswer, .repairAnswer, .streamAnswer, .reportAnswer,
-            .orderedReadAnswer, .nearestAnswer, .clockAnswer:
+            .orderedReadAnswer, .nearestAnswer, .clockAnswer, .surveyAnswer:
             let index = PendingRequests.shard(of: message.request)
             guard index < node.shards.count else { return }
             let requests = pending[index]
@@ -416,7 +426,7 @@ package final class Coordinator: Sendable {
             // What comes on the shard's own loop is a turn of its own.
             if executor.isCurrent { return requests.answer(message, from: address) }
             executor.execute { requests.answer(message, from: address) }
-        case .write, .read, .paxos, .paxosBatch, .counter, .repair, .stream, .orderedRead, .nearest, .clock:
+        case .write, .read, .paxos, .paxosBatch, .counter, .repair, .stream, .orderedRead, .nearest, .clock, .survey:
             // The sender may know tables and nodes that this one has yet to hear of.
             if serves(message.epoch) { return serve(message, from: address) }
             catchUp(message.epoch, address) { [self] isAtEpoch in

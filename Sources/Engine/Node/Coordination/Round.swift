@@ -33,8 +33,10 @@ final class Round: @unchecked Sendable {  // Owner: the shard's executor.
 
     /// Sends the request, once. On any thread.
     ///
-    /// - Parameter timeout: in nanoseconds.
-    func ask(_ kind: MessageKind, _ body: [UInt8], timeout: UInt64) {
+    /// - Parameters:
+    ///   - timeout: in nanoseconds.
+    ///   - epoch: what the nodes must have caught up with before they answer; the view's if nil.
+    func ask(_ kind: MessageKind, _ body: [UInt8], timeout: UInt64, epoch: UInt64? = nil) {
         owner.run { [self] _ in
             missing = missing.filter { !coordinator.isUnreachable($0) }
             guard !missing.isEmpty else { return done([:]) }
@@ -49,7 +51,7 @@ final class Round: @unchecked Sendable {  // Owner: the shard's executor.
                     if let id = view.node(at: address) { take((message, address), from: id) }
                 }
             }
-            let message = InternodeMessage(kind, request: number, epoch: view.epoch, body: body)
+            let message = InternodeMessage(kind, request: number, epoch: epoch ?? view.epoch, body: body)
             for id in missing.sorted() {
                 id == view.local ? askHere(message) : coordinator.send(message, to: id, view)
             }
@@ -73,5 +75,37 @@ final class Round: @unchecked Sendable {  // Owner: the shard's executor.
         coordinator.pending[owner.index].remove(number)
         missing = []
         done(answers)
+    }
+}
+
+extension Coordinator {
+    /// Asks some nodes, and waits for each only as long as its `Patience` allows. `done` is called on any thread.
+    ///
+    /// - Parameter grace: more nanoseconds for the nodes that are not silent already.
+    func askResponsive(
+        _ ids: [NodeID],
+        _ kind: MessageKind,
+        _ body: [UInt8],
+        grace: UInt64 = 0,
+        epoch: UInt64? = nil,
+        done: @escaping @Sendable ([NodeID: InternodeMessage]) -> Void
+    ) {
+        let reachable: [NodeID] = ids.filter(isReachable)
+        guard !reachable.isEmpty else { return done([:]) }
+        let answers: Collected<[NodeID: InternodeMessage]> = Collected([:])
+        let gate = Countdown<Never>(reachable.count) { _ in done(answers.value) }
+        for id in reachable {
+            let round = Round(of: [id], view, self, owner: node.shards[0]) { found in
+                answers.change { $0[id] = found[id]?.message }
+                gate.finish()
+            }
+            round.ask(kind, body, timeout: patience(with: id) + (silentNodes.contains(id) ? 0 : grace), epoch: epoch)
+        }
+    }
+
+    /// Finds those of some nodes that do not seem to hang, whatever their epochs and releases.
+    func findResponsive(among ids: [NodeID], done: @escaping @Sendable ([NodeID]) -> Void) {
+        let empty: [UInt8] = WriteRequest(timeout: options.writeTimeout / 1000, mutation: []).bytes
+        askResponsive(ids, .write, empty, grace: 1_000_000_000, epoch: 0) { done($0.keys.sorted()) }
     }
 }

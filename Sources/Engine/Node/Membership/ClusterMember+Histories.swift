@@ -8,7 +8,7 @@ extension Schema {
     /// The edits that make the histories of some keyspaces start anew, after writes were lost or have bypassed them.
     ///
     /// They remove the horizon instead of moving it, because a change stream could pass a new one before it is published. The next
-    /// horizon is then later than every position that was given out, and it is set only once all members are up.
+    /// horizon is then later than every position that was given out: it follows the clocks of all members that answer.
     package func restartingHistories(of keyspaces: some Sequence<String>) -> [SchemaEdit] {
         // The BSON document `{v: 1}`.
         let starting: [UInt8] = [12, 0, 0, 0, 0x10, UInt8(ascii: "v"), 0, 1, 0, 0, 0, 0]

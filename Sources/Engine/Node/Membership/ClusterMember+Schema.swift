@@ -16,8 +16,8 @@ struct SchemaAdoption {
     var requests = RequestsAhead()
     /// The epochs that other nodes' shards have, as they have said.
     var ofOthers: [NodeID: UInt64] = [:]
-    /// What waits for all others to have an epoch.
-    var waitingForOthers: [(epoch: UInt64, body: @Sendable () -> Void)] = []
+    /// What waits for some others to have an epoch.
+    var waitingForOthers: [(epoch: UInt64, others: [NodeID], body: @Sendable () -> Void)] = []
     /// The latest epoch for which they were waited for in vain.
     var missedEpoch: UInt64 = 0
     /// The versions that this node's own statements led to, and that it has yet to adopt.
@@ -60,6 +60,8 @@ extension ClusterMember {
     /// end before `statementMax`.
     private static let planningMax: Int64 = 15_000_000
     private static let agreementMax: UInt64 = 5_000_000_000
+    /// After so many nanoseconds without a new schema, a node is asked whether it hangs.
+    private static let probeDelay: UInt64 = 100_000_000
     /// How long a statement is answered at the latest: far longer than its parts take.
     private static let statementMax: UInt64 = 30_000_000_000
 
@@ -159,25 +161,37 @@ extension ClusterMember {
         guard epoch > known else { return }
         adoption.ofOthers[other] = epoch
         let waiting = adoption.waitingForOthers
-        adoption.waitingForOthers = waiting.filter { !othersHaveAdopted($0.epoch) }
-        for (epoch, body) in waiting where othersHaveAdopted(epoch) { body() }
+        adoption.waitingForOthers = waiting.filter { !lagging($0.others, behind: $0.epoch).isEmpty }
+        for (epoch, others, body) in waiting where lagging(others, behind: epoch).isEmpty { body() }
         if group.metadata.replicationChanges.contains(where: { $0.phase == .handedOver }) { tickMembership() }
     }
 
-    private func othersHaveAdopted(_ epoch: UInt64) -> Bool {
-        group.metadata.nodes.allSatisfy { other in
-            other.id == id || !other.state.ownsTokens || !coordinator.isReachable(other.id)
-                || adoption.ofOthers[other.id] ?? 0 >= epoch
+    /// Those of some nodes that are worth waiting for, and whose shards lack the schema of an epoch.
+    ///
+    /// A node that has not even caught up with `missedEpoch` is not: it may have a full disk, and would delay every statement.
+    private func lagging(_ others: [NodeID], behind epoch: UInt64) -> [NodeID] {
+        others.filter { other in
+            let adopted = adoption.ofOthers[other] ?? 0
+            return adopted < epoch && adopted >= adoption.missedEpoch && coordinator.isReachable(other)
         }
     }
 
     /// Calls `body` when the shards of all nodes that are up have the schema of an epoch, or when that takes too
     /// long: a statement that follows on another node finds the schema.
     private func whenOthersHaveAdopted(_ epoch: UInt64, _ body: @escaping @Sendable () -> Void) {
-        // Who can't keep up isn't waited for again by each statement that changes nothing.
-        guard epoch > adoption.missedEpoch, !othersHaveAdopted(epoch) else { return body() }
+        let others = lagging(group.metadata.nodes.filter { $0.id != id && $0.state.ownsTokens }.map(\.id), behind: epoch)
+        guard !others.isEmpty else { return body() }
         let once = Once<Void> { body() }
-        adoption.waitingForOthers.append((epoch, { once.call(()) }))
+        adoption.waitingForOthers.append((epoch, others, { once.call(()) }))
+        control.schedule(after: Self.probeDelay) { [self] in
+            guard !once.isOver else { return }
+            coordinator.findResponsive(among: lagging(others, behind: epoch)) { [self] responsive in
+                control.execute { [self] in
+                    guard !lagging(responsive, behind: epoch).isEmpty else { return once.call(()) }
+                    adoption.waitingForOthers.append((epoch, responsive, { once.call(()) }))
+                }
+            }
+        }
         control.schedule(after: Self.agreementMax) { [self] in
             guard !once.isOver else { return }
             adoption.missedEpoch = max(adoption.missedEpoch, epoch)
@@ -308,17 +322,18 @@ extension ClusterMember {
         guard !tables.isEmpty else { return done() }
         let once = Once<Void> { [self] _ in control.execute(done) }
         control.schedule(after: Self.agreementMax) { once.call(()) }
-        let others = group.metadata.nodes.map(\.id).filter { $0 != id && coordinator.isAlive($0) }
         let gate = Countdown<Never>(tables.count + 1) { _ in once.call(()) }
         node.flush(tables) { _ in gate.finish() }
-        for table in tables {
-            // Whoever is asked for a table's SSTables flushes it first, also if they are those of no tokens.
-            Round(of: others, coordinator.view, coordinator, owner: node.shards[0]) { _ in gate.finish() }
-                .ask(
-                    .stream,
-                    StreamRequest.offer(table: table, ranges: [], timeout: Self.agreementMax / 1000).bytes,
-                    timeout: Self.agreementMax
-                )
+        coordinator.findResponsive(among: group.metadata.nodes.map(\.id).filter { $0 != id }) { [self] others in
+            for table in tables {
+                // Whoever is asked for a table's SSTables flushes it first, also if they are those of no tokens.
+                Round(of: others, coordinator.view, coordinator, owner: node.shards[0]) { _ in gate.finish() }
+                    .ask(
+                        .stream,
+                        StreamRequest.offer(table: table, ranges: [], timeout: Self.agreementMax / 1000).bytes,
+                        timeout: Self.agreementMax
+                    )
+            }
         }
     }
 

@@ -84,7 +84,10 @@ package final class ClusterView: Sendable {
         }
         self.placements = placements
         let isSame = old.map { old in
-            hasSameNodes
+            // A survey relies on the fences of prepares, which a coordinator at an earlier level does not send.
+            let beginsSurveys = old.featureLevel < ClusterFeature.paxosSurveys.level
+                && metadata.featureLevel >= ClusterFeature.paxosSurveys.level
+            return hasSameNodes && !beginsSurveys
                 && old.placements.allSatisfy { name, placement in
                     placements[name].map { $0.strategies == placement.strategies } ?? true
                 }

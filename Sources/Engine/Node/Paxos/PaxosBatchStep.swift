@@ -62,7 +62,10 @@ final class PaxosBatchStep: Sendable {
             switch result {
             case .failure(let failure): votes.finish(indices) { _ in .failure(failure) }
             case .success(let (cast, mutation, timing)):
-                write(mutation, timing, on: shard) { failure in
+                write(mutation, timing, on: shard) { [batch] failure in
+                    for (index, vote) in zip(own, cast) where failure == nil && batch.round.commits && vote != 0 {
+                        shard.openPromises.noteCommit(batch.ballot, in: TablePartition(batch.storageID, batch.items[index].partition))
+                    }
                     votes.finish(own) { offset in failure.map { .failure($0) } ?? .success(cast[offset]) }
                 }
                 guard !rest.isEmpty else { return }
@@ -136,6 +139,7 @@ final class PaxosBatchStep: Sendable {
         }
         if let failure { throw failure }
         plan.states.dropEmptyGroup()
+        if !plan.states.isEmpty { shard.openPromises.noteState(of: batch.storageID) }
         plan.record.append(contentsOf: plan.states.bytes.view.buffer)
         let timing: WriteTiming =
             switch batch.round {
@@ -187,6 +191,7 @@ final class PaxosBatchStep: Sendable {
                 let digest = try digest(ofRows: item, after: stored.committed?.ballot, on: shard), decide?(index) != false
             else { return 0 }
             add(next, to: &plan.states, &plan.row)
+            shard.openPromises.note(next, of: TablePartition(batch.storageID, item.partition))
             return digest
         case .propose, .conclude:
             guard let next = PaxosAcceptor.propose(proposal, state: stored, floor: floor).state else { return 0 }

@@ -89,6 +89,7 @@ final class PaxosDriver: @unchecked Sendable {  // Owner: the shard's executor.
         var request: PaxosProposer.Request = route.request
         (request.deadline, request.floor) = (deadline, PaxosStore.floor(of: operation.table, now: clock.secondsSinceEpoch()))
         request.commitTimeout = operation.commitTimeout.map { Int64($0 / 1000) }
+        request.confirmsLastCommit = operation.confirmsLastCommit
         return request
     }
 
@@ -324,9 +325,9 @@ final class PaxosDriver: @unchecked Sendable {  // Owner: the shard's executor.
         )
         message.usesReserve = (operation.isDeletion || operation.decide == nil)
             && view.featureLevel >= ClusterFeature.deletionsOnFullDisks.level
-        if case .prepare = request, operation.onPromises != nil {
-            message.coordinator = view.local
-            // A drain waits only for earlier promises. Once the fence is known, an attempt proposes nothing new.
+        if case .prepare = request, operation.onPromises != nil || view.featureLevel >= ClusterFeature.paxosSurveys.level {
+            if operation.onPromises != nil { message.coordinator = view.local }
+            // A drain or a survey finds only earlier promises. Once the fence is known, an attempt proposes nothing new.
             if operation.fencesIndexes, !isFenced, !owner.hasNewerIndexes(than: operation.table) {
                 message.indexFence = operation.table.nextIndexID
             }

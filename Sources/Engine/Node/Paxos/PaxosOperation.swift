@@ -32,6 +32,8 @@ package struct PaxosOperation: Sendable {
     var fencesIndexes: Bool = false
     /// Whether the write only deletes, so that replicas with a full disk take part.
     var isDeletion: Bool = false
+    /// See `PaxosProposer.Request`.
+    var confirmsLastCommit: Bool = false
     /// Set in a tracked keyspace. Called before each `decide` with the attempt's ballot and the latest clock of its promises.
     var onPromises: (@Sendable (Ballot, Int64) -> Void)?
     /// Its ballots are later than this one.

@@ -59,6 +59,7 @@ final class PaxosStep: @unchecked Sendable {  // Owner: the shard's executor.
     }
 
     private var node: Node { service.node }
+    private var partition: TablePartition { TablePartition(message.storageID, message.partition) }
 
     func start() {
         shard.run { [self] _ in
@@ -90,7 +91,7 @@ final class PaxosStep: @unchecked Sendable {  // Owner: the shard's executor.
 
     private func write() {
         if let (write, keyspace) = opened {
-            shard.openWrites.open(write, in: TablePartition(message.storageID, message.partition), of: keyspace, shard, node)
+            shard.openWrites.open(write, in: partition, of: keyspace, shard, node)
         }
         if time != 0 {
             node.clock.raise(to: time)
@@ -102,6 +103,7 @@ final class PaxosStep: @unchecked Sendable {  // Owner: the shard's executor.
             let timing: WriteTiming = exchange(&timing, with: .prompt)
             shard.store.write(view, atOnce: true, usesReserve: message.usesReserve, viewChanges, timing: timing) { [self] error in
                 if let error { return done(.failure(RequestFailure(error))) }
+                if case .committed(let ballot) = answer { shard.openPromises.noteCommit(ballot, in: partition) }
                 if case .propose(let vote) = message.request, case .committed = answer { shard.recentProposals.note(vote) }
                 // The commit has become visible only now, so a new owner may have copied the rows without it.
                 if message.concludes, let failure = service.staleness(of: terms) { return done(.failure(failure)) }
@@ -181,12 +183,13 @@ final class PaxosStep: @unchecked Sendable {  // Owner: the shard's executor.
                         since: since
                     )
                     opened = (write, table.keyspace)
-                    mutation = OpenWriteStore.opening(write, in: TablePartition(message.storageID, message.partition))
+                    mutation = OpenWriteStore.opening(write, in: partition)
                 }
             }
             answer = .promised(ballot, promise)
         }
         guard let state = transition.state else { return }
+        shard.openPromises.note(state, of: partition)
         mutation = PaxosStore.mutation(state, after: stored, at: key, lifetime: lifetime, now: now, with: mutation)
     }
 

@@ -104,19 +104,45 @@ package enum PaxosStore {
             guard let fragment = try store.get(view, partitionLength: partitionLength, wanted: wanted) else {
                 return PaxosState()
             }
-            do throws(MalformedBytes) {
-                return try state(fragment, now: now)
-            } catch {
-                throw .corruption(
-                    CorruptionError(
-                        path: "system.paxos",
-                        offset: error.offset,
-                        expected: error.expected,
-                        found: "something else"
-                    )
-                )
-            }
+            return try checkedState(fragment, now: now)
         }
+    }
+
+    private static func checkedState(_ fragment: ByteView, now: Int64) throws(StorageError) -> PaxosState {
+        do throws(MalformedBytes) {
+            return try state(fragment, now: now)
+        } catch {
+            throw .corruption(
+                CorruptionError(path: "system.paxos", offset: error.offset, expected: error.expected, found: "something else")
+            )
+        }
+    }
+
+    /// Calls `body` for the states of one page, from a key on. On the shard.
+    ///
+    /// - Returns: the key at which the next page starts; nil if `upper` is reached.
+    static func forEachState(
+        from lower: [UInt8],
+        to upper: [UInt8],
+        on shard: Shard,
+        now: Int64,
+        _ body: (TablePartition, PaxosState) -> Void
+    ) throws(StorageError) -> [UInt8]? {
+        guard let store = shard.store.table(storageID: table.storageID) else { return nil }
+        // A state's key is the partition's and a suffix that names the table.
+        let ids = Dictionary(shard.schema.tables.map { (key([], $0.storageID), $0.storageID) }) { first, _ in first }
+        let cursor: MergeCursor = try store.cursor(lower: lower, upper: upper, now: now)
+        cursor.workMax = 4096
+        var byteCount = 0
+        while try cursor.next() {
+            let partition: ByteView = Key.partition(of: cursor.key)
+            if let id = ids[cursor.key.dropFirst(partition.count).array] {
+                body(TablePartition(id, partition.array), try checkedState(cursor.value, now: now))
+            }
+            byteCount += cursor.value.count + 256
+            if byteCount >= 1 << 20 { return cursor.key.array + [0] }
+        }
+        return cursor.isPaused ? cursor.resumeKey.map { $0 + [0] } : nil
     }
 
     /// Selects the states of one table that have a proposal.

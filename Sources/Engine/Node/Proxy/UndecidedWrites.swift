@@ -3,30 +3,12 @@
 internal import Bytes
 internal import Cluster
 internal import Environment
-package import Model
+internal import Model
 internal import Storage
 
 extension StorageProxy {
-    /// Finishes or aborts every compare-and-set of a table that some replica has accepted but not committed.
-    ///
-    /// Call it after a schema change that added an index. When it returns, each fenced write that was planned without the index is
-    /// visible at a quorum or will never be applied. It needs all nodes, since any one of them may hold such a write.
-    package func settleWrites(to table: TableSchema) async throws(ProxyError) {
-        try await settlePaxosRounds(of: table)
-        // A group's lock is such a write too, and its part is applied later.
-        guard TrackedKeyspace(table.keyspace, in: node.schema) != nil else { return }
-        // After a forced removal, a majority may not know of the times that were closed with the lost node.
-        if let coordinator = node.coordinator {
-            guard let latest = await coordinator.latestClock(without: []) else {
-                throw .replicaRead(.outcome(.timeout(received: 0, required: 1, hasData: false)))
-            }
-            node.clock.raise(to: latest)
-        }
-        try await close(currentTime(in: table.keyspace), in: table.keyspace)
-    }
-
-    private func settlePaxosRounds(of table: TableSchema) async throws(ProxyError) {
-        guard let coordinator = node.coordinator, !coordinator.view.isAlone else { return }
+    /// `settleWrites` for a cluster that has no surveys yet. It needs all nodes, and scans their states.
+    func settleOnAllNodes(_ table: TableSchema, _ coordinator: Coordinator) async throws(ProxyError) {
         let members = coordinator.view.nodes.filter { $0.state.ownsTokens || $0.state.isUnderWay }.map(\.id)
         let aliveCount = members.count { coordinator.isReachable($0) }
         guard aliveCount == members.count else { throw .paxos(.unavailable(required: members.count, alive: aliveCount)) }

@@ -128,6 +128,9 @@ final class ReplicaService: Sendable {
                 terms.kind = .paxos
                 PaxosBatchStep(batch, terms, self).start { $0.tell(as: .paxosAnswer, answer) }
             case .clock: serve(try ClockMessage(decoding: message.body), epoch: message.epoch, answer: answer)
+            case .survey:
+                let survey = try PaxosSurvey(decoding: message.body)
+                serve(survey, terms(survey.timeout)) { $0.tell(as: .surveyAnswer, answer) }
             case .repair:
                 let step = try RepairMessage(decoding: message.body)
                 repair(step, terms(step.timeout)) { $0.tell(as: .repairAnswer, answer) }

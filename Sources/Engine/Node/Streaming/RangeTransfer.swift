@@ -427,6 +427,7 @@ final class RangeTransfer: Sendable {
         }
         guard !moved.isEmpty else { return goOn(piece, behind: merged.horizon) }
         coordinator.replica.write(parts: moved, .own) { [self] failure in
+            if part.table.id == PaxosStore.table.id { for shard in coordinator.node.shards { shard.run { $0.openPromises.reset() } } }
             if let failure { return retry(piece, failure.text, isDamage: failure.reason == .corruption) }
             goOn(piece, behind: merged.horizon)
         }

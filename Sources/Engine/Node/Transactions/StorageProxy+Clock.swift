@@ -75,49 +75,38 @@ extension StorageProxy {
     /// Waits for the groups that this node is applying in a keyspace, so that a lone node's plain reads see each whole.
     package func awaitLocalCommits(in keyspace: String) async { await node.transactions.awaitCommits(in: keyspace) }
 
-    /// Asks the replicas until a majority of every range has answered, and returns their latest clock; nil on a lone node.
+    /// Returns the latest clock of a majority of every range, once this node has caught up with their epochs; nil on a lone node.
     ///
     /// - Parameter keyspace: nil for a majority of all nodes.
     private func askMajorities(_ message: ClockMessage, in keyspace: String?) async throws(ProxyError) -> Int64? {
-        var restarts: Int = 0
-        while let coordinator = node.coordinator, case let view = coordinator.view, !view.isAlone {
-            let sets: [ReplicaSet]? =
-                if let keyspace {
-                    view.placement(of: keyspace)?.map.ranges.map(\.replicas)
-                } else {
-                    [ReplicaSet(natural: view.nodes.filter(\.state.ownsTokens).map(\.id))]
-                }
-            guard let sets else { break }
-            let result: ClockRound.Outcome = await withUnsafeContinuation { continuation in
-                ClockRound(Set(sets), view, coordinator) { continuation.resume(returning: $0) }
-                    .ask(message, timeout: limit(Self.closeTimeout))
-            }
-            switch result {
-            case .answered(let clock): return clock
-            case .moved where restarts < Coordinator.restartsMax: restarts += 1
-            case .moved: throw .overloaded("the replicas of \(keyspace ?? "the cluster") keep changing; try again")
-            case .failed(let outcome): throw .replicaRead(.outcome(outcome))
+        let result: (answers: [NodeID: ClockAnswer], view: ClusterView)? =
+            try await askMajorities(.clock, message.bytes, in: keyspace, timeout: Self.closeTimeout)
+        guard let (answers, view) = result else { return nil }
+        if let (id, latest) = answers.max(by: { ($0.value.epoch, $0.key) < ($1.value.epoch, $1.key) }), latest.epoch > view.epoch,
+            let address = view.address(of: id), let coordinator = node.coordinator
+        {
+            let news: InternodeMessage = InternodeMessage(.clockAnswer, epoch: latest.epoch, body: [])
+            await withUnsafeContinuation { continuation in
+                coordinator.retry(news, from: address, owner: node.shards[0]) { continuation.resume() }
             }
         }
-        return nil
+        return answers.values.lazy.map(\.clock).max()
     }
 
     /// `ClockAnswer.oldestStart` of a node; `.max` if it does not answer.
     func oldestStart(of id: NodeID) async -> Int64 {
         guard id.uuid != node.hostID else { return node.transactions.oldestStart }
-        // A node that sends a large write answers late, and settling that write would only make it start over.
-        for timeout in [500_000_000, 2_000_000_000, 4_000_000_000] as [UInt64] {
-            guard let coordinator = node.coordinator, coordinator.isReachable(id) else { break }
-            let start: Int64? = await withUnsafeContinuation { continuation in
-                let round: Round = Round(of: [id], coordinator.view, coordinator, owner: node.shards[0]) { answers in
-                    let body: [UInt8] = answers[id].flatMap { $0.message.kind == .clockAnswer ? $0.message.body : nil } ?? []
-                    continuation.resume(returning: (try? ClockAnswer(decoding: body))?.oldestStart)
-                }
-                round.ask(.clock, ClockMessage.read.bytes, timeout: timeout)
-            }
-            if let start { return start }
+        return await node.coordinator?.clocks(ofResponsive: [id])[id]?.oldestStart ?? .max
+    }
+}
+
+extension Coordinator {
+    /// Reads the clocks of those of some nodes that do not seem to hang.
+    func clocks(ofResponsive ids: [NodeID]) async -> [NodeID: ClockAnswer] {
+        let answers: [NodeID: InternodeMessage] = await withUnsafeContinuation { continuation in
+            askResponsive(ids, .clock, ClockMessage.read.bytes) { continuation.resume(returning: $0) }
         }
-        return .max
+        return answers.compactMapValues { $0.kind == .clockAnswer ? try? ClockAnswer(decoding: $0.body) : nil }
     }
 }
 

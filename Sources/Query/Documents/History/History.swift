@@ -23,7 +23,7 @@ struct History: Sendable {
         (self.database, self.table, self.horizon) = (database, table, horizon)
     }
 
-    /// The history of a database, which is started if there is none. That needs all nodes.
+    /// The history of a database, which is started if there is none.
     ///
     /// Any number of nodes may do it at once, and again after a failure.
     static func start(_ database: String, _ operation: Operation) async throws(DocumentError) -> History {
@@ -40,17 +40,8 @@ struct History: Sendable {
             try catalog.tracking(database, in: schema)
         }
         // Writes that were planned without history rows are refused by now. Those that were accepted before get to a majority.
-        for table in tracked.tables where table.keyspace == database && table.needsHistory {
-            do {
-                try await DocumentError.translating { () throws(ProxyError) in try await proxy.settleWrites(to: table) }
-            } catch {
-                guard node.schema.table(storageID: table.storageID) != nil else { continue }
-                throw DocumentError(
-                    error.code,
-                    "the first transaction or change stream of a database needs all nodes: \(error.message)"
-                )
-            }
-        }
+        let tables: [TableSchema] = tracked.tables.filter { $0.keyspace == database && $0.needsHistory }
+        try await DocumentError.translating { () throws(ProxyError) in try await proxy.settleWrites(to: tables) }
         let horizon: Int64 = try await DocumentError.translating { () throws(ProxyError) in
             try await proxy.currentTime(in: database)
         }

@@ -1,0 +1,102 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Cluster
+internal import Environment
+internal import Model
+
+/// Sends a request to all replicas of some ranges, and ends when those that have answered meet every majority of Paxos.
+final class MajorityRound: @unchecked Sendable {  // Owner: the shard's executor.
+    enum Outcome: Sendable {
+        case answered([NodeID: Round.Answer])
+        /// The replicas have changed, and this node has caught up.
+        case moved
+        case failed(ReplicaOutcome)
+    }
+
+    private let groups: Set<[NodeID]>
+    private let view: ClusterView
+    private let coordinator: Coordinator
+    private let owner: Shard
+    private var done: (@Sendable (Outcome) -> Void)?
+    private var waiting: Set<NodeID> = []
+    private var answers: [NodeID: Round.Answer] = [:]
+
+    init(_ sets: [ReplicaSet], _ view: ClusterView, _ coordinator: Coordinator) {
+        groups = Set(sets.flatMap(\.groups))
+        owner = coordinator.node.shards.first { $0.executor.isCurrent } ?? coordinator.node.shards[0]
+        self.view = view
+        self.coordinator = coordinator
+    }
+
+    /// - Parameter timeout: in nanoseconds.
+    func ask(_ kind: MessageKind, _ body: [UInt8], timeout: UInt64) async -> Outcome {
+        await withUnsafeContinuation { continuation in
+            owner.run { [self] _ in
+                done = { continuation.resume(returning: $0) }
+                waiting = Set(groups.joined()).filter(coordinator.isReachable)
+                if let lack = lack(among: waiting) { return end(.failed(.unavailable(required: lack.required, alive: lack.found))) }
+                for id in waiting.sorted() {
+                    Round(of: [id], view, coordinator, owner: owner) { [self] in take($0[id], from: id) }
+                        .ask(kind, body, timeout: timeout)
+                }
+            }
+        }
+    }
+
+    private func take(_ answer: Round.Answer?, from id: NodeID) {
+        guard done != nil else { return }
+        waiting.remove(id)
+        if let answer, answer.message.kind != .failure {
+            answers[id] = answer
+        } else if let answer, RequestFailure(answer: answer.message).reason == .staleEpoch, let done = done.take() {
+            return coordinator.retry(answer.message, from: answer.address, owner: owner) { done(.moved) }
+        }
+        guard let lack = lack(among: Set(answers.keys)) else { return end(.answered(answers)) }
+        guard self.lack(among: waiting.union(answers.keys)) != nil else { return }
+        end(.failed(.timeout(received: lack.found, required: lack.required, hasData: false)))
+    }
+
+    /// The worst shortfall of some nodes against the majorities of the ranges; nil if there is none.
+    private func lack(among nodes: Set<NodeID>) -> (found: Int, required: Int)? {
+        let needs: [(found: Int, required: Int)] = groups.map { ($0.count(where: nodes.contains), $0.count / 2 + 1) }
+        return needs.filter { $0.found < $0.required }.min { $0 < $1 }
+    }
+
+    private func end(_ outcome: Outcome) { done.take()?(outcome) }
+}
+
+extension StorageProxy {
+    /// Asks the replicas until a majority of every range has answered; nil on a lone node.
+    ///
+    /// - Parameter keyspace: nil for a majority of all nodes.
+    /// - Returns: the answers, and the view by which they are a majority.
+    func askMajorities<Answer: MessageBody>(
+        _ kind: MessageKind,
+        _ body: [UInt8],
+        in keyspace: String?,
+        timeout: UInt64
+    ) async throws(ProxyError) -> (answers: [NodeID: Answer], view: ClusterView)? {
+        var restarts: Int = 0
+        while let coordinator = node.coordinator, case let view = coordinator.view, !view.isAlone {
+            let sets: [ReplicaSet]? =
+                if let keyspace {
+                    view.placement(of: keyspace)?.map.ranges.map(\.replicas)
+                } else {
+                    [ReplicaSet(natural: view.nodes.filter(\.state.ownsTokens).map(\.id))]
+                }
+            guard let sets else { break }
+            switch await MajorityRound(sets, view, coordinator).ask(kind, body, timeout: limit(timeout)) {
+            case .answered(let messages):
+                var answers: [NodeID: Answer] = [:]
+                for (id, answer) in messages {
+                    do { answers[id] = try Answer(decoding: answer.message.body) } catch { throw .replicaRead(.malformed(id, error)) }
+                }
+                return (answers, view)
+            case .moved where restarts < Coordinator.restartsMax: restarts += 1
+            case .moved: throw .overloaded("the replicas of \(keyspace ?? "the cluster") keep changing; try again")
+            case .failed(let outcome): throw .replicaRead(.outcome(outcome))
+            }
+        }
+        return nil
+    }
+}

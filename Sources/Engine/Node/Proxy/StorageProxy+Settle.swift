@@ -1,0 +1,129 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Bytes
+internal import Cluster
+internal import Environment
+package import Model
+internal import Storage
+
+extension StorageProxy {
+    /// How many partitions are settled at a time, and how often that may fail.
+    private static let settlingMax: Int = 64
+    private static let settlingFailuresMax: Int = 5
+
+    /// Finishes or aborts every compare-and-set that is under way in some tables of one keyspace.
+    ///
+    /// Call it after a schema change that added an index. When it returns, each fenced write that was planned without the index is
+    /// visible at a quorum or will never be applied. It needs a majority of each range (`PaxosSurvey`).
+    package func settleWrites(to tables: [TableSchema]) async throws(ProxyError) {
+        guard let keyspace = tables.first?.keyspace else { return }
+        if let coordinator = node.coordinator, case let view = coordinator.view, !view.isAlone {
+            if view.featureLevel < ClusterFeature.paxosSurveys.level {
+                for table in tables {
+                    do { try await settleOnAllNodes(table, coordinator) } catch {
+                        if node.schema.table(storageID: table.storageID) != nil { throw error }
+                    }
+                }
+            } else if let open = await openPromises(of: tables, on: view.placement(of: keyspace)?.map, coordinator) {
+                try await settle(open, coordinator)
+            } else {
+                try await compareStates(of: tables, in: keyspace, coordinator)
+            }
+        }
+        // A group's lock is such a write too, and its part is applied later.
+        guard TrackedKeyspace(keyspace, in: node.schema) != nil else { return }
+        // After a forced removal, a majority may not know of the times that were closed with the lost node.
+        if let coordinator = node.coordinator {
+            let owners: [NodeID] = coordinator.view.nodes.filter(\.state.ownsTokens).map(\.id)
+            for answer in await coordinator.clocks(ofResponsive: owners).values { node.clock.raise(to: answer.clock) }
+        }
+        try await drain(keyspace)
+    }
+
+    package func settleWrites(to table: TableSchema) async throws(ProxyError) { try await settleWrites(to: [table]) }
+
+    /// The partitions in which any replica has an open promise; nil unless all replicas tell.
+    private func openPromises(of tables: [TableSchema], on map: ReplicaMap?, _ coordinator: Coordinator) async -> [TablePartition]? {
+        let replicas: [NodeID] = Set(map?.ranges.flatMap { $0.replicas.natural + $0.replicas.pending } ?? []).sorted()
+        guard replicas.allSatisfy(coordinator.isReachable) else { return nil }
+        let survey = PaxosSurvey(timeout: coordinator.options.rangeTimeout / 1000, storageIDs: tables.map(\.storageID))
+        let messages: [NodeID: InternodeMessage] = await withUnsafeContinuation { continuation in
+            coordinator.askResponsive(replicas, .survey, survey.bytes) { continuation.resume(returning: $0) }
+        }
+        let answers: [PaxosSurveyAnswer] = messages.values.compactMap {
+            $0.kind == .surveyAnswer ? try? PaxosSurveyAnswer(decoding: $0.body) : nil
+        }
+        // The request has carried the epoch of a later view, if there is one.
+        guard answers.count == replicas.count, coordinator.view.placement(of: tables[0].keyspace)?.map === map else { return nil }
+        return Set(answers.flatMap(\.findings).map(\.partition)).sorted()
+    }
+
+    /// Reads the states of a majority page by page, and settles the partitions in which they show an open promise or differ.
+    private func compareStates(of tables: [TableSchema], in keyspace: String, _ coordinator: Coordinator) async throws(ProxyError) {
+        let timeout: UInt64 = coordinator.options.rangeTimeout
+        var survey = PaxosSurvey(timeout: timeout / 1000, storageIDs: tables.map(\.storageID), start: KeyBounds(TokenRange.all).lower)
+        while survey.start != nil {
+            let page: (answers: [NodeID: PaxosSurveyAnswer], view: ClusterView)? =
+                try await askMajorities(.survey, survey.bytes, in: keyspace, timeout: timeout)
+            guard let (answers, view) = page, let map = view.placement(of: keyspace)?.map else { return }
+            // Only up to there have all of them answered.
+            survey.start = answers.values.compactMap(\.next).min { $0.lexicographicallyPrecedes($1) }
+            var findings: [TablePartition: [NodeID: PaxosSurveyAnswer.Finding]] = [:]
+            for (id, answer) in answers {
+                for finding in answer.findings { findings[finding.partition, default: [:]][id] = finding }
+            }
+            let unsettled: [TablePartition] = findings.compactMap { partition, found in
+                if let next = survey.start, !PaxosStore.key(partition.key, partition.storageID).lexicographicallyPrecedes(next) {
+                    return nil
+                }
+                let replicas: ReplicaSet = map.replicas(of: partition.key.withView { Key.token(of: $0) })
+                return PaxosSurvey.isUnsettled(found, groups: replicas.groups) ? partition : nil
+            }
+            try await settle(unsettled.sorted(), coordinator)
+        }
+    }
+
+    private func settle(_ partitions: [TablePartition], _ coordinator: Coordinator) async throws(ProxyError) {
+        var open: ArraySlice<TablePartition> = partitions[...]
+        var failureCount: Int = 0
+        while !open.isEmpty {
+            let batch: ArraySlice<TablePartition> = open.prefix(Self.settlingMax)
+            let failed: Collected<[TablePartition]> = Collected([])
+            let error: ProxyError? = await withUnsafeContinuation { continuation in
+                let gate = Countdown<ProxyError>(batch.count) { continuation.resume(returning: $0) }
+                for partition in batch {
+                    settle(partition, coordinator) { error in
+                        if error != nil { failed.change { $0.append(partition) } }
+                        gate.finish(error)
+                    }
+                }
+            }
+            open = open.dropFirst(batch.count)
+            open.append(contentsOf: failed.value.sorted())
+            failureCount = error == nil ? 0 : failureCount + 1
+            // The writers of a busy partition may outbid the round.
+            if let error, error.kind == .unavailable || failureCount > Self.settlingFailuresMax { throw error }
+        }
+    }
+
+    /// Runs a round of Paxos that reads no row, and leaves a majority with the last commit and nothing unfinished.
+    private func settle(_ partition: TablePartition, _ coordinator: Coordinator, done: @escaping @Sendable (ProxyError?) -> Void) {
+        node.shard(of: partition.key.withView { Key.token(of: $0) }).run { shard in
+            guard let table = shard.schema.table(storageID: partition.storageID) else { return done(nil) }
+            var operation = PaxosOperation(
+                table: table,
+                partition: partition.key,
+                reads: [],
+                serial: .serial,
+                level: .quorum,
+                timeout: 5 * coordinator.options.casTimeout,
+                decide: nil
+            )
+            operation.deadline = deadline
+            operation.confirmsLastCommit = true
+            coordinator.perform(operation, in: table.keyspace, owner: shard) { result in
+                if case .finished(.read, _) = result { done(nil) } else { done(ProxyError(result)) }
+            }
+        }
+    }
+}
