@@ -84,6 +84,8 @@ extension InternodeFuzz {
         let single = [
             message(.write, WriteRequest(timeout: 5_000_000, mutation: mutation)), message(.read, read), message(.read, row),
             message(.counter, IncrementRequest(timeout: 5_000_000, level: .quorum, mutation: mutation)),
+            message(.survey, PaxosSurvey(timeout: 5_000_000, storageIDs: [table.storageID], start: key)),
+            message(.surveyAnswer, PaxosSurveyAnswer(findings: [.init(TablePartition(table.storageID, partition), isOpen: true)])),
             message(.repair, repair), message(.transfer, TransferMessage.fetch(movement: 7)),
             message(.orderedRead, OrderedReadRequest(storageID: table.storageID, index: 1, ranges: read.parts, tokens: [range])),
             message(.nearest, NearestRequest(storageID: table.storageID, index: 1, vector: [63, 128, 0, 0], limit: 3, now: 0)),

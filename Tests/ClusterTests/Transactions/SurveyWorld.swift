@@ -80,7 +80,8 @@ struct SurveyWorld: ExplorableWorld {
             findings[Self.nodes[index]] = .init(partition, isOpen: isOpen, commit: state.committed?.ballot)
         case .settle(let quorum):
             let comparesCommits = findings.count < 3 && bug != .skipCommits
-            if comparesCommits ? PaxosSurvey.isUnsettled(findings, groups: [Self.nodes]) : findings.values.contains(where: \.isOpen) {
+            if comparesCommits ? PaxosSurvey.isUnsettled(findings, groups: [Self.nodes]) : findings.values.contains(where: \.isOpen)
+            {
                 settle(at: quorum)
             }
             findings = [:]
@@ -102,11 +103,15 @@ struct SurveyWorld: ExplorableWorld {
         let next: PaxosRequest
         switch request {
         case .prepare:
-            guard !replicas[index].isFenced || bug == .fenceProposalsOnly, case .promised = serve(request, at: index) else { return }
+            guard !replicas[index].isFenced || bug == .fenceProposalsOnly, case .promised = serve(request, at: index) else {
+                return
+            }
             next = .propose(PaxosVote(ballot: Self.ballot, value: Self.value))
         case .propose(let vote):
             // No fence may stop a reader from finishing a value.
-            guard !replicas[index].isFenced || vote.ballot != Self.ballot, case .accepted = serve(request, at: index) else { return }
+            guard !replicas[index].isFenced || vote.ballot != Self.ballot, case .accepted = serve(request, at: index) else {
+                return
+            }
             next = .commit(vote)
         default: return _ = serve(request, at: index)
         }
@@ -130,7 +135,13 @@ struct SurveyWorld: ExplorableWorld {
 
     private mutating func settle(at quorum: [Int]) {
         let alive = quorum.map { Self.nodes[$0] }
-        var request = PaxosProposer.Request(participants: Self.nodes, alive: alive, commitTargets: alive, isRead: true, deadline: 1 << 40)
+        var request = PaxosProposer.Request(
+            participants: Self.nodes,
+            alive: alive,
+            commitTargets: alive,
+            isRead: true,
+            deadline: 1 << 40
+        )
         request.confirmsLastCommit = bug != .settleBySerialRead
         var proposer = PaxosProposer(request, seed: 1)
         let moment = PaxosMoment(now: 0, wall: latestMicros + 1)

@@ -1,16 +1,19 @@
 # SPDX-License-Identifier: Apache-2.0
 """Below `disk_reserve`, every way to delete works and writes that add data are refused, on a lone node and in a cluster."""
 
+import contextlib
 import datetime
 import urllib.request
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
+from bson import ObjectId
 from cassandra import ConsistencyLevel, WriteFailure
 from cassandra.cluster import EXEC_PROFILE_DEFAULT, Cluster, ExecutionProfile, NoHostAvailable
 from cassandra.policies import WhiteListRoundRobinPolicy
 from nodes import Node, wait_for
 from pymongo import DeleteOne
-from pymongo.errors import OperationFailure
+from pymongo.errors import OperationFailure, PyMongoError
 from pymongo.read_concern import ReadConcern
 
 
@@ -120,3 +123,34 @@ def test_collections_and_databases_are_dropped(shop):
     shop.client.drop_database("other")
     assert "dropped" not in shop.list_collection_names()
     assert "other" not in shop.client.list_database_names()
+
+
+def test_locks_are_resolved_on_a_full_disk(new_node):
+    node = new_node(num_shards=1).start()
+    with node.connect(retryWrites=False, serverSelectionTimeoutMS=500) as client:
+        client.shop.a.insert_one({"_id": 0})
+        client.shop.b.insert_one({"_id": 0})
+
+        def commit_until_killed():
+            with contextlib.suppress(PyMongoError):
+                while True:
+                    documents = [{"_id": ObjectId()} for _ in range(20)]
+                    with client.start_session() as session, session.start_transaction():
+                        client.shop.a.insert_many(documents, session=session)
+                        client.shop.b.insert_many(documents, session=session)
+
+        client.shop.watch().close()
+        with ThreadPoolExecutor(8) as pool:
+            for _ in range(8):
+                pool.submit(commit_until_killed)
+            wait_for(lambda: client.shop.a.count_documents({}) > 400, "commits")
+            node.kill()
+    node.settings["disk_reserve"] = "1TiB"
+    node.start()
+    wait_for(lambda: is_full(node), "the disk to count as full")
+    with node.connect() as client:
+        client.shop.watch().close()
+        a, b = (client.shop.get_collection(name, read_concern=ReadConcern("snapshot")).find() for name in "ab")
+        assert list(a) == list(b)
+        client.shop.a.drop()
+        assert client.shop.list_collection_names() == ["b"]

@@ -33,7 +33,9 @@ package struct PaxosSurvey: MessageBody, Hashable {
 
     package init(from reader: inout ByteReader) throws(MalformedBytes) {
         timeout = try reader.readVarint()
-        storageIDs = try (0..<reader.readCount(max: reader.remaining / 16)).map { (_) throws(MalformedBytes) in try reader.readUUID() }
+        storageIDs = try (0..<reader.readCount(max: reader.remaining / 16)).map { (_) throws(MalformedBytes) in
+            try reader.readUUID()
+        }
         start = try reader.readKeyToEnd()
     }
 }

@@ -89,7 +89,9 @@ extension StorageProxy {
             case .answered(let messages):
                 var answers: [NodeID: Answer] = [:]
                 for (id, answer) in messages {
-                    do { answers[id] = try Answer(decoding: answer.message.body) } catch { throw .replicaRead(.malformed(id, error)) }
+                    do { answers[id] = try Answer(decoding: answer.message.body) } catch {
+                        throw .replicaRead(.malformed(id, error))
+                    }
                 }
                 return (answers, view)
             case .moved where restarts < Coordinator.restartsMax: restarts += 1

@@ -52,7 +52,9 @@ final class OpenPromises: @unchecked Sendable {  // Owner: the shard's executor.
     func mayHaveStates(of storageIDs: Set<UUID>) -> Bool { unread != nil || !tables.isDisjoint(with: storageIDs) }
 
     /// Sorted. Call it only when `load` has succeeded.
-    func partitions(of storageIDs: Set<UUID>) -> [TablePartition] { promises.keys.filter { storageIDs.contains($0.storageID) }.sorted() }
+    func partitions(of storageIDs: Set<UUID>) -> [TablePartition] {
+        promises.keys.filter { storageIDs.contains($0.storageID) }.sorted()
+    }
 
     /// Reads up to so many pages of the stored states, and tells whether the set is complete.
     func load(pages: Int = .max, _ shard: Shard, _ node: Node, done: @escaping @Sendable (Bool) -> Void) {
@@ -108,7 +110,9 @@ extension ReplicaService {
             let now: Int64 = node.environment.clock.secondsSinceEpoch()
             shard.store.read { () throws(StorageError) in
                 var findings: [PaxosSurveyAnswer.Finding] = []
-                let next: [UInt8]? = try PaxosStore.forEachState(from: start, to: border ?? [], on: shard, now: now) { partition, state in
+                let next: [UInt8]? = try PaxosStore.forEachState(from: start, to: border ?? [], on: shard, now: now) {
+                    partition,
+                    state in
                     guard ids.contains(partition.storageID) else { return }
                     findings.append(.init(partition, isOpen: state.openPromise != nil, commit: state.committed?.ballot))
                 }

@@ -64,7 +64,10 @@ final class PaxosBatchStep: Sendable {
             case .success(let (cast, mutation, timing)):
                 write(mutation, timing, on: shard) { [batch] failure in
                     for (index, vote) in zip(own, cast) where failure == nil && batch.round.commits && vote != 0 {
-                        shard.openPromises.noteCommit(batch.ballot, in: TablePartition(batch.storageID, batch.items[index].partition))
+                        shard.openPromises.noteCommit(
+                            batch.ballot,
+                            in: TablePartition(batch.storageID, batch.items[index].partition)
+                        )
                     }
                     votes.finish(own) { offset in failure.map { .failure($0) } ?? .success(cast[offset]) }
                 }

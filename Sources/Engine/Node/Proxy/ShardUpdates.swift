@@ -272,7 +272,9 @@ final class ShardUpdates<Update: PartitionUpdate>: Sendable {
         }
         let refusal: Collected<WriteError?> = Collected(nil)
         if !rows.isEmpty {
-            rows.withView { shard.store.write($0, atOnce: true, usesReserve: chunk.endsLocks) { error in refusal.change { $0 = error } } }
+            rows.withView {
+                shard.store.write($0, atOnce: true, usesReserve: chunk.endsLocks) { error in refusal.change { $0 = error } }
+            }
         }
         if let error = refusal.value {
             report(.write(error))

@@ -43,7 +43,8 @@ extension StorageProxy {
     package func settleWrites(to table: TableSchema) async throws(ProxyError) { try await settleWrites(to: [table]) }
 
     /// The partitions in which any replica has an open promise; nil unless all replicas tell.
-    private func openPromises(of tables: [TableSchema], on map: ReplicaMap?, _ coordinator: Coordinator) async -> [TablePartition]? {
+    private func openPromises(of tables: [TableSchema], on map: ReplicaMap?, _ coordinator: Coordinator) async -> [TablePartition]?
+    {
         let replicas: [NodeID] = Set(map?.ranges.flatMap { $0.replicas.natural + $0.replicas.pending } ?? []).sorted()
         guard replicas.allSatisfy(coordinator.isReachable) else { return nil }
         let survey = PaxosSurvey(timeout: coordinator.options.rangeTimeout / 1000, storageIDs: tables.map(\.storageID))
@@ -61,7 +62,11 @@ extension StorageProxy {
     /// Reads the states of a majority page by page, and settles the partitions in which they show an open promise or differ.
     private func compareStates(of tables: [TableSchema], in keyspace: String, _ coordinator: Coordinator) async throws(ProxyError) {
         let timeout: UInt64 = coordinator.options.rangeTimeout
-        var survey = PaxosSurvey(timeout: timeout / 1000, storageIDs: tables.map(\.storageID), start: KeyBounds(TokenRange.all).lower)
+        var survey = PaxosSurvey(
+            timeout: timeout / 1000,
+            storageIDs: tables.map(\.storageID),
+            start: KeyBounds(TokenRange.all).lower
+        )
         while survey.start != nil {
             let page: (answers: [NodeID: PaxosSurveyAnswer], view: ClusterView)? =
                 try await askMajorities(.survey, survey.bytes, in: keyspace, timeout: timeout)

@@ -193,7 +193,7 @@ struct CollationRebuild: Sendable {
             let state: String = index.isOutdated ? "has other sort keys than this node's ICU" : "is being rebuilt for a new ICU"
             return CollationProblem(
                 text: "The \(title(index)) \(state). \(effect)",
-                advice: "Give all nodes the same ICU. The index is rebuilt once most nodes have it and all are up.",
+                advice: "Give all nodes the same ICU. The index is rebuilt once most nodes have it.",
                 isCritical: index.claims != nil,
                 hasDuplicates: false
             )
