@@ -190,6 +190,11 @@
 # Values: a name of up to 64 letters, digits, dots, hyphens and underscores, or none.
 # document_replica_set: none
 
+# The host that the replica set announces to MongoDB drivers, such as a name in the node's
+# certificate. auto follows document_address and broadcast_rpc_address.
+# Values: a text, or auto.
+# broadcast_document_address: auto
+
 # Memory that one sort, group or other blocking stage of a document query may use. Sorts and groups
 # spill to disk beyond it.
 # Values: a size from 64KiB to 1TiB.

@@ -115,3 +115,16 @@ def test_the_time_of_a_client_is_checked_and_moves_no_clock(node):
         # A new client has no time of its own to send in place of this one.
         with node.connect() as client:
             assert client.admin.command({"ping": 1, "$clusterTime": value}, check=False)["code"] == code
+
+
+def test_the_announced_host_may_be_a_name_that_does_not_resolve_yet(new_node):
+    node = new_node(document_replica_set="rs0", broadcast_document_address="db-0.nodes.invalid").start()
+    with node.connect(directConnection=True) as client:
+        hello = client.admin.command("hello")
+    assert hello["hosts"] == [hello["me"]] == [f"db-0.nodes.invalid:{node.port}"]
+
+
+@pytest.mark.parametrize(("name", "host", "words"), [(None, "db", "set document_replica_set"), ("rs0", "db:1", "without a port")])
+def test_an_announced_host_that_cannot_be_obeyed_stops_the_start(new_node, name, host, words):
+    node = new_node(document_replica_set=name, broadcast_document_address=host).launch()
+    assert node.process.wait(60) == 1 and words in node.read_log()

@@ -71,6 +71,8 @@ package struct Configuration: Sendable, Equatable {
     package var documentPort = DocumentPort()
     /// Nil presents the node as a router.
     package var documentReplicaSet: String?
+    /// Nil derives it from the other addresses. It is never resolved, so it may be a name that appears after the start.
+    package var broadcastDocumentAddress: String?
     package var documentStageMemory: Int = 100 << 20
     /// 0 never spills.
     package var documentSpillLimit: Int = 64 << 30

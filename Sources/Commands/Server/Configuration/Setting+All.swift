@@ -290,6 +290,13 @@ extension Setting {
                     "Presents the nodes that have this name to MongoDB clients as a replica set with one primary. With none, a"
                         + " node presents itself as a router."
                 ),
+                .text(
+                    "broadcast_document_address",
+                    \.broadcastDocumentAddress,
+                    absent: "auto",
+                    "The host that the replica set announces to MongoDB drivers, such as a name in the node's certificate. auto"
+                        + " follows document_address and broadcast_rpc_address."
+                ),
                 .size(
                     "document_stage_memory",
                     \.documentStageMemory,

@@ -6,7 +6,15 @@ internal import Node
 extension ReplicaSetStatus {
     /// The replica set before the node has heard of others; nil without `document_replica_set`.
     init?(_ configuration: Configuration) throws(ConfigurationProblem) {
-        guard let name = configuration.documentReplicaSet else { return nil }
+        guard let name = configuration.documentReplicaSet else {
+            guard configuration.broadcastDocumentAddress != nil else { return nil }
+            throw ConfigurationProblem("broadcast_document_address: a router announces no address; set document_replica_set too")
+        }
+        if let host = configuration.broadcastDocumentAddress, host.isEmpty || host != Self.withoutPort(host) {
+            throw ConfigurationProblem(
+                "broadcast_document_address: expected a host without a port or brackets, got \(host.prefix(80).debugDescription)"
+            )
+        }
         let host: String = Self.host(configuration).lowercased()
         guard host.utf8.count <= 255, !host.contains(where: \.isWhitespace) else {
             throw ConfigurationProblem("document_replica_set: \(host.prefix(80).debugDescription) is no host name for drivers")
@@ -25,6 +33,7 @@ extension ReplicaSetStatus {
 
     /// Where drivers reach the document port.
     private static func host(_ configuration: Configuration) -> String {
+        if let host = configuration.broadcastDocumentAddress { return host }
         let (wildcards, listening): ([String], String) = (["0.0.0.0", "::"], configuration.documentHost)
         let broadcast: String? = configuration.broadcastRPCAddress.map(withoutPort)
         guard wildcards.contains(listening) else {
