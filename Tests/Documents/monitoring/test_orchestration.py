@@ -2,6 +2,8 @@
 """What systemd, a kubelet and a load balancer need of a node. tools/checks/deployment-test has the long scenarios."""
 
 import http.client
+import re
+import signal
 import socket
 import struct
 
@@ -25,13 +27,23 @@ def test_systemd_is_told_when_the_node_is_ready_and_stopping(new_node, tmp_path,
         assert manager.recv(100) == b"STOPPING=1"
 
 
-def test_a_wrong_variable_is_named_and_leaves_the_unit_failed(new_node, monkeypatch):
+def test_a_wrong_variable_is_named(new_node, monkeypatch):
     monkeypatch.setenv("THOLOS_MEMORY", "much")
-    node = new_node()
-    node.launch()
-    final = (ROOT / "packaging/tholos.service").read_text().split("RestartPreventExitStatus=")[1].splitlines()[0].split()
-    assert str(node.process.wait(60)) in final
+    node = new_node().launch()
+    assert node.process.wait(60) == 1
     assert "THOLOS_MEMORY: memory: expected a size" in node.read_log()
+
+
+def test_the_unit_restarts_after_a_busy_port_and_a_hangup_but_not_for_ever(new_node):
+    unit = dict(re.findall(r"(?m)^(\w+)=(.*)", (ROOT / "packaging/tholos.service").read_text()))
+    node = new_node()
+    node.prefix = ["env", "--default-signal=HUP"]
+    with socket.create_server(("127.0.0.1", node.cql_port)):
+        codes = [node.launch().process.wait(60)]
+    node.start().process.send_signal(signal.SIGHUP)
+    codes.append(node.process.wait(60))
+    assert unit["Restart"] == "always" and not set(map(str, codes)) & set(unit["RestartPreventExitStatus"].split())
+    assert int(unit["StartLimitBurst"]) * int(unit["RestartSec"]) < int(unit["StartLimitIntervalSec"])
 
 
 def test_only_probes_are_served_without_tls(new_node, tmp_path, monkeypatch):
