@@ -9,6 +9,7 @@ image:
   pullSecrets: []
 
 storage:
+  # To change it later, see "Enlarge the volumes" in docs/containers.md.
   size: 20Gi
   # The default is the cluster's default class.
   className: ""
@@ -35,6 +36,8 @@ clientTLS:
   # With tls.crt, tls.key and ca.crt. The certificate needs the usages serverAuth and clientAuth, and the names that clients
   # use, 127.0.0.1 and *.RELEASE-nodes.NAMESPACE.svc.
   existingSecret: ""
+  # More host names and IP addresses for the generated certificate, such as those of a LoadBalancer service.
+  extraNames: []
 
 internodeTLS:
   # With the same keys and usages. Give it an authority of its own: every certificate of it is accepted as a node.
@@ -42,6 +45,10 @@ internodeTLS:
 
 # This label of a pod's machine becomes its rack, and pods are spread by it. Reading it takes a ClusterRole; "" turns that off.
 zoneLabel: topology.kubernetes.io/zone
+
+# Whether a rollout waits while any pod is not ready. That takes a ValidatingAdmissionPolicy, and so Kubernetes 1.30 and rights on
+# the whole cluster. null turns it on from 1.30, unless zoneLabel is "".
+guardRollouts: null
 
 service:
   type: ClusterIP
@@ -53,6 +60,17 @@ backup:
   schedule: "0 2 * * *"
   # With the keys AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, and AWS_REGION or AWS_ENDPOINT_URL.
   existingSecret: ""
+  # More variables for the job, as in a container's env. They can take the place of existingSecret.
+  env: []
+  # A secret with the key ca.crt, for an S3 server whose certificate a private authority has signed.
+  caSecret: ""
+  # An existing service account for the job.
+  serviceAccountName: ""
+
+# More variables for the nodes, as in a container's env. Settings can use them as ${NAME}.
+env: []
+# An existing service account for the nodes. With a zoneLabel, the chart lets it read machines.
+serviceAccountName: ""
 
 podSecurityContext:
   runAsNonRoot: true
@@ -60,6 +78,8 @@ podSecurityContext:
   fsGroupChangePolicy: OnRootMismatch
   seccompProfile: {type: RuntimeDefault}
 podAnnotations: {}
+podLabels: {}
+priorityClassName: ""
 nodeSelector: {}
 tolerations: []
 affinity: {}

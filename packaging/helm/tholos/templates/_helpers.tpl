@@ -8,11 +8,23 @@ app.kubernetes.io/instance: {{ .Release.Name }}
 app.kubernetes.io/component: node
 {{- end }}
 
+{{/* The labels of a pod: its own, given as YAML, and podLabels. Takes (list $ OWN). */}}
+{{- define "tholos.podLabels" }}{{ merge (last . | fromYaml) ((first .).Values.podLabels | default dict) | toJson }}{{ end }}
+
 {{/* A pod's name in DNS is POD.DOMAIN. */}}
 {{- define "tholos.domain" }}{{ .Release.Name }}-nodes.{{ .Release.Namespace }}.svc{{ end }}
 
 {{- define "tholos.superuserSecret" }}{{ .Values.superuser.existingSecret | default (print .Release.Name "-superuser") }}{{ end }}
 {{- define "tholos.clientSecret" }}{{ .Values.clientTLS.existingSecret | default (print .Release.Name "-client-tls") }}{{ end }}
+
+{{/* Not empty if rollout-guard.yaml applies. Like the zone reader, it takes rights on the whole cluster. */}}
+{{- define "tholos.guardsRollouts" }}
+{{- $isPossible := semverCompare ">=1.30.0-0" .Capabilities.KubeVersion.Version }}
+{{- if kindIs "bool" .Values.guardRollouts }}
+  {{- if and .Values.guardRollouts (not $isPossible) }}{{ fail "guardRollouts needs Kubernetes 1.30 or later" }}{{ end }}
+  {{- if .Values.guardRollouts }}yes{{ end }}
+{{- else if and $isPossible .Values.zoneLabel }}yes{{ end }}
+{{- end }}
 
 {{/* What all pods share. It ends in the list of volumes. */}}
 {{- define "tholos.pod" -}}
@@ -23,6 +35,9 @@ securityContext: {{ toJson .Values.podSecurityContext }}
 imagePullSecrets: {{ toJson .Values.image.pullSecrets }}
 nodeSelector: {{ toJson .Values.nodeSelector }}
 tolerations: {{ toJson .Values.tolerations }}
+{{- with .Values.priorityClassName }}
+priorityClassName: {{ quote . }}
+{{- end }}
 volumes:
   - {name: tmp, emptyDir: {}}
   - {name: superuser, secret: {secretName: {{ include "tholos.superuserSecret" . }}, defaultMode: 0440}}
@@ -72,6 +87,10 @@ volumeMounts:
 {{- if .Values.clientTLS.enabled }}
   {{- $own = merge $own (dict "client_encryption" "required"
     "client_certificate" "/etc/secrets/client-tls/tls.crt" "client_key" "/etc/secrets/client-tls/tls.key") }}
+{{- end }}
+{{- if ne (.Values.settings.document_replica_set | default "none" | toString) "none" }}
+  {{- /* Drivers check the announced host against the certificate, which has the pods' names but not their addresses. */}}
+  {{- $own = set $own "broadcast_document_address" (print "${POD_NAME}." (include "tholos.domain" .)) }}
 {{- end }}
 {{- if .Values.clientTLS.requireCertificates }}
   {{- if not .Values.clientTLS.enabled }}{{ fail "clientTLS.requireCertificates needs clientTLS.enabled" }}{{ end }}

@@ -34,7 +34,7 @@ spec:
   backoffLimit: 0
   template:
     metadata:
-      labels: {{- include "tholos.labels" . | nindent 8 }}
+      labels: {{ include "tholos.podLabels" (list . (include "tholos.labels" .)) }}
     spec:
       {{- include "tholos.pod" . | nindent 6 }}
       serviceAccountName: {{ $name }}

@@ -1,4 +1,9 @@
 {{- $labels := include "tholos.nodeLabels" . | fromYaml | toJson }}
+{{- /* The API rewrites quantities, so the size is compared with the text that an annotation keeps. */}}
+{{- $size := lookup "apps/v1" "StatefulSet" .Release.Namespace .Release.Name | dig "metadata" "annotations" "storage-size" "" }}
+{{- if and $size (ne $size .Values.storage.size) }}
+  {{- fail (printf "storage.size is %s, and Kubernetes cannot change it in a StatefulSet; follow \"Enlarge the volumes\" in docs/containers.md" $size) }}
+{{- end }}
 apiVersion: v1
 kind: ConfigMap
 metadata:
@@ -21,17 +26,23 @@ kind: StatefulSet
 metadata:
   name: {{ .Release.Name }}
   labels: {{ $labels }}
+  annotations:
+    storage-size: {{ quote .Values.storage.size }}
+    {{- if include "tholos.guardsRollouts" . }}
+    guard-rollouts: "true"
+    {{- end }}
 spec:
   replicas: {{ .Values.replicas }}
   serviceName: {{ .Release.Name }}-nodes
-  # No node of a new cluster is ready before all seeds run.
+  # No node of a new cluster is ready before all seeds run. The controller then ignores unready pods in a rollout,
+  # which rollout-guard.yaml makes up for.
   podManagementPolicy: Parallel
   # Peers and drivers reconnect to a restarted node before the next one stops.
   minReadySeconds: 10
   selector: {matchLabels: {{ $labels }}}
   template:
     metadata:
-      labels: {{ $labels }}
+      labels: {{ include "tholos.podLabels" (list . $labels) }}
       annotations: {{ merge (dict "checksum/settings" (include "tholos.settings" . | sha256sum)) .Values.podAnnotations | toJson }}
     spec:
       {{- include "tholos.pod" . | nindent 6 }}
@@ -49,8 +60,10 @@ spec:
           whenUnsatisfiable: ScheduleAnyway
           labelSelector: {matchLabels: {{ $labels }}}
         {{- end }}
+      {{- with .Values.serviceAccountName | default (and .Values.zoneLabel .Release.Name) }}
+      serviceAccountName: {{ quote . }}
+      {{- end }}
       {{- if .Values.zoneLabel }}
-      serviceAccountName: {{ .Release.Name }}
       initContainers:
         - name: rack
           {{- include "tholos.container" . | nindent 10 }}
@@ -72,6 +85,9 @@ spec:
             {{- include "tholos.login" . | nindent 12 }}
             - {name: POD_NAME, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
             - {name: POD_IP, valueFrom: {fieldRef: {fieldPath: status.podIP}}}
+            {{- range .Values.env }}
+            - {{ toJson . }}
+            {{- end }}
           ports:
             - {name: cql, containerPort: 9042}
             - {name: mongodb, containerPort: 27017}
