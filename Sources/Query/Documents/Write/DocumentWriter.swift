@@ -22,6 +22,8 @@ final class DocumentWriter {
 
         var isDone: Bool { if case .done = self { true } else { false } }
 
+        var isStopped: Bool { if case .stopped = self { true } else { false } }
+
         var error: DocumentError? {
             switch self {
             case .failed(let error), .repeated(.failure(let error)): error
@@ -52,7 +54,7 @@ final class DocumentWriter {
 
     /// Returns the outcomes in order.
     ///
-    /// If `isOrdered`, they end with the batch in which a change fails.
+    /// If `isOrdered`, they end with the batch in which a change fails or is stopped.
     ///
     /// Throws if the node or the cluster fails, and then any of the changes may have been applied.
     func apply(_ changes: [DocumentChange], isOrdered: Bool) async throws(DocumentError) -> [Outcome] {
@@ -73,6 +75,8 @@ final class DocumentWriter {
                 return outcomes + batch[...failed] + batch[(failed + 1)...].prefix { $0.error?.code != Self.skipped.code }
             }
             if batch.count == changes.count { return batch }
+            // A stopped change may still fail, in this attempt or the other, so the later ones must wait for its outcome.
+            if isOrdered, batch.contains(where: \.isStopped) { return outcomes + batch }
             outcomes += batch
             // Others get their turn between two batches, unless the caller holds large documents.
             if !hadTurn, operation.hasTurn { operation.releaseMemory() }
@@ -99,9 +103,8 @@ final class DocumentWriter {
     ///
     /// The usual case takes one compare-and-set and none of the bookkeeping of a batch.
     func apply(_ change: DocumentChange) async throws(DocumentError) -> Outcome {
-        let planted: PlantedBugs = operation.service.planted
         short: if collection.uniqueIndexes.isEmpty || change.isInsert, collection.validator == nil, collection.isWritable,
-            planted.isEmpty, operation.service.node.proxy.isAlone, collection.capped == nil
+            operation.service.node.proxy.isAlone, collection.capped == nil
         {
             try operation.checkDeadline()
             var (update, logging): (ChangeUpdate, UpdateLogging) = (ChangeUpdate(change, in: collection, operation), .plain)
