@@ -10,7 +10,7 @@ import Testing
 @Suite struct SwarmTests {
     @Test func everyFeatureIsThereInSomeRunsAndLeftOutInOthers() {
         let swarms = (1...200 as ClosedRange<UInt64>).map { Swarm(seed: $0, nodeCount: 5) }
-        for workload in WorkloadKind.standard {
+        for workload in WorkloadKind.allCases {
             #expect((50...150).contains(swarms.count { $0.workloads.contains(workload) }))
         }
         for fault in FaultKind.allCases {
@@ -19,9 +19,10 @@ import Testing
         #expect(swarms.allSatisfy { !$0.workloads.isEmpty && !$0.faults.isEmpty })
         #expect((25...75).contains(swarms.count { $0.dataCenterCount == 2 }))
         #expect(swarms.contains { $0.workloads.count == 1 })
+        #expect((30...90).contains(swarms.count { !$0.workloads.contains(where: WorkloadKind.transactional.contains) }))
         #expect(
             swarms.contains {
-                $0.workloads == WorkloadKind.standard && $0.faults.count == FaultKind.allCases.count
+                $0.workloads == WorkloadKind.allCases && $0.faults.count == FaultKind.allCases.count
             }
         )
     }
@@ -47,7 +48,7 @@ import Testing
 
     @Test(arguments: [
         "", "--nodes 1", "--faults none", "--workload set,list", "--faults all --workload all", "--data-centers 2",
-        "--only 1,2", "--only none",
+        "--only 1,2", "--only none", "--load 2 --lasting-fault any",
     ])
     func replayBringsTheSameAbout(arguments: String) throws {
         let command = try parse(arguments)
@@ -61,6 +62,7 @@ import Testing
             #expect(again.dataCenterCount == options.dataCenterCount)
             #expect(again.workloads == options.workloads)
             #expect(again.plan == options.plan)
+            #expect(again.load == options.load && again.lastingFault == options.lastingFault)
         }
     }
 

@@ -15,7 +15,10 @@ package struct SimulationOptions: Sendable {
     /// Nanoseconds of virtual time in which there is work and faults happen.
     package var duration = SimulatedTime.minute
     package var faults = Set(FaultKind.allCases)
-    package var workloads = WorkloadKind.standard
+    package var workloads = WorkloadKind.allCases
+    /// Multiplies the rate of requests that the seed draws.
+    package var load: Int = 1
+    package var lastingFault: LastingFault.Kind?
     package var planted: PlantedBugs = []
     /// What goes wrong; nil for what the seed says.
     package var schedule: FaultSchedule?
@@ -51,6 +54,8 @@ package struct SimulationResult: Sendable {
     package var faults: [FaultKind: Int] = [:]
     package var starts = 0
     package var undecided = 0
+    /// The computations that left their shard because a time slice had expired.
+    package var offShard: Int = 0
     package var violations: [Violation] = []
 }
 
@@ -108,13 +113,15 @@ package final class Simulation {
     private let options: SimulationOptions
     private let world: World
     private let client: SimulatedClient
+    /// For what no workload does.
     private let context: WorkloadContext
-    private let workloads: [any Workload]
+    private let drivers: [WorkloadDriver]
+    private var workloads: [any Workload] { drivers.map(\.workload) }
+    private let lastingFault: LastingFault?
     private let knobs: Knobs
     private var random: SplitMix64
     private var shardCounts: [Int] = []
     private var isHealed = false
-    private var isOver = false
     private var starts = 0
     private var violations: [Violation] = []
     private let operations: ClusterOperations
@@ -122,7 +129,7 @@ package final class Simulation {
     /// The identity of the cluster, once it is up.
     private var cluster: UUID?
     /// How long a session pauses on the average, in milliseconds: few workloads have as much to do as many.
-    private lazy var pause = workloads.reduce(0) { $0 + $1.sessionCount } * 1000 / knobs.requestRate
+    private var pause: Double { Double(workloads.reduce(0) { $0 + $1.sessionCount } * 1000) / Double(knobs.requestRate * options.load) }
     /// Those of the workloads, and two of the system.
     private lazy var tableCount = workloads.reduce(2) { $0 + $1.preparation.count + 2 * $1.setupCommands.count }
     private lazy var injector = FaultInjector(world, operations) { [unowned self] in start($0) }
@@ -137,11 +144,16 @@ package final class Simulation {
             nodeCount: options.nodeCount,
             dataCenterCount: options.dataCenterCount
         )
-        context = WorkloadContext(world, client, operations, nodeCount: options.nodeCount, options.plan)
+        operations.expectsLastingFault = options.lastingFault != nil
+        lastingFault = options.lastingFault.map { [world, operations] in LastingFault($0, world, operations) }
+        let makeContext = { [world, client, operations, plan = options.plan] in
+            WorkloadContext(world, client, operations, nodeCount: options.nodeCount, plan)
+        }
+        context = makeContext()
         firstStart = FirstStart(world, nodeCount: options.nodeCount)
         operations.seedCount = firstStart.seedCount
         knobs = Knobs(&random)
-        workloads = options.workloads.map { [context] in $0.make(context) }
+        drivers = options.workloads.map { WorkloadDriver($0, makeContext()) }
         for _ in 0..<options.nodeCount { _ = addMachine() }
         operations.add = { [unowned self] in start(addMachine()) }
         operations.start = { [unowned self] in start($0) }
@@ -181,6 +193,7 @@ package final class Simulation {
         result.unknown = client.unknown
         result.faults = injector.counts
         result.starts = starts
+        result.offShard = world.offShardCount
         result.undecided = workloads.reduce(0) { $0 + $1.undecided }
         result.violations = operations.emptyDisks.violations + violations + workloads.flatMap(\.violations)
         return result
@@ -192,13 +205,12 @@ package final class Simulation {
         firstStart.run(faults: options.faults) { [self] in start($0) }
         guard comeUp("at the beginning"), isOneCluster(), prepare() else { return }
         injector.arm(options.plan)
-        for workload in workloads {
-            for session in 0..<workload.sessionCount { proceed(workload, session) }
-        }
+        lastingFault?.arm(duration: options.duration)
+        for driver in drivers { driver.enter(.working(pause: pause)) }
         world.run(for: options.duration)
-        isOver = true
+        for driver in drivers { driver.enter(.idle) }
         heal()
-        guard comeUp("after all faults"), settle() else { return }
+        guard outlastFault(), comeUp("after all faults"), settle(), checkProgress("after all faults") else { return }
         // What clients wait for comes to its end, and hints are delivered.
         world.run(for: client.timeout + SimulatedTime.second)
         if options.nodeCount > 1 { world.run(for: 25 * SimulatedTime.second) }
@@ -266,30 +278,56 @@ package final class Simulation {
         }
     }
 
-    /// Makes the tables.
+    /// Makes the tables, and the collections of about half the workloads. The others make theirs amid the faults.
     private func prepare() -> Bool {
         let replication = operations.replication.initial
         let keyspace = "CREATE KEYSPACE IF NOT EXISTS \(ReplicationChanges.keyspace) WITH replication = \(replication)"
         let statements = [keyspace] + workloads.flatMap(\.preparation)
-        let requests = statements.map { ClientRequest(ClientStatement($0)) } + workloads.flatMap(\.setupCommands)
+        let early = drivers.filter { $0.workload.setupCommands.isEmpty || random.chance(0.5) }
         var isDone = false
-        inSequence(requests.count) { [context] index, next in
-            context.insist(requests[index]) { _ in next() }
+        inSequence(statements.count + early.count) { [context] index, next in
+            guard index < statements.count else { return early[index - statements.count].setUp(next) }
+            context.insist(ClientRequest(ClientStatement(statements[index]))) { _ in next() }
         } done: {
             isDone = true
         }
-        if world.run(for: 5 * SimulatedTime.minute, until: { isDone }) { return true }
-        violate("the tables could not be made within 5 minutes without any fault")
+        guard world.run(for: 5 * SimulatedTime.minute, until: { isDone }) else {
+            violate("the tables could not be made within 5 minutes without any fault")
+            return false
+        }
+        for driver in drivers where !driver.isSetUp {
+            world.after(random.next(upperBound: options.duration / 3 + 1)) { driver.setUp() }
+        }
+        return true
+    }
+
+    /// Has every workload finish new work of each kind that it does, and returns whether all did.
+    private func checkProgress(_ when: String) -> Bool {
+        for driver in drivers { driver.enter(.checkingProgress) }
+        let isDone = wait(for: 2 * SimulatedTime.minute) { drivers.allSatisfy(\.unfinished.isEmpty) }
+        for driver in drivers {
+            let missing = driver.unfinished.joined(separator: ", no ")
+            if !missing.isEmpty { violations.append(driver.workload.violation("no \(missing) succeeded within 2 minutes \(when)")) }
+            driver.enter(.idle)
+        }
+        guard isDone else { return false }
+        // The final reads must not overlap the last steps.
+        if wait(for: 2 * SimulatedTime.minute, until: { !drivers.contains(where: \.isBusy) }) { return true }
+        violate("clients' steps did not end within 2 minutes \(when)")
         return false
     }
 
-    /// Lets a session do one thing after the other, with pauses.
-    private func proceed(_ workload: any Workload, _ session: Int) {
-        let rest = UInt64(random.pick(0...2 * pause * workload.pauseFactor))
-        world.after(rest * SimulatedTime.millisecond) { [self] in
-            guard !isOver else { return }
-            workload.step(session) { [self] in proceed(workload, session) }
+    /// Checks progress while the lasting fault is the only one, and then ends it for the final checks.
+    private func outlastFault() -> Bool {
+        guard let lastingFault else { return true }
+        guard wait(for: 5 * SimulatedTime.minute, until: { lastingFault.victim != nil }), let victim = lastingFault.victim else {
+            violate("a lost node is not made up for 5 minutes after all faults: \(operations.summary)")
+            return false
         }
+        guard checkProgress("while node \(victim.index) stays \(lastingFault.kind.rawValue)") else { return false }
+        lastingFault.end()
+        start(victim)
+        return true
     }
 
     private func heal() {
@@ -350,7 +388,8 @@ package final class Simulation {
     // MARK: Nodes
 
     private func start(_ machine: Machine) {
-        guard !machine.isUp, !operations.gone.contains(machine.index) else { return }
+        guard !machine.isUp, !operations.gone.contains(machine.index), machine.lastingFault != .dead, machine.lastingFault != .hung
+        else { return }
         let index = machine.index
         // The number of shards may change from start to start.
         if starts > 0, random.pick(0...9) == 0 { shardCounts[index] = random.pick(1...3) }
@@ -396,7 +435,7 @@ package final class Simulation {
         let isToBlame =
             isHealed || disk.readErrorShare == 0 && disk.writeErrorShare == 0
             && disk.capacity == .max && disk.bitFlipShare == 0
-        guard isToBlame else { return startLater(machine) }
+        guard isToBlame, machine.lastingFault == nil else { return startLater(machine) }
         violate("node \(machine.index) doesn't start with a sound disk: \(why)")
     }
 

@@ -11,16 +11,21 @@ package struct Swarm: Sendable {
     package let workloads: [WorkloadKind]
     package let faults: Set<FaultKind>
     package let dataCenterCount: Int
+    /// For a run that is asked to have any lasting fault.
+    package let lastingFault: LastingFault.Kind
 
     package init(seed: UInt64, nodeCount: Int) {
         var random = SplitMix64(seed: SplitMix64.mixed(seed ^ 0x73_7761_726d))
-        workloads = Swarm.draw(WorkloadKind.standard, &random)
+        // One transaction changes how all documents of the database are written, so a quarter of the runs have none.
+        let isPlain = random.pick(0...3) == 0
+        workloads = Swarm.draw(WorkloadKind.allCases.filter { !isPlain || !WorkloadKind.transactional.contains($0) }, &random)
         var faults = Set(Swarm.draw(FaultKind.possible(nodeCount: nodeCount), &random))
         // A node that doesn't hear of changes does no harm where nothing changes.
         if faults.contains(.staleNode) { faults.insert(.move) }
         self.faults = faults
         // Much is decided for each data center by itself: who has to answer, who may be missing, who votes.
         dataCenterCount = nodeCount > 2 && random.pick(0...3) == 0 ? 2 : 1
+        lastingFault = LastingFault.Kind.allCases[random.pick(0...LastingFault.Kind.allCases.count - 1)]
     }
 
     /// Takes each with the same chance, which is drawn first; one at least.

@@ -45,11 +45,11 @@ final class SimulatedTransaction {
     func run(_ request: ClientRequest, _ completion: @escaping (Document?) -> Void) {
         let start: Document = isStarted ? Document() : ["startTransaction": true, "readConcern": ["level": "snapshot"]]
         isStarted = true
-        context.client.send(inSession(request.adding(start)), to: machine) { [self] outcome in
+        context.send(inSession(request.adding(start)), to: machine) { [self] outcome in
             guard let reply = outcome.answer?.reply, reply.isSuccess else {
                 isAborted = true
                 let abort = ClientRequest(command: ["abortTransaction": 1, "$db": "admin"])
-                return context.client.send(inSession(abort), to: machine) { _ in completion(nil) }
+                return context.send(inSession(abort), to: machine) { _ in completion(nil) }
             }
             // An update that changes nothing is a read, and other nodes know nothing of a transaction that only reads.
             if reply["upserted"] != nil || reply.integer("nModified") ?? reply.integer("n") ?? 0 > 0 { hasWritten = true }
@@ -83,9 +83,10 @@ final class SimulatedTransaction {
         var request = ClientRequest(command: ["commitTransaction": 1, "$db": "admin"])
         // Drivers send no token to a replica set.
         if let recoveryToken, random.chance(0.5) { request = request.adding(["recoveryToken": recoveryToken]) }
-        context.client.send(inSession(request), to: machine) { [self] outcome in
+        context.send(inSession(request), to: machine) { [self] outcome in
             let reply = outcome.answer?.reply
             if reply?.isSuccess == true {
+                if hasWritten, returned == nil { context.reached.insert(.transaction) }
                 returned = returned ?? context.now
             } else if reply?["errorLabels"]?.asArray?.contains("TransientTransactionError") == true {
                 // Without receipts a node cannot tell an old commit from none.
@@ -106,9 +107,6 @@ final class SimulatedTransaction {
 extension CollectionClient {
     /// Sends a command, and hands on its reply if it succeeded.
     typealias Sender = (ClientRequest, @escaping (Document?) -> Void) -> Void
-
-    /// A snapshot read, which turns on the database's history. That needs all nodes, so workloads send it before any fault.
-    var startHistory: ClientRequest { request("find", ["readConcern": ["level": "snapshot"]]) }
 
     func getMore(_ cursor: Int64, _ fields: Document) -> ClientRequest {
         let command: Document = [

@@ -36,7 +36,7 @@ final class StreamReader {
             "$db": .string(ReplicationChanges.keyspace),
         ]
         let request = open.map { client.getMore($0.id, ["batchSize": size, "maxTimeMS": 100]) } ?? ClientRequest(command: command)
-        context.client.send(request.acceptingErrors, to: machine) { [self] outcome in
+        context.send(request.acceptingErrors, to: machine) { [self] outcome in
             cursor = nil
             if let reply = outcome.answer?.reply { take(reply, from: machine) }
             done()
@@ -54,6 +54,8 @@ final class StreamReader {
             isHistoryLost = true
             if context.operations.diskLostAt == nil { faults.append("the history is lost, and no disk: \(reply.json)") }
         }
+        // A stream that has rightly ended owes no more events.
+        if isHistoryLost || !reply.batch.isEmpty { context.reached.insert(.event) }
         guard reply.isSuccess else { return }
         cursor = reply.cursorID.map { ($0, machine) }
         events += reply.batch

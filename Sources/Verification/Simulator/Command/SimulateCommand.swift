@@ -20,8 +20,9 @@ package struct SimulateCommand: ParsableCommand {
 
             Each seed draws which workloads and which kinds of faults its run has, few or all of them \
             (swarm testing), and whether there are two data centers. What is named with --workload, \
-            --faults or --data-centers is taken as it is; "all" is everything at once. The workloads \
-            from query on are never drawn; "transactions" names those from bank on.
+            --faults or --data-centers is taken as it is; "all" is everything at once, and \
+            "transactions" names the workloads from bank on. After the last fault, every workload must \
+            finish new work.
 
             WORKLOADS
             \(SimulateCommand.folded(WorkloadKind.allCases.map(\.rawValue).joined(separator: ", "), behind: "  "))
@@ -38,11 +39,14 @@ package struct SimulateCommand: ParsableCommand {
               tholos simulate --seed 7 --faults crash,slow-disk --workload set --nodes 1
               tholos simulate --seed 7 --faults all --workload all --minutes 10
               tholos simulate --seed 7 --schedule faults.txt --trace
+              tholos simulate --seed 1 --seeds 100 --lasting-fault any
               tholos simulate --seed 1 --seeds 100 --planted acknowledge-before-sync
 
             Exit code 1 says that a checker has found something. docs/simulation.md says how it works.
             """
     )
+
+    private static let defaultLoad: Int = 4
 
     private static var faultList: String {
         FaultKind.allCases.map { kind in
@@ -93,6 +97,17 @@ package struct SimulateCommand: ParsableCommand {
     @Option(help: ArgumentHelp("The workloads to run.", valueName: "swarm|all|transactions|name,name"))
     var workload = "swarm"
 
+    @Option(help: "The clients' rate of requests: each seed draws 20, 50 or 100 per second, times this number.")
+    var load: Int = SimulateCommand.defaultLoad
+
+    @Option(
+        help: ArgumentHelp(
+            "One node fails and stays so. Every workload must go on through the others.",
+            valueName: "dead|hung|cut-off|full|any"
+        )
+    )
+    var lastingFault: String?
+
     @Option(help: ArgumentHelp("Read the fault schedule from a file.", valueName: "file"))
     var schedule: String?
 
@@ -139,6 +154,8 @@ package struct SimulateCommand: ParsableCommand {
         guard minutes > 0, minutes <= 100_000 else {
             throw ValidationError("--minutes must be above 0 and at most 100000")
         }
+        guard (1...100).contains(load) else { throw ValidationError("--load must be 1 to 100, not \(load)") }
+        guard lastingFault == nil || nodes >= 3 else { throw ValidationError("--lasting-fault needs at least 3 nodes, not \(nodes)") }
         _ = try options(seed: seed)
         guard traffic else { return }
         let others: KeyValuePairs<String, Bool> = [
@@ -146,6 +163,7 @@ package struct SimulateCommand: ParsableCommand {
             "faults": faults != "swarm", "workload": workload != "swarm", "schedule": schedule != nil, "only": only != nil,
             "planted": planted != nil, "trace": trace, "print-schedule": printSchedule, "check-determinism": checkDeterminism,
             "no-shrink": !shrink, "failures": failures != 10, "seconds": seconds != nil, "status": status != nil,
+            "load": load != Self.defaultLoad, "lasting-fault": lastingFault != nil,
         ]
         if let other = others.first(where: { $0.value }) { throw ValidationError("--traffic cannot be used with --\(other.key)") }
     }
@@ -163,6 +181,13 @@ package struct SimulateCommand: ParsableCommand {
         options.duration = UInt64(minutes * Double(SimulatedTime.minute))
         let swarm = Swarm(seed: seed, nodeCount: nodes)
         options.dataCenterCount = dataCenters ?? swarm.dataCenterCount
+        options.load = load
+        if let lastingFault {
+            options.lastingFault = lastingFault == "any" ? swarm.lastingFault : LastingFault.Kind(rawValue: lastingFault)
+            guard options.lastingFault != nil else {
+                throw ValidationError("--lasting-fault must be dead, hung, cut-off, full or any, not '\(lastingFault)'")
+            }
+        }
         switch faults {
         case "swarm": options.faults = swarm.faults
         case "all": break
@@ -206,6 +231,8 @@ package struct SimulateCommand: ParsableCommand {
         if minutes != 1 { text += " --minutes \(minutes)" }
         text += " --workload \(options.workloads == WorkloadKind.allCases ? "all" : workloads)"
         text += " --faults \(kinds == FaultKind.allCases ? "all" : faults)"
+        if load != Self.defaultLoad { text += " --load \(load)" }
+        if let kind = options.lastingFault { text += " --lasting-fault \(kind.rawValue)" }
         if let schedule { text += " --schedule \(schedule)" }
         if let only { text += " --only \(only)" }
         if let planted { text += " --planted \(planted)" }

@@ -22,6 +22,7 @@ struct SimulationRunner {
         var unknown = 0
         var starts = 0
         var undecided = 0
+        var offShard: Int = 0
         var faults: [FaultKind: Int] = [:]
 
         mutating func add(_ result: SimulationResult) {
@@ -33,6 +34,7 @@ struct SimulationRunner {
             unknown += result.unknown
             starts += result.starts
             undecided += result.undecided
+            offShard += result.offShard
             for (kind, count) in result.faults { faults[kind, default: 0] += count }
         }
     }
@@ -143,6 +145,7 @@ struct SimulationRunner {
             faults       \(totals.faults.values.reduce(0, +))\
             \(faults.isEmpty ? "" : ": " + faults.joined(separator: ", "))
             starts       \(totals.starts)
+            off shard    \(totals.offShard) computations
             undecided    \(totals.undecided) histories
             """
         )

@@ -31,6 +31,10 @@ final class ClusterOperations {
     private(set) var replaced: [Int: NodeAddress] = [:]
     /// When a machine was last lost with what only it had; nil if none was.
     private(set) var diskLostAt: UInt64?
+    /// The machine that takes over the rows of the disk that was lost last; nil if all others share them.
+    private(set) var successor: Machine?
+    /// Whether a node will fail for good in this run, so that every range needs three replicas.
+    var expectsLastingFault: Bool = false
     private var leaving: Set<Int> = []
     /// The lost nodes that the others are to go on without.
     private var removed: [NodeID] = []
@@ -129,7 +133,8 @@ final class ClusterOperations {
 
     /// Whether neither rows nor the only voter would be lost with a disk.
     private var bearsLostDisk: Bool {
-        replication.bearsLostDisk && members.allSatisfy { member(of: $0).map { $0.voters.count >= 3 } ?? true }
+        replication.bearsLostDisk
+            && members.allSatisfy { $0.lastingFault == nil && member(of: $0).map { $0.voters.count >= 3 } ?? true }
     }
 
     private func replace(_ machine: Machine) -> Bool {
@@ -142,6 +147,7 @@ final class ClusterOperations {
         diskLostAt = world.now
         replaced[world.machines.count] = machine.address
         add()
+        successor = world.machines.last
         look(after: world.machines.count - 1, for: machine.address, rounds: 0)
         return true
     }
@@ -154,6 +160,7 @@ final class ClusterOperations {
             let view, let id = view.node(at: machine.address)
         else { return false }
         diskLostAt = world.now
+        successor = machine
         removed.append(id)
         emptyDisks.begin(fault, machine)
         seeOff(id, rounds: 0, asks: view.replicated.contains { $0.placement.map.strategy.factor(in: center) == 1 })
@@ -166,6 +173,7 @@ final class ClusterOperations {
         machine.crash(.torn)
         gone.insert(machine.index)
         diskLostAt = world.now
+        successor = nil
         removed.append(id)
         seeOff(id, rounds: 0)
         return true

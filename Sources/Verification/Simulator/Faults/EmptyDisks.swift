@@ -65,7 +65,7 @@ final class EmptyDisks {
         let network: SimulatedNetwork = world.network
         guard network.weather.loss == 0, network.weather.delay == 0 else { return false }
         return operations.members.allSatisfy { other in
-            let isFast: Bool = other.slowness == 0 && other.diskSlowness == 0 && !other.isStale
+            let isFast: Bool = other.slowness == 0 && other.diskSlowness == 0 && !other.isStale && !other.isHung
             let isSound: Bool = other.disk.capacity == .max && other.disk.writeErrorShare == 0
             let isOpen: Bool =
                 network.isOpen(from: other.index, to: machine.index) && network.isOpen(from: machine.index, to: other.index)

@@ -11,6 +11,8 @@ package enum FaultKind: String, Sendable, CaseIterable {
     case delay
     case duplication
     case staleNode = "stale-node"
+    case hang
+    case preemption
     case slowNode = "slow-node"
     case slowDisk = "slow-disk"
     case fullDisk = "full-disk"
@@ -84,6 +86,8 @@ package enum FaultKind: String, Sendable, CaseIterable {
         case .staleNode:
             "nothing of the metadata log reaches a node, while all else does: it goes by what it knew; amount: 0 for at once, 1"
                 + " for when ranges next get other owners, 2 for the next node, too"
+        case .hang: "a node's process is stopped for the time, and then goes on with the requests that it holds"
+        case .preemption: "a job loses its CPU before amount of 1,000 looks at the clock, so that time slices expire"
         case .slowNode: "every job of a node takes about amount ms"
         case .slowDisk: "every wait for a node's disk takes about amount ms"
         case .fullDisk: "a node's disk has room for amount bytes more"

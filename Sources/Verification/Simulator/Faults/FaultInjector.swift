@@ -29,10 +29,11 @@ final class FaultInjector {
         }
     }
 
-    /// Takes everything back: from now on nothing goes wrong.
+    /// Takes everything back but a `LastingFault`: from now on nothing else goes wrong.
     func heal() {
         isOver = true
         world.network.weather = SimulatedNetwork.Weather()
+        world.network.mendAll()
         for machine in world.machines {
             machine.onNewOwners = nil
             machine.afterJob = nil
@@ -45,20 +46,26 @@ final class FaultInjector {
             if machine.disk.writeErrorShare > 0, machine.isUp { machine.crash(.all) }
             machine.disk.writeErrorShare = 0
             machine.disk.bitFlipShare = 0
-            machine.disk.capacity = .max
+            makeRoom(machine)
+            resume(machine)
+            machine.clock.preemptionShare = 0
             machine.clock.setDrift(0)
-            for other in world.machines {
-                while !world.network.isOpen(from: machine.index, to: other.index) {
-                    world.network.mend(from: machine.index, to: other.index)
-                }
-            }
+            machine.clock.setRight()
         }
+    }
+
+    private func makeRoom(_ machine: Machine) {
+        if machine.lastingFault != .full { machine.disk.capacity = .max }
+    }
+
+    private func resume(_ machine: Machine) {
+        if machine.lastingFault != .hung { machine.resume() }
     }
 
     private func begin(_ fault: Fault) {
         guard fault.node < world.machines.count else { return }
         let machine = world.machines[fault.node]
-        if fault.kind.needsProcess, !machine.isUp { return }
+        if fault.kind.needsProcess, !machine.isUp || machine.isHung || machine.lastingFault != nil { return }
         if fault.kind == .oneWay, fault.amount >= world.machines.count { return }
         // One such fault at a time: with more nodes, too few would be left to decide anything, and no rows would move.
         if fault.kind == .staleNode, world.machines.contains(where: \.isStale) { return }
@@ -81,6 +88,12 @@ final class FaultInjector {
         case .clockDrift:
             machine.clock.setDrift(Int64(fault.amount))
             after(fault) { machine.clock.setDrift(0) }
+        case .hang:
+            machine.hang()
+            after(fault) { [self] in resume(machine) }
+        case .preemption:
+            machine.clock.preemptionShare = Double(fault.amount) / 1000
+            after(fault) { machine.clock.preemptionShare = 0 }
         case .slowNode:
             machine.slowness = UInt64(fault.amount) * SimulatedTime.millisecond
             after(fault) { machine.slowness = 0 }
@@ -89,7 +102,7 @@ final class FaultInjector {
             after(fault) { machine.diskSlowness = 0 }
         case .fullDisk:
             machine.disk.capacity = machine.disk.usedBytes + fault.amount
-            after(fault) { machine.disk.capacity = .max }
+            after(fault) { [self] in makeRoom(machine) }
         case .readErrors:
             machine.disk.readErrorShare = Double(fault.amount) / 1000
             after(fault) { machine.disk.readErrorShare = 0 }

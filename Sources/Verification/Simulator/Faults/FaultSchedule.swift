@@ -10,8 +10,8 @@ package struct FaultSchedule: Hashable, Sendable {
         self.faults = faults.sorted { $0.time < $1.time }
     }
 
-    /// Draws a schedule of `kinds` over `duration` milliseconds: in some runs a fault comes each second, in others each
-    /// ten seconds.
+    /// Draws a schedule of `kinds` over `duration` milliseconds: in some runs two faults come each second, in others one
+    /// in five seconds. A short run has about six at least.
     package init(
         seed: UInt64,
         kinds: Set<FaultKind>,
@@ -21,7 +21,7 @@ package struct FaultSchedule: Hashable, Sendable {
         var random = SplitMix64(seed: SplitMix64.mixed(seed ^ 0x6661_756c_7473))
         let chosen = FaultKind.possible(nodeCount: nodeCount).filter { kinds.contains($0) }
         var faults: [Fault] = []
-        let pause = [1000, 2500, 5000, 10_000][random.pick(0...3)]
+        let pause = min([500, 1000, 2500, 5000][random.pick(0...3)], duration / 6 + 1)
         var time = 0
         // Those that come later have their faults, too.
         var nodes = nodeCount
@@ -43,6 +43,12 @@ package struct FaultSchedule: Hashable, Sendable {
         }
         // Much has to come together until a stale node does harm: so a run that may have some has one for sure, and early.
         if chosen.contains(.staleNode) { add(.staleNode, at: random.pick(0...duration / 2)) }
+        // Recovery and expired time slices concern every feature, so they are not left to one draw among all kinds.
+        for kind in [FaultKind.crash, .preemption] where chosen.contains(kind) {
+            for start in stride(from: 0, to: duration, by: pause * 6) {
+                add(kind, at: random.pick(start...min(start + pause * 6, duration) - 1))
+            }
+        }
         while !chosen.isEmpty {
             time += random.pick(1...pause * 2)
             guard time < duration else { break }
@@ -82,7 +88,9 @@ package struct FaultSchedule: Hashable, Sendable {
         _ random: inout SplitMix64
     ) -> Fault {
         let node = random.pick(0...nodeCount - 1)
-        var fault = Fault(time: time, kind: kind, node: node, duration: random.pick(500...10_000))
+        // Short faults leave room for many requests between them.
+        let duration = random.pick(random.chance(0.6) ? 50...1000 : 1000...10_000)
+        var fault = Fault(time: time, kind: kind, node: node, duration: duration)
         switch kind {
         case .crash:
             fault.duration = [10, 500, 3000, 15_000][random.pick(0...3)]
@@ -101,6 +109,8 @@ package struct FaultSchedule: Hashable, Sendable {
             fault.amount = [0, 1, 2, 2][random.pick(0...3)]
             // The others have to be a majority, or nothing is decided that could be missed.
             if nodeCount < 5 { fault.amount = min(fault.amount, 1) }
+        case .hang: break
+        case .preemption: fault.amount = [10, 50, 200][random.pick(0...2)]
         case .slowNode: fault.amount = [1, 5, 20][random.pick(0...2)]
         case .slowDisk: fault.amount = [5, 50, 500][random.pick(0...2)]
         case .fullDisk: fault.amount = [0, 100, 4000, 40_000][random.pick(0...3)]

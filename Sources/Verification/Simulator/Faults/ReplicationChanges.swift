@@ -71,7 +71,7 @@ final class ReplicationChanges {
         let choices = Self.choices(
             after: centers.map { strategy.factor(in: $0) },
             nodes: centers.map { center in places.count { $0 == center } }
-        )
+        ).filter { !operations.expectsLastingFault || $0.reduce(0, +) >= 3 }
         guard !choices.isEmpty else { return false }
         count += 1
         let factors = choices[random.pick(0...choices.count - 1)]

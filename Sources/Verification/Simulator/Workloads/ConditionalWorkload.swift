@@ -90,7 +90,7 @@ final class ConditionalWorkload: Workload {
             request = ClientRequest("DELETE FROM simulation.conditional WHERE k = \(key) IF v = \(from)")
         }
         request.serialConsistency = keys[key].serial
-        context.client.send(request, to: context.coordinator(isLocal: keys[key].isLocal)) { [self] outcome in
+        context.send(request, to: context.coordinator(isLocal: keys[key].isLocal)) { [self] outcome in
             note(input, outcome, on: key, called: called)
             done()
         }

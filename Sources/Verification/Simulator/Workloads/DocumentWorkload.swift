@@ -7,6 +7,12 @@ internal import Environment
 final class DocumentWorkload: Workload {
     static let name = "document"
 
+    /// Adds 1 to `v` in enough steps that a time slice can expire between them.
+    private static let costlyIncrement: Value = {
+        let numbers: Value = ["$range": [["$mod": ["$v", 1]], 1100]]
+        return [["$set": ["v": ["$add": ["$v", ["$arrayElemAt": [numbers, 0]], ["$arrayElemAt": [numbers, 1]]]]]]]
+    }()
+
     let sessionCount = 3
     let preparation: [String] = []
     private(set) var violations: [Violation] = []
@@ -53,7 +59,7 @@ final class DocumentWorkload: Workload {
         case .insert(let value):
             return client.request("insert", ["documents": [["_id": id, "v": .int64(value)]]], isRetryable: isRetryable)
         case .swap(let value): return findAndModify(("update", ["$set": ["v": .int64(value)]]), ("upsert", true))
-        case .increment: return findAndModify(("update", ["$inc": ["v": 1]]))
+        case .increment: return findAndModify(("update", random.chance(0.5) ? ["$inc": ["v": 1]] : Self.costlyIncrement))
         case .update(let from, let to):
             return client.update(["_id": id, "v": .int64(from)], ["$set": ["v": .int64(to)]], isRetryable: isRetryable)
         case .remove: return findAndModify(("remove", true))

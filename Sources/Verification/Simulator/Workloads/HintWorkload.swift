@@ -62,7 +62,7 @@ final class HintWorkload: Workload {
             consistency: .any,
             timestamp: context.timestamp()
         )
-        context.client.send(request, to: machine) { outcome in done(outcome.answer == nil ? nil : key) }
+        context.send(request, to: machine) { outcome in done(outcome.answer == nil ? nil : key) }
     }
 
     func finish(_ done: @escaping () -> Void) {

@@ -29,7 +29,7 @@ final class IndexBuildWorkload: Workload {
     }
 
     func step(_ session: Int, _ done: @escaping () -> Void) {
-        guard roundCount < Self.roundsMax else { return done() }
+        guard roundCount < Self.roundsMax || context.isCheckingProgress else { return done() }
         let client = CollectionClient("built\(roundCount)", context)
         context.send(insert(0, client)) { [self] outcome in
             guard outcome.answer != nil else { return done() }

@@ -22,7 +22,7 @@ protocol Workload: AnyObject {
     var pauseFactor: Int { get }
     /// The statements that make its tables, which are tried until they are done.
     var preparation: [String] { get }
-    /// The commands that make its collections, which are tried until they are done.
+    /// The commands that make its collections, which are tried until they are done. In some runs they come amid the faults.
     var setupCommands: [ClientRequest] { get }
     /// Does one thing and calls `done`.
     func step(_ session: Int, _ done: @escaping () -> Void)
@@ -51,10 +51,10 @@ extension Workload {
     }
 }
 
-/// What workloads are made with.
+/// What a workload is made with. Each has its own.
 final class WorkloadContext {
     let world: World
-    let client: SimulatedClient
+    private let client: SimulatedClient
     private let nodeCount: Int
     /// How far the clocks of two nodes may be apart, in milliseconds.
     private let clockError: Int
@@ -67,6 +67,10 @@ final class WorkloadContext {
     /// What changes them.
     let operations: ClusterOperations
     var random: SplitMix64
+    /// The kinds of work that the workload has finished in the current phase of the run.
+    var reached: Set<Goal> = []
+    /// Whether the workload must show now that it can reach its goals, even if it has used up its schema changes.
+    var isCheckingProgress: Bool = false
     private var lastTimestamp: Int64 = 0
 
     init(
@@ -77,7 +81,8 @@ final class WorkloadContext {
         _ schedule: FaultSchedule
     ) {
         clockError = schedule.clockError
-        mayDecideLocally = operations.dataCenterCount == 1 || !schedule.faults.contains { [.replace, .emptyDisk].contains($0.kind) }
+        let mayLoseNode = operations.expectsLastingFault || schedule.faults.contains { [.replace, .emptyDisk].contains($0.kind) }
+        mayDecideLocally = operations.dataCenterCount == 1 || !mayLoseNode
         isAlwaysReadable = !schedule.faults.contains { $0.kind == .readErrors || $0.kind == .bitFlips }
         self.operations = operations
         self.nodeCount = nodeCount
@@ -118,18 +123,18 @@ final class WorkloadContext {
     /// A level that sees what was written at any other that it gives: where there are several data centers, not always the
     /// same.
     func quorum() -> Consistency {
-        operations.dataCenterCount > 1 && random.pick(0...3) == 0 ? .eachQuorum : .quorum
+        operations.dataCenterCount > 1 && !operations.expectsLastingFault && random.pick(0...3) == 0 ? .eachQuorum : .quorum
     }
 
     /// A grace period of deletions, in seconds: as short as `short` where there is one node. Where there are
     /// several, a replica may miss a deletion until it is repaired, and no run is longer than this.
     func grace(short: Int) -> Int { nodeCount > 1 ? 100_000 : short }
 
-    /// A machine that any client may choose to talk to.
+    /// A machine that any client may choose to talk to. As drivers do, it mostly avoids one that has failed for good.
     ///
     /// - Parameter isLocal: whether it has to stand in the data center of the first one.
     func coordinator(isLocal: Bool = false) -> Machine {
-        var members = members
+        var members = members.filter { $0.lastingFault == nil || random.chance(0.1) }
         if isLocal {
             let center = operations.location(of: world.machines[0]).dataCenter
             let local = members.filter { operations.location(of: $0).dataCenter == center }
@@ -154,7 +159,14 @@ final class WorkloadContext {
 
     /// Sends a request to any machine.
     func send(_ request: ClientRequest, _ completion: @escaping (RequestOutcome) -> Void) {
-        client.send(request, to: coordinator(), completion)
+        send(request, to: coordinator(), completion)
+    }
+
+    func send(_ request: ClientRequest, to machine: Machine, _ completion: @escaping (RequestOutcome) -> Void) {
+        client.send(request, to: machine) { [self] outcome in
+            if let answer = outcome.answer, answer.reply?.isSuccess != false, let goal = Goal(request) { reached.insert(goal) }
+            completion(outcome)
+        }
     }
 
     /// Reads page after page, each from any machine. `completion` gets the rows of all, or nil if a page had no answer.
@@ -202,7 +214,7 @@ final class WorkloadContext {
         to machine: Machine?,
         _ completion: @escaping (Answer) -> Void
     ) {
-        client.send(request, to: machine ?? coordinator()) { [self] outcome in
+        send(request, to: machine ?? coordinator()) { [self] outcome in
             if let answer = outcome.answer { return completion(answer) }
             world.after(200 * SimulatedTime.millisecond) { [self] in
                 insist(request, to: machine, completion)

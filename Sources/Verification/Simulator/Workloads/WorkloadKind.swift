@@ -29,8 +29,21 @@ package enum WorkloadKind: String, Sendable, CaseIterable {
 
     /// The workloads that turn on the history of the keyspace, which changes how every document in it is written.
     package static let transactional: [WorkloadKind] = [.bank, .append, .stream, .commitRetry, .rename, .capped, .cqlAppend]
-    /// The workloads that run unless others are named.
-    package static let standard: [WorkloadKind] = allCases.filter { !transactional.contains($0) && $0 != .query }
+
+    /// The work that it must finish again after the faults.
+    var goals: [Goal] {
+        switch self {
+        case .batch, .hints, .retry, .lateAttempt, .bulk: [.write]
+        case .conditional, .list, .register, .set, .counter, .view, .document, .unique, .query, .capped: [.read, .write]
+        case .schema, .indexBuild: [.write, .schemaChange]
+        case .truncate: [.read, .write, .schemaChange]
+        case .commitRetry: [.transaction]
+        case .append: [.write, .transaction]
+        case .bank, .cqlAppend: [.read, .write, .transaction]
+        case .stream: [.write, .transaction, .event]
+        case .rename: [.write, .transaction, .event, .schemaChange]
+        }
+    }
 
     func make(_ context: WorkloadContext) -> any Workload {
         switch self {

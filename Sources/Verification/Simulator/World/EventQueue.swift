@@ -94,6 +94,8 @@ package final class Life {
     /// Counted from 1 on each machine.
     package let number: Int
     package internal(set) var isOver = false
+    /// While the process hangs: what has become due meanwhile, in order. Otherwise nil.
+    var held: [() -> Void]?
 
     init(number: Int) { self.number = number }
 }

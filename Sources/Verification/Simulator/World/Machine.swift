@@ -53,6 +53,8 @@ package final class Machine {
     package var onPowerLoss: (() -> Void)?
     /// What the limits of the next process are drawn from; nil for those that the run began with.
     var limitsSeed: UInt64?
+    /// The fault that it keeps when all others end.
+    var lastingFault: LastingFault.Kind?
 
     init(_ world: World, index: Int, _ settings: Settings) {
         self.world = world
@@ -68,6 +70,9 @@ package final class Machine {
 
     /// Whether a process runs.
     package var isUp: Bool { life != nil }
+
+    /// Whether its process is stopped, as by SIGSTOP.
+    var isHung: Bool { life?.held != nil }
 
     // MARK: Life
 
@@ -97,6 +102,7 @@ package final class Machine {
         executors = (0..<shardCount + 5).map { number in
             SimulatedExecutor(number <= shardCount ? .serial : .pool, number: number, self, life)
         }
+        executors.append(SimulatedExecutor(.computing, number: executors.count, self, life))
         let network = world.network.endpoint(of: self, life)
         endpoint = network
         let pools = executors[(shardCount + 1)...].map { $0 }
@@ -109,6 +115,7 @@ package final class Machine {
             catchingUp: pools[2],
             flushing: pools[3],
             compacting: pools[3],
+            computing: pools[4],
             planted: settings.planted
         )
         let outside = Outside(
@@ -149,6 +156,7 @@ package final class Machine {
     /// The process is gone; its files stay as they are until the disk is restarted.
     func end() {
         life?.isOver = true
+        life?.held = nil
         life = nil
         process = nil
         afterJob = nil
@@ -159,10 +167,20 @@ package final class Machine {
         world.forgetDead()
     }
 
+    /// Holds back the process's jobs, timers and messages until `resume`. Its clocks go on.
+    func hang() {
+        if !isHung { life?.held = [] }
+    }
+
+    func resume() {
+        for (index, action) in (life?.held.take() ?? []).enumerated() { world.after(UInt64(index), life: life, action) }
+    }
+
     /// Has the process take a message, on the loop of any shard: its connections are spread over them, and what comes on the
     /// right one is done in the same turn.
-    func take(_ message: @Sendable () -> Void) {
+    func take(_ message: @escaping @Sendable () -> Void) {
         guard life != nil, shardCount > 0 else { return }
+        if isHung { return world.after(0, life: life) { [self] in take(message) } }
         let loop = executors[Int(random.next(upperBound: UInt64(shardCount)))]
         loop.run(message)
     }
@@ -179,7 +197,7 @@ package final class Machine {
 
     /// How long a job waits for a processor.
     func jobDelay() -> UInt64 {
-        var delay = 1000 + random.next(upperBound: 20_000 as UInt64)
+        var delay = clock.lead + 1000 + random.next(upperBound: 20_000 as UInt64)
         if slowness > 0 { delay += random.next(upperBound: slowness * 2) }
         return delay
     }

@@ -15,11 +15,23 @@ package final class SimulatedClock: Clock, @unchecked Sendable {  // Owner: the 
     package private(set) var drift: Int64 = 0
     /// Microseconds by which the wall clock is ahead of the monotonic one.
     private var offset: Int64 = SimulatedClock.epoch
+    /// The share of the looks at the clock before which the job has lost its CPU for longer than a time slice.
+    var preemptionShare: Double = 0
+    /// The world's time stands still within a job, so a preempted job sees this later time instead.
+    private var preemptedUntil: UInt64 = 0
+    private var random: SplitMix64
 
-    init(_ world: World) { self.world = world }
+    init(_ world: World) {
+        self.world = world
+        random = SplitMix64(seed: SplitMix64.mixed(world.seed ^ 0x63_6c6f_636b &+ UInt64(world.machines.count)))
+    }
+
+    /// The nanoseconds by which a preempted job is ahead of the world. The machine's next jobs wait so long.
+    var lead: UInt64 { max(preemptedUntil, world.now) - world.now }
 
     package func monotonicNanoseconds() -> UInt64 {
-        let passed = Int64(world.now - anchor)
+        if world.current != nil, lead == 0, random.chance(preemptionShare) { preemptedUntil = world.now + Work.slice * 3 / 2 }
+        let passed = Int64(world.now + lead - anchor)
         return shown + UInt64(passed + passed / 1000 * drift / 1000)
     }
 
@@ -30,7 +42,7 @@ package final class SimulatedClock: Clock, @unchecked Sendable {  // Owner: the 
     /// Changes the rate, from now on, to so many millionths above the true one (at most 100,000 either way).
     package func setDrift(_ millionths: Int64) {
         let now = monotonicNanoseconds()
-        anchor = world.now
+        anchor = world.now + lead
         shown = now
         drift = max(-100_000, min(millionths, 100_000))
     }
@@ -38,9 +50,12 @@ package final class SimulatedClock: Clock, @unchecked Sendable {  // Owner: the 
     /// Sets the wall clock forward, or back.
     package func jump(microseconds: Int64) { offset += microseconds }
 
+    /// Sets the wall clock to the world's time.
+    func setRight() { jump(microseconds: Self.epoch + Int64((world.now + lead) / 1000) - microsecondsSinceEpoch()) }
+
     /// How long the world takes until this clock has gone on by `nanoseconds`.
     func worldNanoseconds(_ nanoseconds: UInt64) -> UInt64 {
-        guard drift != 0, nanoseconds < 1 << 60 else { return nanoseconds }
-        return UInt64(max(0, Int64(nanoseconds) - Int64(nanoseconds) / 1000 * drift / 1000))
+        guard nanoseconds < 1 << 60 else { return nanoseconds }
+        return lead + UInt64(max(0, Int64(nanoseconds) - Int64(nanoseconds) / 1000 * drift / 1000))
     }
 }

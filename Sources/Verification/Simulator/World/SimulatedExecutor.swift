@@ -14,6 +14,8 @@ package final class SimulatedExecutor: Executor, @unchecked Sendable {  // Owner
         case serial
         /// Threads that wait for the disk.
         case pool
+        /// Threads for requests whose time slice has expired.
+        case computing
     }
 
     /// A job in an array, where one by itself would be wrapped when it is put in and again when it is taken out.
@@ -47,7 +49,8 @@ package final class SimulatedExecutor: Executor, @unchecked Sendable {  // Owner
         case .serial:
             jobs.append(Job(body: job))
             wake()
-        case .pool:
+        case .pool, .computing:
+            if kind == .computing { world.offShardCount += 1 }
             world.after(machine.diskDelay(), life: life) { [self] in run(job) }
         }
     }

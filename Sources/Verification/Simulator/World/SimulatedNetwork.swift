@@ -71,8 +71,14 @@ package final class SimulatedNetwork {
         cuts[way] = count > 1 ? count - 1 : nil
     }
 
+    /// Takes all cuts back.
+    func mendAll() { cuts = [:] }
+
     /// Whether messages get from one machine to another at all.
-    package func isOpen(from: Int, to: Int) -> Bool { cuts[Way(from: from, to: to)] == nil }
+    package func isOpen(from: Int, to: Int) -> Bool {
+        let isCutOff = { [machines] (index: Int) in index < machines.count && machines[index].lastingFault == .cutOff }
+        return cuts[Way(from: from, to: to)] == nil && (from == to || !isCutOff(from) && !isCutOff(to))
+    }
 
     // MARK: Messages
 

@@ -17,6 +17,8 @@ package final class World: @unchecked Sendable {  // Owner: the thread that runs
     package private(set) var machines: [Machine] = []
     /// How many processes have ended, in whatever way.
     var endCount = 0
+    /// How many jobs have left their shard for the compute pool.
+    var offShardCount: Int = 0
     /// The way between the machines.
     package private(set) lazy var network = SimulatedNetwork(self)
     /// The executor whose job runs. It isn't counted here: whoever runs the job has it.
@@ -60,7 +62,7 @@ package final class World: @unchecked Sendable {  // Owner: the thread that runs
         while let time = queue.nextTime, time <= end, let event = queue.popFirst() {
             if event.life?.isOver == true { continue }
             now = max(now, time)
-            event.action()
+            if event.life?.held?.append(event.action) == nil { event.action() }
             return true
         }
         now = max(now, end)

@@ -31,7 +31,7 @@ final class AppendWorkload: Workload {
         random = context.world.makeRandom()
     }
 
-    var setupCommands: [ClientRequest] { [client.request("create"), client.startHistory] }
+    var setupCommands: [ClientRequest] { [client.request("create")] }
 
     func step(_ session: Int, _ done: @escaping () -> Void) {
         guard random.chance(0.7) else { return writePlainly(done) }

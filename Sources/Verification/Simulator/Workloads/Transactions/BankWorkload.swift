@@ -38,8 +38,8 @@ final class BankWorkload: Workload {
         [
             client.createUniqueIndex(on: "code"),
             client.request("createIndexes", ["indexes": [["key": ["balance": 1], "name": "balance"]]]),
-            client.request("insert", ["documents": [["_id": 0, "balance": .int64(Self.total), "code": 0]]]),
-            client.startHistory,
+            // A late attempt must not open the account again.
+            client.request("insert", ["documents": [["_id": 0, "balance": .int64(Self.total), "code": 0]]], isRetryable: true),
         ]
     }
 
@@ -110,7 +110,7 @@ final class BankWorkload: Workload {
         return { [context, client] fields, completion in
             let machine = context.coordinator()
             let send: CollectionClient.Sender = { request, completion in
-                context.client.send(request, to: machine) { outcome in
+                context.send(request, to: machine) { outcome in
                     let reply = outcome.answer?.reply
                     if let time = reply?["cursor"]?.asDocument?["atClusterTime"] {
                         concern = ["level": "snapshot", "atClusterTime": time]

@@ -14,9 +14,7 @@ final class CQLAppendWorkload: Workload {
 
     let sessionCount: Int = 4
     let pauseFactor: Int = 3
-    let preparation: [String] = [
-        "CREATE TABLE IF NOT EXISTS \(CQLAppendWorkload.table) (k int PRIMARY KEY, l list<int>) WITH transactional_mode = 'full'"
-    ]
+    let preparation: [String] = []
     private(set) var violations: [Violation] = []
     /// A run in which no transaction of several steps committed has checked nothing.
     var undecided: Int { context.keepsReceipts && history.contains { $0.steps.count > 1 && $0.returned != nil } ? 0 : 1 }
@@ -26,6 +24,10 @@ final class CQLAppendWorkload: Workload {
     private var lastElement: Int64 = 0
 
     init(_ context: WorkloadContext) { (self.context, random) = (context, context.world.makeRandom()) }
+
+    var setupCommands: [ClientRequest] {
+        [ClientRequest("CREATE TABLE IF NOT EXISTS \(Self.table) (k int PRIMARY KEY, l list<int>) WITH transactional_mode = 'full'")]
+    }
 
     private var firstActive: Int { Int(lastElement / Self.appendsPerList) }
 

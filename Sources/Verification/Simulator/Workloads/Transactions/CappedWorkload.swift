@@ -58,7 +58,7 @@ final class CappedWorkload: Workload {
         let request =
             tail.map { client.getMore($0.id, ["batchSize": size, "maxTimeMS": 100]) }
             ?? client.request("find", ["tailable": true, "awaitData": true, "batchSize": size])
-        context.client.send(request, to: machine) { [self] outcome in
+        context.send(request, to: machine) { [self] outcome in
             defer { done() }
             tails[index] = nil
             guard let reply = outcome.answer?.reply else { return }

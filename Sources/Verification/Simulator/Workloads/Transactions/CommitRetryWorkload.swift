@@ -24,7 +24,7 @@ final class CommitRetryWorkload: Workload {
         (self.context, client, random) = (context, CollectionClient("committed", context), context.world.makeRandom())
     }
 
-    var setupCommands: [ClientRequest] { [client.request("create"), client.startHistory] }
+    var setupCommands: [ClientRequest] { [client.request("create")] }
 
     func step(_ session: Int, _ done: @escaping () -> Void) {
         let (transaction, number) = (SimulatedTransaction(client, context), transactions.count)

@@ -29,7 +29,7 @@ final class RenameWorkload: Workload {
         reader = StreamReader(nil, context)
     }
 
-    var setupCommands: [ClientRequest] { [client.request("create"), client.startHistory] }
+    var setupCommands: [ClientRequest] { [client.request("create")] }
 
     func step(_ session: Int, _ done: @escaping () -> Void) {
         if session == 0 { return reader.read(done) }
@@ -39,7 +39,7 @@ final class RenameWorkload: Workload {
         let (transaction, id) = (SimulatedTransaction(client, context), lastID)
         transaction.run(client.request("insert", ["documents": [["_id": .int64(id)]]])) { [self] reply in
             guard reply != nil else { return done() }
-            if changeCount < Self.changesMax, random.chance(0.3) { changeCatalog() }
+            if changeCount < Self.changesMax || context.isCheckingProgress, random.chance(0.3) { changeCatalog() }
             context.world.after(UInt64(random.pick(0...5000)) * 1000) { [self] in
                 transaction.commit { [self] in
                     if transaction.returned != nil { acknowledged.append(id) }

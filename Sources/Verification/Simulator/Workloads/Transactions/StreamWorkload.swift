@@ -60,7 +60,7 @@ final class StreamWorkload: Workload {
         readers = [StreamReader(client.collection, context), StreamReader(client.collection, context)]
     }
 
-    var setupCommands: [ClientRequest] { [client.request("create"), client.startHistory] }
+    var setupCommands: [ClientRequest] { [client.request("create")] }
 
     func step(_ session: Int, _ done: @escaping () -> Void) {
         // Nothing is written before the first reader has opened the stream.
