@@ -22,6 +22,15 @@ groups:
           summary: "Node {{ $labels.peer }} is down for {{ $value }} of its peers."
           description: "Start it, or check the network. If it is lost for good, run 'tholos admin removenode {{ $labels.peer_host_id }}'."
 
+      - alert: TholosClockOffset
+        expr: abs(tholos_clock_offset_seconds) > 0.5
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "The clock of {{ $labels.instance }} differs from the other nodes' by {{ $value | humanizeDuration }}."
+          description: "Synchronize it with NTP. Until then, CQL writes may hide later ones, and TTLs end at different times."
+
       - alert: TholosDiskFilling
         expr: |
           tholos_disk_free_bytes / tholos_disk_size_bytes < 0.1

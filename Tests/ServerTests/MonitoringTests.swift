@@ -29,4 +29,12 @@ import Testing
         state.repairs.overdue = 2
         #expect(Doctor(state).problems.map(\.kind) == ["repair_overdue", "disk_full"])
     }
+
+    @Test func aClockIsNamedWhenItIsOffByMoreThanTheLimit() {
+        var state = NodeCondition()
+        state.clockOffset = 500_000
+        #expect(Doctor(state).problems.isEmpty)
+        state.clockOffset = -2_460_000
+        #expect(Doctor(state).problems.map(\.text) == ["The clock of this node is 2.5 s behind the other nodes'."])
+    }
 }

@@ -316,7 +316,8 @@ struct CloseWorld: ExplorableWorld {
         let found: LockRecord? = lock.map { .part(Self.group, mutation: $0) }
         let version: Int64 = bug == .timestampBelowVersion ? 0 : Int64(rows.reduce(Self.firstVersion) { max($0, $1[1]) })
         let clock: Int64 = bug == .promiseWithoutClock ? 0 : proposer.promisedClock
-        var time: Int64 = max(Int64(proposer.currentBallot.micros), clock + 1, version + 1)
+        // The ballot does not count, since the limit on wall clocks may put a timestamp below it.
+        var time: Int64 = max(clock + 1, version + 1)
         let effect: GroupRules.Effect
         switch coordinators[index].operation {
         case .write: effect = found == nil ? .apply([], time: time) : .keep

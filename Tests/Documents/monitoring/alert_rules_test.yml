@@ -10,6 +10,8 @@ tests:
       - {series: 'up{job="tholos", instance="good"}', values: 1x90}
       - {series: 'tholos_peer_up{instance="good", peer="bad"}', values: 0x90}
       - {series: 'tholos_peer_up{instance="bad", peer="good"}', values: 1x90}
+      - {series: 'tholos_clock_offset_seconds{instance="bad"}', values: -3x90}
+      - {series: 'tholos_clock_offset_seconds{instance="good"}', values: 0.02x90}
       - {series: 'tholos_disk_size_bytes{instance="bad"}', values: 1000x90}
       - {series: 'tholos_disk_free_bytes{instance="bad"}', values: 50x90}
       - {series: 'tholos_disk_size_bytes{instance="growing"}', values: 1000x90}
@@ -35,6 +37,7 @@ tests:
           - {labels: '{alertname="TholosPeerDown", peer="bad"}', value: 1}
           - {labels: '{alertname="TholosDiskFilling", instance="bad"}', value: 1}
           - {labels: '{alertname="TholosDiskFilling", instance="growing"}', value: 1}
+          - {labels: '{alertname="TholosClockOffset", instance="bad"}', value: 1}
           - {labels: '{alertname="TholosDiskFull", instance="bad"}', value: 1}
           - {labels: '{alertname="TholosCompactionBehind", instance="bad"}', value: 1}
           - {labels: '{alertname="TholosRepairOverdue", instance="bad"}', value: 1}

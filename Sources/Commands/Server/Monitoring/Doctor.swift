@@ -24,6 +24,10 @@ struct Doctor {
     /// The problems that follow from the figures alone.
     init(_ state: NodeCondition) {
         checkPeers(state)
+        checkClock(of: "this node", offset: state.clockOffset)
+        for peer in state.peers {
+            checkClock(of: "node \(peer.record.address)", offset: state.peerClockOffsets[peer.record.id] ?? 0)
+        }
         checkDisk(state)
         checkDamage(state)
         checkBackgroundWork(state)
@@ -65,6 +69,18 @@ struct Doctor {
                 "Bring all nodes up, then run 'tholos admin repair' on this node."
             )
         }
+    }
+
+    /// - Parameter offset: from the nodes' median, in microseconds.
+    private mutating func checkClock(of node: String, offset: Int64) {
+        guard abs(offset) > HybridClock.offsetMax else { return }
+        let tenths: Int64 = (abs(offset) + 50_000) / 100_000
+        add(
+            "clock_offset",
+            .critical,
+            "The clock of \(node) is \(tenths / 10).\(tenths % 10) s \(offset > 0 ? "ahead of" : "behind") the other nodes'.",
+            "Synchronize it with NTP. Until then, CQL writes may hide later ones, and TTLs end at different times."
+        )
     }
 
     private mutating func checkDisk(_ state: NodeCondition) {

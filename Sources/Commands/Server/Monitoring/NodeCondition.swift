@@ -35,6 +35,9 @@ struct NodeCondition: Sendable {
     var peers: [Peer] = []
     /// The releases that nodes have announced.
     var versions: [NodeID: String] = [:]
+    /// How far the wall clocks of this node and of its live peers are ahead of their median, in microseconds.
+    var clockOffset: Int64 = 0
+    var peerClockOffsets: [NodeID: Int64] = [:]
     var hints: HintCounts?
     var repairs: RepairCounts = RepairCounts()
     var transfers: [(purpose: String, progress: TransferProgress)] = []
@@ -56,6 +59,8 @@ struct NodeCondition: Sendable {
         repairs = await withCheckedContinuation { continuation in member.repairCounts { continuation.resume(returning: $0) } }
         transfers = await withCheckedContinuation { continuation in member.transfers { continuation.resume(returning: $0) } }
         peers = Self.peers(of: member.coordinator, hints: hints)
+        peerClockOffsets = member.clockOffsets
+        clockOffset = peerClockOffsets.removeValue(forKey: member.coordinator.local) ?? 0
         let endpoints = await withCheckedContinuation { continuation in member.endpoints { continuation.resume(returning: $0) } }
         for endpoint in endpoints { versions[endpoint.state.id] = endpoint.state[.releaseVersion] }
     }

@@ -225,6 +225,15 @@ struct NodeMetrics {
         for (peer, labels) in peers { text.sample(1, labels.adding("version", state.versions[peer.record.id] ?? "unknown")) }
         text.begin("tholos_peer_hint_bytes", .gauge, "Size of the hints stored for the peer.")
         for (peer, labels) in peers { text.sample(peer.hintBytes, labels) }
+        text.begin("tholos_peer_clock_offset_seconds", .gauge, "How far the peer's wall clock is ahead of the nodes' median.")
+        for (peer, labels) in peers {
+            if let offset = state.peerClockOffsets[peer.record.id] { text.sample(Double(offset) / 1e6, labels) }
+        }
+        text.gauge(
+            "tholos_clock_offset_seconds",
+            Double(state.clockOffset) / 1e6,
+            "How far this node's wall clock is ahead of the nodes' median."
+        )
         text.gauge(
             "tholos_peers_schema_disagreeing",
             state.peers.count { $0.otherSchema != nil },

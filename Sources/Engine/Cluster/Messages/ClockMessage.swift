@@ -4,7 +4,7 @@ package import Bytes
 
 /// A request about a node's hybrid clock or its open writes (docs/internals/transactions.md).
 ///
-///     body = 01 | 02 time (8) keyspace (UTF-8) | 03 storage-id (16) partition (length-prefixed) 2 ballots (16 each)
+///     body = 01 | 02 time (8) keyspace (UTF-8) | 03 storage-id (16) partition (length-prefixed) 2 ballots (16 each) | 04
 package enum ClockMessage: MessageBody, Hashable {
     /// Asks for a `ClockAnswer` at once.
     case read
@@ -13,10 +13,13 @@ package enum ClockMessage: MessageBody, Hashable {
     case close(time: Int64, keyspace: String)
     /// Ends the open writes of a partition with some ballots. It has no answer.
     case release(TablePartition, ClosedRange<Ballot>)
+    /// Asks for a `ClockAnswer` that has the wall clock in place of the hybrid one. It needs `ClusterFeature.clockOffsets`.
+    case readWallClock
 
     package func append(to writer: inout ByteWriter) {
         switch self {
         case .read: writer.append(1)
+        case .readWallClock: writer.append(4)
         case .close(let time, let keyspace):
             writer.append(2)
             writer.appendBigEndian(time)
@@ -32,6 +35,7 @@ package enum ClockMessage: MessageBody, Hashable {
     package init(from reader: inout ByteReader) throws(MalformedBytes) {
         switch try reader.readByte() {
         case 1: self = .read
+        case 4: self = .readWallClock
         case 2:
             let time: Int64 = try reader.readBigEndian()
             self = .close(time: time, keyspace: String(decoding: try reader.readView(reader.remaining).buffer, as: UTF8.self))

@@ -39,6 +39,7 @@ package enum ClusterFeature: String, Sendable {
     case vectorIndexes = "vector indexes"
     case replicationChanges = "changing the replication of a keyspace"
     case readDigests = "digests of index pages and of versions"
+    case clockOffsets = "comparing the nodes' wall clocks"
     case clusterSettings = "cluster-wide settings"
     case nodeReports = "the figures of other nodes"
     case cappedCollections = "capped collections"
@@ -52,6 +53,7 @@ package enum ClusterFeature: String, Sendable {
         switch self {
         case .paxosSurveys: .majorities
         case .chainedRounds, .readDigests: .replicationChanges
+        case .clockOffsets: .majorities
         case .documentRoles: .replicationChanges
         case .collections, .roles, .columnMasks, .readdedColumns, .partitionRateLimits, .vectorIndexes: .documents
         case .clusterSettings, .nodeReports: .replicationChanges

@@ -50,6 +50,7 @@ package final class ClusterMember: @unchecked Sendable {  // Owner: `control`.
     /// Nil without `document_replica_set`.
     var replicaSet: ReplicaSetPart?
     let gossip: GossipDriver
+    let clocks: ClockMonitor
     let repairs: RepairScheduler
     let proofs: RepairProofs
     let viewHandover = ViewHandover()
@@ -80,6 +81,7 @@ package final class ClusterMember: @unchecked Sendable {  // Owner: `control`.
         id = NodeID(node.hostID)
         nextRequest = node.environment.random.next() >> 1
         gossip = GossipDriver(node, settings, group.metadata)
+        clocks = ClockMonitor(node, group.metadata)
         repairs = RepairScheduler(
             node.environment,
             dataDirectory: node.options.dataDirectory,

@@ -71,6 +71,7 @@ final class GossipDriver: @unchecked Sendable {  // Owner: the member's control 
         gossiper.seeds = member.discovery.election.seeds.addresses + known
         perform(gossiper.tick(now, using: &generator), member)
         learnLatest(member)
+        member.clocks.measure(member.coordinator)
         member.control.schedule(after: Self.interval) { member.gossip.round(member) }
     }
 
@@ -160,6 +161,7 @@ final class GossipDriver: @unchecked Sendable {  // Owner: the member's control 
             case .alive(let id):
                 note(id, "is up", member)
                 member.coordinator.note(id, isAlive: true)
+                member.clocks.ask(id, member.coordinator)
                 member.hints.look(for: id)
                 member.tellServing(id)
                 learn(of: id, member)

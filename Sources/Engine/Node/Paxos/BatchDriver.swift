@@ -99,7 +99,8 @@ final class BatchDriver<Update: PartitionUpdate>: @unchecked Sendable {  // Owne
     /// Decides on the own replica's rows, which count if the partner has the same. Returns whether there is a value to propose.
     private func decide(_ position: Int) -> Bool {
         guard !proposer.open.isEmpty else { return false }
-        decisions[position] = try? source.updates[indices[position]].decide(.shard(shard), timestamp: Int64(ballot.micros))
+        let timestamp: Int64 = coordinator.node.clock.limiting(Int64(ballot.micros))
+        decisions[position] = try? source.updates[indices[position]].decide(.shard(shard), timestamp: timestamp)
         if !(1...Self.valueSizeMax).contains(decisions[position]?.mutation.count ?? 0) { decisions[position] = nil }
         return decisions[position] != nil
     }

@@ -190,6 +190,9 @@ extension ReplicaService {
         }
         switch message {
         case .read: reply(nil)
+        case .readWallClock:
+            let time: Int64 = node.environment.clock.microsecondsSinceEpoch()
+            answer(.clockAnswer, ClockAnswer(clock: time, oldestStart: .max, epoch: epoch).bytes)
         case .close(let time, let keyspace):
             node.close(
                 time == 0 ? node.clock.now() + 1 : time,

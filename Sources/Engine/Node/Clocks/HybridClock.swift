@@ -5,14 +5,17 @@ internal import Environment
 internal import Storage
 import Synchronization
 
-/// The hybrid logical clock of tracked keyspaces, in microseconds since 1970: at least the wall clock, and at least every
-/// timestamp that the node has accepted and every time that it has closed.
+/// The hybrid logical clock of tracked keyspaces, in microseconds since 1970: at least every timestamp that the node has accepted and
+/// every time that it has closed. It also follows the wall clock, unless that is far ahead of the other nodes' (`ClockMonitor`).
 ///
 ///     DATA/clock: a bound that the clock starts from
 ///
-/// Nobody may rely on a time of this clock before `covers` holds for it. Other tables never use the clock, so a fast wall clock
-/// spreads only to the versions of tracked documents.
+/// Nobody may rely on a time of this clock before `covers` holds for it. The cells of CQL tables never use the clock, so its
+/// times spread only to history and versions.
 package final class HybridClock: Sendable {
+    /// How far a wall clock may be ahead of the other nodes' and still be followed, in microseconds.
+    package static let offsetMax: Int64 = 500_000
+
     /// How far the bound is put ahead. At half of that, it is renewed in the background.
     private static let margin: Int64 = 1_000_000
 
@@ -23,6 +26,9 @@ package final class HybridClock: Sendable {
     private let file: CheckedFile
     private let latest: Atomic<Int64>
     private let bound: Atomic<Int64>
+    /// `ClockSamples.Limits`, as offsets from the monotonic clock; `.max` for no limit. While `reached` is `.min`, none is known.
+    private let reached: Atomic<Int64> = Atomic(.max)
+    private let unpassed: Atomic<Int64> = Atomic(.max)
     private let renewal: Mutex<(isRunning: Bool, waiting: [Waiter])> = Mutex((false, []))
     /// Held while the file is written.
     private let isClosed: Mutex<Bool> = Mutex(false)
@@ -42,9 +48,38 @@ package final class HybridClock: Sendable {
         )
     }
 
-    package func now() -> Int64 { max(wall.microsecondsSinceEpoch(), latest.load(ordering: .sequentiallyConsistent)) }
+    package func now() -> Int64 { max(physicalTime, raisedTime) }
 
-    package func raise(to time: Int64) { latest.max(min(time, .max / 2), ordering: .sequentiallyConsistent) }
+    /// The latest time that the clock was raised to.
+    var raisedTime: Int64 { latest.load(ordering: .sequentiallyConsistent) }
+
+    /// The wall clock, as far as a majority of the nodes confirms it. Closed times do not depend on it, so it may lag or go back.
+    var physicalTime: Int64 {
+        let offset: Int64 = reached.load(ordering: .relaxed)
+        return offset == .min ? 0 : limiting(wall.microsecondsSinceEpoch(), to: offset)
+    }
+
+    /// A time of some wall clock, or the majority's time if it is known to be too far ahead of that.
+    func limiting(_ time: Int64) -> Int64 { limiting(time, to: unpassed.load(ordering: .relaxed)) }
+
+    private func limiting(_ time: Int64, to offset: Int64) -> Int64 {
+        guard offset != .max else { return time }
+        let reference: Int64 = Int64(wall.monotonicNanoseconds() / 1000) + offset
+        return time > reference + Self.offsetMax ? reference : time
+    }
+
+    /// Ignores the wall clock until `adopt`, since a node may start with a wrong one.
+    func distrustWallClock() { reached.store(.min, ordering: .relaxed) }
+
+    func adopt(_ limits: ClockSamples.Limits) {
+        reached.store(limits.reached, ordering: .relaxed)
+        unpassed.store(limits.unpassed, ordering: .relaxed)
+    }
+
+    package func raise(to time: Int64) {
+        // Most calls change nothing, and must not take the cache line from the other shards.
+        if time > raisedTime { latest.max(min(time, .max / 2), ordering: .sequentiallyConsistent) }
+    }
 
     /// Whether the clock will be at least at `time` after a restart. Renews the bound before it is reached.
     func covers(_ time: Int64) -> Bool {
@@ -90,4 +125,13 @@ package final class HybridClock: Sendable {
 
     /// Leaves the file to the next process.
     func close() { isClosed.withLock { $0 = true } }
+}
+
+extension Node {
+    /// The present as events report it, in microseconds since 1970. Unlike the hybrid clock, it returns after it was ahead.
+    package var wallTime: Int64 { clock.limiting(environment.clock.microsecondsSinceEpoch()) }
+}
+
+extension StorageProxy {
+    package var wallTime: Int64 { node.wallTime }
 }
