@@ -112,6 +112,7 @@ package final class DocumentService: Sendable {
             if let session = started.session { cursors.refresh(session) }
             defer { started.operation.releaseMemory() }
             if let retry = started.operation.retry { try transactions.supersede(by: retry) }
+            if started.clientTime > 0 { await started.operation.proxy.advanceClock(toClientTime: started.clientTime) }
             let isPlain: Bool = started.step == nil && started.operation.snapshot == nil
             let result = isPlain ? try await admission.run(started) : try await started.runIsolated()
             let hasOK: Bool = result.field("ok") != nil

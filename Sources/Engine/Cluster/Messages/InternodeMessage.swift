@@ -50,6 +50,11 @@ package enum MessageKind: UInt8, Sendable, CaseIterable {
     case survey = 40
     case surveyAnswer = 41
 
+    /// Whether it is an answer with rows. Nobody needs its epoch, so that field has the replica's hybrid clock.
+    package var carriesClock: Bool {
+        self == .readAnswer || self == .paxosAnswer || self == .orderedReadAnswer || self == .nearestAnswer
+    }
+
     /// Written out, since other modules reach what the compiler would derive through a table of functions alone, and each message
     /// is asked some times.
     package static func == (a: MessageKind, b: MessageKind) -> Bool { a.rawValue == b.rawValue }
@@ -61,7 +66,7 @@ package enum MessageKind: UInt8, Sendable, CaseIterable {
 ///
 /// `request` is the sender's number for the request that the message is, or the receiver's for the one that
 /// it answers; 0 where there are no answers. `epoch` is the last entry of the metadata log that the sender
-/// has applied: a receiver that is behind fetches what it lacks.
+/// has applied: a receiver that is behind fetches what it lacks. `MessageKind.carriesClock` names the exceptions.
 package struct InternodeMessage: Hashable, Sendable {
     /// The version of the messages that this build speaks.
     package static let version: UInt8 = 1

@@ -411,6 +411,7 @@ package final class Coordinator: Sendable {
         // A peer of another version, or none of ours: what it wants can't be known.
         guard let header = try? InternodeMessage.Header(from: &reader) else { return }
         if hasSuspects.load(ordering: .relaxed) { noteMessage(from: address) }
+        adoptClock(of: header)
         let body = bytes.dropFirst(reader.offset)
         if !answersAtOnce(header, body, from: address) { receive(InternodeMessage(header, body: body), from: address) }
     }
@@ -460,7 +461,7 @@ package final class Coordinator: Sendable {
         }
         guard let request = RowRequest(decoding: body) else { return false }
         var answer = ByteWriter(capacity: 512)
-        InternodeMessage.Header(.readAnswer, request: header.request, epoch: header.epoch).append(to: &answer)
+        InternodeMessage.Header(.readAnswer, request: header.request, epoch: UInt64(node.clock.raisedTime)).append(to: &answer)
         // One that is too long is refused the long way.
         guard replica.answer(request, under: header.epoch, to: &answer), answer.count <= options.answerSizeMax else {
             return false
@@ -475,7 +476,7 @@ package final class Coordinator: Sendable {
         case .failure(let failure): answer(request, from: address, under: view.epoch, .failure, failure.bytes)
         case .success(let reply):
             var writer: ByteWriter = ByteWriter(capacity: 128)
-            InternodeMessage.Header(.paxosAnswer, request: step.request, epoch: step.epoch).append(to: &writer)
+            InternodeMessage.Header(.paxosAnswer, request: step.request, epoch: UInt64(node.clock.raisedTime)).append(to: &writer)
             reply.encode(to: &writer)
             guard writer.count > options.answerSizeMax else { return network.send(writer.view, to: address) }
             answer(request, from: address, under: step.epoch, .paxosAnswer, reply.bytes)
@@ -532,6 +533,7 @@ package final class Coordinator: Sendable {
             answer.kind = .failure
             answer.body = RequestFailure(.unknown, text).bytes
         }
+        if answer.kind.carriesClock { answer.epoch = UInt64(node.clock.raisedTime) }
         send(answer, to: address)
     }
 

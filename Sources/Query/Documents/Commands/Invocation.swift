@@ -22,6 +22,8 @@ final class Invocation: Sendable {
     let step: TransactionStep?
     let writeConcern: WriteConcern
     let operation: Operation
+    /// The latest time of the hybrid clock that the client says it has seen; 0 for a command that needs no login.
+    let clientTime: Int64
     private let sequences: [(name: String, documents: [Document])]
 
     static let genericFields: Set<String> = [
@@ -52,7 +54,8 @@ final class Invocation: Sendable {
             throw DocumentError(.unauthorized, "\(name) may only be run against the admin database")
         }
         try Self.checkAPIVersion(arguments)
-        try Self.checkClusterTime(arguments)
+        let seenTime: Int64 = try Self.seenTime(arguments)
+        clientTime = command.needs.needsLogin ? seenTime : 0
         self.service = service
         self.connection = connection
         self.command = command
@@ -86,6 +89,7 @@ final class Invocation: Sendable {
     init(unrestrictedIn database: String, _ operation: Operation) throws(DocumentError) {
         (service, connection, command) = (operation.service, ConnectionState(), Aggregate.command)
         arguments = Arguments(Document(), of: command.names[0])
+        clientTime = 0
         writeConcern = try WriteConcern(arguments, isWrite: false, replicas: 1)
         (self.database, session, step, self.operation, sequences) = (database, nil, nil, operation, [])
     }
@@ -176,12 +180,14 @@ final class Invocation: Sendable {
         return user.map { UUID(high: $0.high ^ $0.low, low: uuid.high &* 0x9E37_79B9_7F4A_7C15 &+ uuid.low) } ?? uuid
     }
 
-    /// A client's time is not signed, so it never raises the node's clock: one wrong value would move all later versions.
-    private static func checkClusterTime(_ arguments: Arguments) throws(DocumentError) {
-        guard let document = try arguments.document("$clusterTime") else { return }
+    /// The later of the times that drivers pass from a reply to their next command; 0 if there is none.
+    private static func seenTime(_ arguments: Arguments) throws(DocumentError) -> Int64 {
+        let ofSession: Int64 = arguments.value("readConcern")?.asDocument?["afterClusterTime"]?.asClusterTime ?? 0
+        guard let document = try arguments.document("$clusterTime") else { return ofSession }
         let fields: Arguments = Arguments(document, of: "$clusterTime")
         let time: Value = try fields.require("clusterTime", fields.value("clusterTime"))
-        guard time.type == .timestamp else { throw fields.wrongType("clusterTime", time, expected: "timestamp") }
+        guard let seen = time.asClusterTime else { throw fields.wrongType("clusterTime", time, expected: "timestamp") }
+        return max(seen, ofSession)
     }
 
     private static func checkAPIVersion(_ arguments: Arguments) throws(DocumentError) {
