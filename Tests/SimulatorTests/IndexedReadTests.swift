@@ -16,22 +16,23 @@ final class SmallCluster {
         let statement: String
         let outcome: RequestOutcome?
     }
-    private var lastTimestamp: Int64 = 1_700_000_000_000_000
+    /// The driver's timestamp of the last request.
+    var lastTimestamp: Int64 = 1_700_000_000_000_000
     /// The node that the others don't hear, nor it them.
     private(set) var isolated: Int?
     private let pageWorkMax: Int?
 
-    init(seed: UInt64, pageWorkMax: Int? = nil, planted: PlantedBugs = []) throws {
+    init(seed: UInt64, nodeCount: Int = 3, pageWorkMax: Int? = nil, planted: PlantedBugs = []) throws {
         self.pageWorkMax = pageWorkMax
         world = World(seed: seed)
         client = SimulatedClient(world)
         var settings = Machine.Settings()
         settings.planted = planted
-        for _ in 0..<3 { _ = world.addMachine(settings) }
+        for _ in 0..<nodeCount { _ = world.addMachine(settings) }
         for machine in world.machines { try start(machine) }
         awaitAll()
         try ask(
-            "CREATE KEYSPACE k WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 3}"
+            "CREATE KEYSPACE k WITH replication = {'class': 'SimpleStrategy', 'replication_factor': \(min(nodeCount, 3))}"
         )
     }
 

@@ -422,10 +422,12 @@ struct NodeOpener {
         }
     }
 
-    /// The latest timestamp of all that there is, when the commit logs have been replayed.
+    /// The latest timestamp of all CQL tables, when the commit logs have been replayed.
+    ///
+    /// Collections may have times of the hybrid clock, and their writes stay above the rows that they read.
     private func latestTimestamp(_ shards: [Shard]) -> Int64 {
         var latest: Int64 = 0
-        for table in shards.flatMap({ $0.store.allTables }) {
+        for table in shards.flatMap({ $0.store.allTables }) where table.schema.collection == nil {
             // Nobody knows what those have.
             guard table.unreadable.isEmpty else { return .max }
             for sstable in table.sstables {

@@ -108,6 +108,11 @@ package protocol PartitionUpdate: Sendable {
     /// It may be called several times, so it must have no side effects. The result names the decision that took effect.
     func decide(_ lookup: RowLookup, timestamp: Int64) throws(Failure) -> UpdateDecision<Value>
 
+    /// The same in a tracked table, where `timestamp` is of the hybrid clock and may be far ahead of the present.
+    ///
+    /// - Parameter wallTime: the timestamp that the update would get in another table; at most `timestamp`.
+    func decide(_ lookup: RowLookup, timestamp: Int64, wallTime: Int64) throws(Failure) -> UpdateDecision<Value>
+
     /// Translates a failure of the proxy.
     func failure(_ error: ProxyError) -> Failure
 }
@@ -116,6 +121,10 @@ extension PartitionUpdate {
     package var managesLocks: Bool { false }
     package var followUp: FollowUp<Value>? { nil }
     package var lockedMutation: [UInt8] { [] }
+
+    package func decide(_ lookup: RowLookup, timestamp: Int64, wallTime: Int64) throws(Failure) -> UpdateDecision<Value> {
+        try decide(lookup, timestamp: timestamp)
+    }
 }
 
 /// An update that names its rows in advance and decides on their fragments.

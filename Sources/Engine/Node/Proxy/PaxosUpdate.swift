@@ -238,13 +238,16 @@ final class PaxosUpdate<Update: PartitionUpdate>: @unchecked Sendable {  // Owne
         _ all: RowLookup,
         at time: Int64
     ) throws(Update.Failure) -> UpdateDecision<Update.Value> {
+        // A ballot follows the fastest wall clock that the partition has met. These writes stay above their rows without it.
+        let time: Int64 = tracked == nil && update.table.collection == nil ? time : proxy.node.clock.limiting(time)
         guard let tracked, let attempt else { return try update.decide(lookup, timestamp: time) }
         let planted: PlantedBugs = proxy.node.environment.planted
         let timestamp: Int64 =
             planted.contains(.promiseWithoutClock) ? time : max(time, attempt.clock + 1, proxy.node.clock.now() + 1)
         releasable = nil
         lacksRows = false
-        var decision: UpdateDecision<Update.Value> = try tracked.decide(update, lookup, timestamp: timestamp, planted: planted)
+        var decision: UpdateDecision<Update.Value> =
+            try tracked.decide(update, lookup, timestamp: timestamp, wallTime: time, planted: planted)
         doubtsLock = decision.doubtsLock
         do throws(ProxyError) {
             if let capture {

@@ -163,6 +163,7 @@ final class ShardUpdates<Update: PartitionUpdate>: Sendable {
                         update,
                         .shard(shard),
                         timestamp: clock + 1,
+                        wallTime: timestamp,
                         planted: proxy.node.environment.planted
                     )
                     let capture: ChangeCapture? = ChangeCapture(update, in: tracked, of: proxy.node)

@@ -27,7 +27,7 @@ package struct RowLoader: Sendable {
         do throws(MalformedBytes) {
             let latest: Int64
             (writes, latest) = try translation.writes(of: mutation, sizeMax: min(Self.writeSizeMax, node.options.writeSizeMax))
-            node.timestampBound.noteReturn(of: latest)
+            if translation.source.collection == nil { node.timestampBound.noteReturn(of: latest) }
         } catch {
             throw .refused("the saved rows of \(translation.source.qualifiedName) are invalid: \(error)")
         }

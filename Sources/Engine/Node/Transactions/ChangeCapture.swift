@@ -102,8 +102,9 @@ struct ChangeCapture {
     /// The lock that a step of a group writes, if it writes one.
     private func lock(in mutation: [UInt8]) throws(MalformedBytes) -> (key: [UInt8], group: GroupHeader, part: [UInt8])? {
         var found: (key: [UInt8], group: GroupHeader, part: [UInt8])?
+        let lockKey: [UInt8] = tracked.lockRow(of: TablePartition(table.storageID, partition)).key
         try MutationReader.forEachEntry(of: mutation) { (storageID, key, value) throws(MalformedBytes) in
-            guard storageID == tracked.locks.storageID,
+            guard storageID == tracked.locks.storageID, key.array == lockKey,
                 case .part(let group, let part)? = try TrackedKeyspace.record(in: value.array)
             else { return }
             found = (key.array, group, part)
@@ -138,6 +139,7 @@ struct ChangeCapture {
             after: after,
             now: now,
             timestamp: timestamp,
+            wallTime: node.wallTime,
             group: group
         )
         return try recorder.historyRows(of: change, in: tracked.history)

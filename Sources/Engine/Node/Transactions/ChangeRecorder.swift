@@ -18,6 +18,8 @@ package struct PartitionChange {
     /// Seconds since 1970.
     package let now: Int64
     package let timestamp: Int64
+    /// `Node.wallTime`.
+    package let wallTime: Int64
     /// The id of the group that the write is a part of.
     package let group: [UInt8]?
 }

@@ -15,7 +15,7 @@ package struct TrackedKeyspace: Sendable {
     /// Where the value of a history row has its timestamp (8 bytes, big endian), which a group fills in when it is applied.
     package static let historyTimeOffset: Int = 12
     static let column: UInt32 = 2
-    /// As the version in a part's mutation, it says that the table's entries keep the client's timestamps.
+    /// As the version in a part's mutation, it says that the table's entries keep their timestamps.
     static let keptTimestamps: Int64 = 0
     /// How long a group's receipt is kept, in seconds: far longer than a commit may take or be retried.
     private static let receiptLifetime: UInt32 = 3 * 3600
@@ -68,10 +68,12 @@ package struct TrackedKeyspace: Sendable {
         _ update: Update,
         _ lookup: RowLookup,
         timestamp: Int64,
+        wallTime: Int64,
         planted: PlantedBugs
     ) throws(Update.Failure) -> UpdateDecision<Update.Value> {
+        let wallTime: Int64 = planted.contains(.stampByWallClock) ? timestamp : wallTime
         guard !update.managesLocks, !planted.contains(.writeThroughLock) else {
-            return try update.decide(lookup, timestamp: timestamp)
+            return try update.decide(lookup, timestamp: timestamp, wallTime: wallTime)
         }
         let row: RowKey = lockRow(of: TablePartition(update.table.storageID, update.partition))
         let isLocked: Bool
@@ -89,7 +91,7 @@ package struct TrackedKeyspace: Sendable {
             throw update.failure(.storage(error))
         }
         guard !isLocked else { throw update.failure(.locked) }
-        return try update.decide(lookup, timestamp: timestamp)
+        return try update.decide(lookup, timestamp: timestamp, wallTime: wallTime)
     }
 
     /// The mutation of a group's step; empty if it writes nothing.
@@ -137,7 +139,11 @@ package struct TrackedKeyspace: Sendable {
                 return RangeDeletion.append(end: try RangeDeletion(start: key, value: value).end, deletion: deletion, to: &row)
             }
             var fragment: RowFragment = try RowFragment(value)
-            if table == locks.storageID { keepsTimestamps = fragment.deletion?.timestamp == Self.keptTimestamps }
+            if table == locks.storageID {
+                keepsTimestamps = fragment.deletion?.timestamp == Self.keptTimestamps
+                let cellTime: Int64 = keepsTimestamps ? PartitionVersion(value).cellTime : time
+                return PartitionVersion(time: time, cellTime: cellTime).append(to: &row)
+            }
             RowEncoder.begin(
                 liveness: fragment.liveness.map { Liveness(timestamp: time, ttl: $0.ttl, expiry: $0.expiry) },
                 deletion: fragment.deletion.map { _ in deletion },
@@ -165,7 +171,7 @@ package struct TrackedKeyspace: Sendable {
     /// The latest timestamp of the hybrid clock in a mutation of a tracked table; 0 if it is empty.
     package static func latestTimestamp(in mutation: [UInt8], of table: TableSchema) -> Int64 {
         var latest: Int64 = 0
-        // The entries of a CQL table may have a client's timestamps. The partition's version has the clock's.
+        // The entries of a CQL table have timestamps of wall clocks. The partition's version has the hybrid clock's.
         let skipped: UUID? = table.collection == nil ? table.storageID : nil
         // Storage refuses a malformed mutation.
         try? MutationReader.forEachEntry(of: mutation) { (storageID, _, value) throws(MalformedBytes) in

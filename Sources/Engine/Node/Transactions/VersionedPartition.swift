@@ -8,15 +8,15 @@ internal import Storage
 
 /// A partition of a tracked CQL table, with its two rows in `$locks` (docs/internals/transactions.md).
 ///
-/// Every write renews the *version*, a tombstone, so one comparison covers all rows, those that did not exist too.
+/// Every write renews the *version* (`PartitionVersion`), so one comparison covers all rows, those that did not exist too.
 /// A transaction that keeps losing announces an *intent*, for which younger ones wait. Intents affect only progress.
 package struct VersionedPartition: Sendable {
     /// A partition without a lock, after a majority has applied all its writes.
     package struct State: Sendable {
         /// The timestamp of the last write; 0 if there is none.
         package let version: Int64
-        /// Later than that of every write so far.
-        package let timestamp: Int64
+        /// For the cells of a transaction: the same in all states of one call, and later than that of every earlier transaction.
+        package fileprivate(set) var timestamp: Int64
         /// The rows of `keys`.
         package let fragments: [[UInt8]: [UInt8]]
     }
@@ -51,19 +51,25 @@ package struct VersionedPartition: Sendable {
     package func part(after state: State, writing mutation: [UInt8]) -> GroupPart {
         // The first row names the table, and this one cannot exist.
         let nothing: [UInt8] = key + (table.statics.isEmpty ? [Key.staticRow] : [Key.clustered, Key.endRow])
-        let time: Int64 = table.options.isTransactional ? state.timestamp : TrackedKeyspace.keptTimestamps
-        return GroupPart(rows: [RowKey(table, nothing), versionRow], mutation: versioned(mutation, at: time)) {
+        let next: PartitionVersion = PartitionVersion(time: TrackedKeyspace.keptTimestamps, cellTime: state.timestamp)
+        return GroupPart(rows: [RowKey(table, nothing), versionRow], mutation: versioned(mutation, as: next)) {
             [version = state.version] rows in
-            (rows[1]?.withView(Self.version) ?? 0) == version
+            Self.version(in: rows[1]).time == version
         }
     }
 
-    fileprivate static func version(in fragment: ByteView?) -> Int64 {
-        fragment.flatMap { try? RowFragment($0) }?.deletion?.timestamp ?? 0
+    fileprivate static func version(in fragment: [UInt8]?) -> PartitionVersion {
+        fragment?.withView { PartitionVersion($0) } ?? PartitionVersion(nil)
     }
 
-    fileprivate func versioned(_ mutation: [UInt8], at time: Int64) -> [UInt8] {
-        mutation.isEmpty ? [] : Self.mutation(of: versionRow, value: nil, at: time) + mutation
+    fileprivate func versioned(_ mutation: [UInt8], as version: PartitionVersion) -> [UInt8] {
+        guard !mutation.isEmpty else { return [] }
+        var writer: MutationWriter = MutationWriter()
+        var fragment: ByteWriter = ByteWriter(capacity: 64)
+        version.append(to: &fragment)
+        writer.begin(table: versionRow.table.storageID)
+        versionRow.key.withView { writer.add(key: $0, value: fragment.view) }
+        return writer.bytes.array + mutation
     }
 
     /// Writes an expiring value to a row of `$locks`, or deletes the row.
@@ -109,7 +115,8 @@ package struct Seniority: Sendable {
 /// A compare-and-set of a versioned partition. It takes an older request's intent for a lock.
 private struct VersionedUpdate<Value: Sendable>: PartitionUpdate {
     typealias Decide =
-        @Sendable (RowLookup, _ version: Int64, _ hasIntent: Bool, _ timestamp: Int64) throws(ProxyError) -> UpdateDecision<Value>
+        @Sendable (RowLookup, _ version: Int64, _ hasIntent: Bool, _ next: PartitionVersion) throws(ProxyError) ->
+        UpdateDecision<Value>
 
     let target: VersionedPartition
     let seniority: Seniority
@@ -125,7 +132,11 @@ private struct VersionedUpdate<Value: Sendable>: PartitionUpdate {
     func failure(_ error: ProxyError) -> ProxyError { error }
 
     func decide(_ lookup: RowLookup, timestamp: Int64) throws(ProxyError) -> UpdateDecision<Value> {
-        let version: Int64 = try lookup.fragment(of: target.versionRow)?.withView(VersionedPartition.version) ?? 0
+        try decide(lookup, timestamp: timestamp, wallTime: timestamp)
+    }
+
+    func decide(_ lookup: RowLookup, timestamp: Int64, wallTime: Int64) throws(ProxyError) -> UpdateDecision<Value> {
+        let version: PartitionVersion = VersionedPartition.version(in: try lookup.fragment(of: target.versionRow))
         let intent: [UInt8]? = try lookup.fragment(of: target.intentRow)?.withView { view in
             guard var row = try? RowFragment(view), let cell = try? row.nextCell(), cell.flags.hasValue,
                 row.deletion?.covers(cell.timestamp) != true,
@@ -138,8 +149,7 @@ private struct VersionedUpdate<Value: Sendable>: PartitionUpdate {
         {
             throw .locked
         }
-        // The version must change, also if the clock has lost its bound.
-        return try body(lookup, version, intent == seniority.bytes, max(timestamp, min(version, .max - 1) + 1))
+        return try body(lookup, version.time, intent == seniority.bytes, version.next(time: timestamp, wallTime: wallTime))
     }
 }
 
@@ -173,10 +183,10 @@ extension StorageProxy {
                 seniority: seniority,
                 clock: node.environment.clock
             ) {
-                (lookup, _, _, timestamp) throws(ProxyError) in
+                (lookup, _, _, next) throws(ProxyError) in
                 do {
-                    let decision: UpdateDecision<Update.Value> = try update.decide(lookup, timestamp: timestamp)
-                    return .write(target.versioned(decision.mutation, at: timestamp), decision.value)
+                    let decision: UpdateDecision<Update.Value> = try update.decide(lookup, timestamp: next.cellTime)
+                    return .write(target.versioned(decision.mutation, as: next), decision.value)
                 } catch {
                     throw .caller(error)
                 }
@@ -204,23 +214,25 @@ extension StorageProxy {
             let updates: [VersionedUpdate<VersionedPartition.State>] = indices.map { index in
                 let target: VersionedPartition = partitions[index]
                 return VersionedUpdate(target: target, seniority: seniority, clock: yields ? node.environment.clock : nil) {
-                    (lookup, version, hasIntent, timestamp) throws(ProxyError) in
+                    (lookup, version, hasIntent, next) throws(ProxyError) in
                     var fragments: [[UInt8]: [UInt8]] = [:]
                     for key in target.keys { fragments[key] = try lookup.fragment(of: RowKey(target.table, key)) }
-                    let state: VersionedPartition.State = .init(version: version, timestamp: timestamp, fragments: fragments)
+                    let state: VersionedPartition.State = .init(version: version, timestamp: next.cellTime, fragments: fragments)
                     guard change == .announce || change == .withdraw && hasIntent else { return .keep(state) }
                     let value: [UInt8]? = change == .announce ? seniority.bytes : nil
-                    return .write(VersionedPartition.mutation(of: target.intentRow, value: value, at: timestamp), state)
+                    return .write(VersionedPartition.mutation(of: target.intentRow, value: value, at: next.time), state)
                 }
             }
             for (index, outcome) in zip(indices, await run(updates, options: UpdateOptions())) {
                 let result: UpdateResult<VersionedPartition.State> = try outcome.get()
                 if let error = result.unconfirmed { throw error }
-                // List elements are ordered by this timestamp, so the commit's must be above it.
-                node.clock.raise(to: result.value.timestamp)
                 states[index] = result.value
             }
         }
+        let latest: Int64 = states.reduce(0) { max($0, $1?.timestamp ?? 0) }
+        // A version is never below the timestamp of its cells, so the commit's time must be above it.
+        node.clock.raise(to: latest)
+        for index in states.indices { states[index]?.timestamp = latest }
         return states.compactMap { $0 }
     }
 

@@ -202,6 +202,7 @@ struct CatalogEvents: Sendable {
                     after: nil,
                     details: event,
                     group: group,
+                    wallTime: proxy.wallTime,
                     besides: partition,
                     of: history,
                     in: history

@@ -73,7 +73,7 @@ struct ChangeEvents {
         event.append("_id", ResumeToken(record.position, token).value)
         event.append("operationType", type)
         event.append("clusterTime", Value(clusterTime: record.time))
-        event.append("wallTime", .date(record.time / 1000))
+        event.append("wallTime", .date(record.wallTime))
         return event
     }
 

@@ -31,6 +31,8 @@ struct HistoryRecord: Sendable {
     /// Whether it is of a CQL table, and whether that had masked columns.
     let isRow: Bool
     let wasMasked: Bool
+    /// When it was written, in milliseconds since 1970. Records of release 0.2.0 have only the hybrid clock's time.
+    let wallTime: Int64
 
     init(position: [UInt8], stored: Document) throws(DocumentError) {
         guard position.count >= Self.orderSize, case .int32(let number)? = stored["k"], let kind = Kind(rawValue: number),
@@ -41,6 +43,7 @@ struct HistoryRecord: Sendable {
         cappedPosition = stored["n"]?.asExactInt64
         let masked: Bool? = stored["m"]?.asBool
         (isRow, wasMasked) = (masked != nil, masked == true)
+        wallTime = (stored["w"]?.asExactInt64 ?? position.withView { $0.loadBigEndian(0, as: Int64.self) }) / 1000
     }
 
     var time: Int64 { position.withView { $0.loadBigEndian(0, as: Int64.self) } }
@@ -64,6 +67,7 @@ extension RowMutation {
     ///
     /// - Parameters:
     ///   - group: of a transaction's write. The commit replaces its timestamp.
+    ///   - wallTime: `Node.wallTime`.
     ///   - key: the document's whole key.
     mutating func record(
         _ kind: HistoryRecord.Kind,
@@ -72,6 +76,7 @@ extension RowMutation {
         details: Document? = nil,
         position: Int64? = nil,
         group: (id: [UInt8], index: Int)? = nil,
+        wallTime: Int64,
         besides key: [UInt8],
         in collection: Collection
     ) {
@@ -83,6 +88,7 @@ extension RowMutation {
             details: details,
             position: position,
             group: group,
+            wallTime: wallTime,
             besides: key,
             of: collection.table,
             in: history
@@ -97,6 +103,7 @@ extension RowMutation {
         details: Document? = nil,
         position: Int64? = nil,
         group: (id: [UInt8], index: Int)? = nil,
+        wallTime: Int64,
         besides key: [UInt8],
         of table: TableSchema,
         in history: TableSchema
@@ -112,12 +119,13 @@ extension RowMutation {
             order.appendUUID(table.id)
         }
         order.appendBigEndian(UInt32(truncatingIfNeeded: group?.index ?? 0))
-        var stored: DocumentBuilder = DocumentBuilder(capacity: 160 + (before?.size ?? 0) + (after?.size ?? 0))
+        var stored: DocumentBuilder = DocumentBuilder(capacity: 176 + (before?.size ?? 0) + (after?.size ?? 0))
         // The first field puts the timestamp at `historyTimeOffset`.
         stored.append("p", .binary(subtype: 0, order.array))
         stored.append("k", .int32(kind.rawValue))
         stored.append("t", .binary(subtype: 4, table.id.bytes))
         stored.append("c", .string(table.name))
+        stored.append("w", .int64(wallTime))
         if table.collection == nil { stored.append("m", .bool(!table.masks.isEmpty)) }
         if let before { stored.append("b", .document(before)) }
         if let after { stored.append("a", .document(after)) }

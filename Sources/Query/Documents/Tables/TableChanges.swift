@@ -41,6 +41,7 @@ final class TableChanges: ChangeRecorder {
                 after: new?.document,
                 details: new?.expiry.map { ["expiry": .document($0)] },
                 group: (change.group ?? change.table.id.bytes, index),
+                wallTime: change.wallTime,
                 besides: change.partition + [Key.clustered, Key.endRow],
                 of: change.table,
                 in: history

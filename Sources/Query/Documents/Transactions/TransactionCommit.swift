@@ -70,6 +70,7 @@ struct TransactionCommit {
             after: after,
             details: ["lsid": .document(transaction.lsid), "txnNumber": .int64(transaction.id.number)],
             group: (transaction.id.groupID, position),
+            wallTime: operation.service.node.wallTime,
             besides: key,
             in: collection
         )

@@ -217,9 +217,20 @@ struct ChangeUpdate: Sendable {
             let after: Document? = if case .put(let document) = plan.effect { document } else { nil }
             let kind: HistoryRecord.Kind = change.kind(before: row.document, after: after)
             let (before, position): (Document?, Int64?) = (row.document, placement?.position)
-            mutation.record(kind, before: before, after: after, position: position, group: group, besides: key, in: collection)
+            let now: Int64 = target.operation.service.node.wallTime
+            mutation.record(
+                kind,
+                before: before,
+                after: after,
+                position: position,
+                group: group,
+                wallTime: now,
+                besides: key,
+                in: collection
+            )
             if let evictionIndex, let group {
-                mutation.record(.delete, before: after, after: nil, group: (group.id, evictionIndex), besides: key, in: collection)
+                let eviction: (id: [UInt8], index: Int) = (group.id, evictionIndex)
+                mutation.record(.delete, before: after, after: nil, group: eviction, wallTime: now, besides: key, in: collection)
             }
             target.operation.noteTime(timestamp)
         }
