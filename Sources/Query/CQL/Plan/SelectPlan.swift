@@ -14,6 +14,8 @@ indirect enum Selector: Sendable {
     case elementWriteTimes(Int), elementTimesToLive(Int)
     /// The latest write time in a slot.
     case maxWriteTime(Int)
+    /// The write time or TTL of the row's liveness.
+    case livenessTime(CellTimeKind)
     case token
     case call(ScalarFunction, [Selector])
     case cast(Selector, from: CQLType, to: CQLType)

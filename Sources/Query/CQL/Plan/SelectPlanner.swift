@@ -12,6 +12,7 @@ struct SelectPlanner {
     private var slots: [ColumnSchema] = []
     private var slotByColumn: [UInt32: Int] = [:]
     private var needsTimes = false
+    private var needsLiveness: Bool = false
     private var aggregates: [Aggregate] = []
 
     init(table: TableSchema, types: UserTypes) {
@@ -251,6 +252,11 @@ struct SelectPlanner {
         _ call: FunctionCall,
         _ term: Term
     ) throws(CQLError) -> (Selector, CQLType) {
+        if call.arguments.isEmpty, name != "maxwritetime" {
+            needsTimes = true
+            needsLiveness = true
+            return name == "ttl" ? (.livenessTime(.timeToLive), .int) : (.livenessTime(.writeTime), .bigint)
+        }
         let collection = call.arguments.first?.bracketed
         var fieldName: Identifier?
         var selected = collection ?? call.arguments.first
@@ -340,6 +346,7 @@ struct SelectPlanner {
 
     private func checkDistinct(_ restrictions: Restrictions, _ select: SelectStatement) throws(CQLError) {
         if table.collection != nil { throw .invalid("SELECT DISTINCT is not supported on a collection; its ids are distinct already") }
+        if needsLiveness { throw .invalid("SELECT DISTINCT reads no rows, so ttl and writetime need a static column as their argument") }
         if select.perPartitionLimit != nil {
             throw .invalid("PER PARTITION LIMIT is not allowed with SELECT DISTINCT queries")
         }

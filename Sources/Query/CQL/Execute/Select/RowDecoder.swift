@@ -54,6 +54,8 @@ final class RowDecoder {
     private(set) var times: [CellTime?]
     /// The times of the elements of the current row's collections by slot, if they are kept.
     private(set) var elementTimes: [[CellTime]]
+    /// The times of the current row's liveness, if they are kept and it has not expired.
+    private(set) var liveness: CellTime?
     /// The token of the current partition.
     private(set) var token = Model.Token.min
 
@@ -151,10 +153,18 @@ final class RowDecoder {
         now: Int64
     ) throws(MalformedBytes) -> Bool {
         clear(regularSlots)
+        if keepsTimes { try keepLiveness(of: fragment, now: now) }
         if needsFullDecoding { return try decodeFully(key, partitionLength, fragment, now) }
         guard try decodeCells(fragment, now: now, into: &collections) else { return false }
         if needsClustering { try decodeClustering(key, from: partitionLength + 1) }
         return true
+    }
+
+    @inline(never)
+    private func keepLiveness(of fragment: ByteView, now: Int64) throws(MalformedBytes) {
+        liveness = try RowFragment(fragment).liveness.flatMap {
+            $0.isLive(at: now) ? CellTime(timestamp: $0.timestamp, expiry: $0.ttl == 0 ? 0 : $0.expiry) : nil
+        }
     }
 
     /// Decodes a row of a table with a column that was added again, or with decimals in its key.
@@ -179,6 +189,7 @@ final class RowDecoder {
 
     /// The row of a partition that has nothing but static columns.
     func decodeStaticOnly() {
+        liveness = nil
         for slot in slots.indices where slots[slot].kind == .regular || slots[slot].kind == .clustering {
             values[slot] = nil
             times[slot] = nil

@@ -57,6 +57,9 @@ struct SelectorEvaluator {
         case .timeToLive(let slot):
             guard let time = decoder.times[slot] else { return nil }
             return value(of: time, .timeToLive)
+        case .livenessTime(let kind):
+            // Null says that the row has no liveness, so one that never expires has the TTL 0.
+            return decoder.liveness.map { value(of: $0, kind) ?? ValueCoding.int32(0) }
         case .token: return ValueCoding.int64(decoder.token.value)
         case .call(let function, let arguments):
             var values: [[UInt8]?] = []
