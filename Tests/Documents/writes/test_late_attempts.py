@@ -10,6 +10,7 @@ import uuid
 import bson
 import pytest
 from bson import Binary, Int64
+from command_line import Tools
 from nodes import without_times
 
 NUMBERS = itertools.count(1)
@@ -38,6 +39,7 @@ class Deployment:
     """A database that does not exist yet, a session, and connections for a retry and for a late attempt."""
 
     def __init__(self, nodes):
+        self.nodes = nodes
         self.client = nodes[0].connect()
         self.db = self.client[f"late{uuid.uuid4().hex[:8]}"]
         self.retry, self.late = Connection(nodes[0]), Connection(nodes[-1])
@@ -178,6 +180,22 @@ def test_an_upsert_behind_a_statement_on_a_missing_collection_creates_it(deploym
     command["updates"][1]["upsert"] = True
     assert deployment.retry.run(deployment.retryable(command))["n"] == 1
     assert list(deployment.db.c.find()) == [{"_id": 2, "n": 1}]
+
+
+@pytest.mark.parametrize("clause", ["", "IF NOT EXISTS"])
+def test_a_write_to_a_missing_database_leaves_its_replication_open(deployment, clause, tmp_path):
+    command = deployment.retryable(delete({"_id": 1}))
+    answer = deployment.retry.run(command)
+    tools = Tools(tmp_path, deployment.db.name, deployment.nodes[0])
+    create = "CREATE KEYSPACE {} {} WITH replication = {{'class': 'SimpleStrategy', 'replication_factor': {}}}"
+    tools.shell("-e", create.format(clause, deployment.db.name, 1))
+    # Another write that changes nothing does not open the choice again.
+    deployment.db.c.delete_one({"_id": 2})
+    tools.shell("-e", create.format(clause, deployment.db.name, 2), code=0 if clause else 1)
+    assert "'SimpleStrategy', 'replication_factor': '1'" in tools.shell("-e", f"DESCRIBE KEYSPACE {deployment.db.name}").stdout
+    deployment.db.c.insert_one({"_id": 1})
+    assert deployment.late.run(command) == answer
+    assert deployment.db.c.count_documents({}) == 1
 
 
 def test_a_write_to_a_missing_database_reserves_no_spelling(client):

@@ -367,6 +367,8 @@ extension TableSchema {
     package static let receiptsName: String = "$receipts"
     /// The same for a database's history of writes.
     package static let historyName: String = "$history"
+    /// The comment of a table of receipts whose keyspace was created only for it.
+    package static let placeholderComment: String = "placeholder"
 }
 
 /// What a shard knows of the room on its disk.

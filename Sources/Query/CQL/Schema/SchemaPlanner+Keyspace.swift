@@ -15,7 +15,8 @@ extension SchemaPlanner {
         guard let options = try properties.map("replication") else {
             throw .invalid("Missing mandatory option 'replication'")
         }
-        if schema.keyspaces[name] != nil {
+        let existing = schema.keyspaces[name]
+        if existing?.isPlaceholder == false {
             if statement.ifNotExists { return .nothing }
             throw CQLError(
                 .alreadyExists(keyspace: name, table: ""),
@@ -36,7 +37,7 @@ extension SchemaPlanner {
                     replication: replication.options,
                     durableWrites: durableWrites
                 )
-            ],
+            ] + (existing?.endingPlaceholder ?? []),
             change: SchemaNotice(.created, keyspace: name, target: .keyspace),
             warnings: replication.warnings
         )
@@ -72,7 +73,7 @@ extension SchemaPlanner {
         return SchemaPlan(
             edits: [
                 .putKeyspace(name: name, replication: replication, durableWrites: durableWrites)
-            ],
+            ] + old.endingPlaceholder,
             change: SchemaNotice(.updated, keyspace: name, target: .keyspace),
             warnings: warnings
         )
