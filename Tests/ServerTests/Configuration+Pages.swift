@@ -41,6 +41,7 @@ extension Configuration {
 
             - Each setting has a variable, such as `THOLOS_CLUSTER_NAME`, with commas in lists. It overrides the file, and options
               override it. Only `THOLOS_DOCUMENT_PORT`, which the shell reads too, yields to the file.
+              A value such as `tcp://10.0.0.1:7780`, which Kubernetes sets for a service, is ignored with a warning.
             - In the file's values, `${NAME}` and `${NAME:-default}` are replaced from the environment. An unset or empty variable
               without a default stops the start. Quote them inside `[…]`, and write `$${` for a literal `${`.
             - Sizes take B, KiB, MiB, GiB or TiB, and durations ms, s, m, h or d. `null` selects `auto`, `none` or the default.

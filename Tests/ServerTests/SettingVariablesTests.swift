@@ -17,6 +17,14 @@ import Testing
         #expect(try load("", values).documentPort.number == 2)
     }
 
+    @Test func theAddressOfAServiceIsIgnoredWithAWarning() throws {
+        for setting in Setting.all where setting.name.hasSuffix("_port") {
+            let values = ["THOLOS_" + setting.name.uppercased(): "tcp://10.0.0.1:7780"]
+            #expect(try setting.text(load("", values)) == setting.text(load("", [:])))
+            #expect(SettingVariables(values).warnings.map { $0.contains("has no effect") } == [true])
+        }
+    }
+
     @Test func anEmptyVariableIsRefusedByName() {
         for setting in Setting.all where setting.name != "document_port" {
             let name: String = "THOLOS_" + setting.name.uppercased()

@@ -136,6 +136,11 @@ extension ShellCommand {
     /// The port in the arguments, or else in an environment variable.
     private static func port(_ given: UInt16?, or name: String) throws(ShellError) -> Int? {
         guard given == nil, let text = variable(name) else { return given.map(Int.init) }
+        // Kubernetes sets THOLOS_PORT=tcp://… in each pod if a service is named tholos.
+        guard !text.hasPrefix("tcp://") else {
+            say("Warning: \(name) has no effect, because it holds the address of a service and no port number.")
+            return nil
+        }
         guard let number = UInt16(text), number > 0 else {
             throw ShellError(connection: "\(name): expected a port number, got '\(text)'")
         }

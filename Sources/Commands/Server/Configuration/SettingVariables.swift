@@ -10,12 +10,17 @@ package struct SettingVariables: Sendable {
 
     package init(_ values: [String: String] = [:]) { self.values = values }
 
+    /// Whether a variable is the address of a service, such as the THOLOS_ADMIN_PORT that Kubernetes sets for `tholos-admin`.
+    private func isServiceLink(_ variable: String) -> Bool {
+        variable.hasSuffix("_PORT") && ["tcp://", "udp://", "sctp://"].contains { values[variable]?.hasPrefix($0) == true }
+    }
+
     /// The settings in the form that `Configuration.apply` takes.
     package var options: [(name: String, option: String, value: String?)] {
         Setting.all.map { setting in
             let variable: String = Self.prefix + setting.name.uppercased()
             let isBlankPort: Bool = variable == Self.documentPort && values[variable] == ""
-            return (setting.name, variable, isBlankPort ? nil : values[variable])
+            return (setting.name, variable, isBlankPort || isServiceLink(variable) ? nil : values[variable])
         }
     }
 
@@ -26,6 +31,10 @@ package struct SettingVariables: Sendable {
         values.keys.filter { $0.hasPrefix(Self.prefix) }.sorted().compactMap { variable in
             let name: String = variable.dropFirst(Self.prefix.count).lowercased()
             let meant: String? = Setting.nameMeant(by: name).map { Self.prefix + $0.uppercased() }
+            if meant == variable, isServiceLink(variable) {
+                return
+                    "Warning: the variable \(variable) has no effect, because it holds the address of a service and no port number"
+            }
             guard meant != variable, !["password", "password_file"].contains(name) else { return nil }
             let advice: String? = meant.map { "did you mean \($0)?" } ?? CassandraSettings.fate(of: name)
             return advice.map { "Warning: the variable \(variable.debugDescription) is not a setting; \($0)" }
