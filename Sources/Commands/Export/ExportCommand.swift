@@ -79,10 +79,10 @@ package struct ExportCommand: AsyncParsableCommand {
     @Option(name: [.long, .customLong("compress")], help: "(default: gzip for .gz, zstd for .zst)")
     var compression: Compression?
 
-    @Flag(help: "Add ttl(COLUMN), the remaining seconds, for each column outside the key.")
+    @Flag(help: "Add ttl(COLUMN), the remaining seconds, for each column outside the key, and ttl() for the row.")
     var ttl: Bool = false
 
-    @Flag(help: "Add writetime(COLUMN), in microseconds, for each column outside the key.")
+    @Flag(help: "Add writetime(COLUMN), in microseconds, for each column outside the key, and writetime() for the row.")
     var writetime: Bool = false
 
     @Flag(help: "CSV: put an apostrophe before text that begins with =, +, - or @, so that spreadsheets keep it as text.")
@@ -169,24 +169,34 @@ package struct ExportCommand: AsyncParsableCommand {
         )
     }
 
-    /// - Throws: if the file's name says another format or compression than it would get.
+    /// - Throws: if the file's name says a format or compression that cannot be written, and no option chooses another.
     func chosenCompression() throws(ExportError) -> Compression {
         let named = NamedFormat(path: path ?? "")
-        if let ending = named.foreignEnding {
+        if let ending = named.foreignEnding, named.isForeignCompression ? compression == nil : format == nil {
             throw .usage(
                 "cannot write \(path ?? "") as .\(ending): the formats are .csv, .tsv, .ndjson and .json, and the "
                     + "compressed formats are .gz and .zst"
             )
         }
-        func conflict(_ option: String) -> ExportError {
-            .usage("\(option) contradicts the name \(path ?? ""); change one of them")
-        }
-        if let format, let promised = named.format, format != promised, !format.isJSON || !promised.isJSON {
-            throw conflict("--format \(format.rawValue)")
-        }
-        if named.format == .tsv, let delimiter, !["\t", "\\t", "tab"].contains(delimiter) { throw conflict("--delimiter") }
-        if let compression, compression != named.compression ?? compression { throw conflict("--compression \(compression)") }
         return compression ?? named.compression ?? .none
+    }
+
+    /// Names an option that gives the file another format or compression than its name says.
+    var nameWarning: String? {
+        let named = NamedFormat(path: path ?? "")
+        let option: String
+        if let compression, named.isForeignCompression || compression != named.compression ?? compression {
+            option = "--compression \(compression)"
+        } else if let format,
+            named.foreignEnding != nil || named.format.map({ $0 != format && !($0.isJSON && format.isJSON) }) == true
+        {
+            option = "--format \(format.rawValue)"
+        } else if named.format == .tsv, let delimiter, !["\t", "\\t", "tab"].contains(delimiter) {
+            option = "--delimiter"
+        } else {
+            return nil
+        }
+        return "\(option) contradicts the name \(path ?? "")"
     }
 
     func style(isCollection: Bool) throws(ExportError) -> ExportStyle {

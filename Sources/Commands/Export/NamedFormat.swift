@@ -18,8 +18,12 @@ struct NamedFormat {
     private static let foreignEndings: [Substring] = """
         parquet parq pq orc avro arrow arrows feather ipc bson archive msgpack cbor pb h5 hdf5 nc npy npz pkl pickle rds rdata mat \
         dta sav sas7bdat xls xlsx xlsm xlsb ods dbf mdb accdb db sqlite sqlite3 duckdb sql cql xml html htm md yaml yml toml pdf \
-        doc docx rtf geojson gpkg kml shp xz lzma lz lz4 lzo bz2 bzip2 br snappy sz zip 7z rar tar tgz tbz2 txz
+        doc docx rtf geojson gpkg kml shp
         """.split(separator: " ")
+    private static let foreignCompressions: [Substring] = "xz lzma lz lz4 lzo bz2 bzip2 br snappy sz zip 7z rar tar tgz tbz2 txz"
+        .split(separator: " ")
+
+    var isForeignCompression: Bool { foreignEnding.map(Self.foreignCompressions.contains) ?? false }
 
     init(path: String, isCollection: Bool = false) {
         var endings = FilePath.name(of: path).lowercased().split(separator: ".").dropFirst()
@@ -30,6 +34,6 @@ struct NamedFormat {
         let packed = endings.last.flatMap { Self.compressions[$0] }
         if packed != nil { endings.removeLast() }
         compression = packed ?? (endings.last.flatMap { Self.formats[$0] } == nil ? nil : Compression.none)
-        foreignEnding = endings.last.flatMap { Self.foreignEndings.contains($0) ? $0 : nil }
+        foreignEnding = endings.last.flatMap { (Self.foreignEndings + Self.foreignCompressions).contains($0) ? $0 : nil }
     }
 }

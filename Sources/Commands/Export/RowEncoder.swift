@@ -24,53 +24,49 @@ struct RowEncoder: Sendable {
 
     var header: [UInt8] { csv.style.format == .csv ? csv.header(names) : [] }
 
-    func append(_ page: RowsResult, to out: inout ByteWriter) throws(ExportError) {
+    func append(_ page: RowsResult, statics: PartitionStatics?, to out: inout ByteWriter) throws(ExportError) {
         guard page.metadata.columns.columns.map(\.type) == types else {
             throw .failure("the columns changed during the export; run it again")
         }
+        var row: [ByteView?] = Array(repeating: nil, count: types.count)
+        var field = ByteWriter()
         do throws(MalformedBytes) {
             try page.withCells { cells throws(MalformedBytes) in
-                if csv.style.format == .csv { appendCSV(&cells, to: &out) } else { try appendJSON(&cells, to: &out) }
+                while cells.left > 0 {
+                    for index in row.indices { row[index] = cells.next() }
+                    statics?.apply(to: &row)
+                    if csv.style.format == .csv { appendCSV(row, through: &field, to: &out) } else { try appendJSON(row, to: &out) }
+                    out.append(0x0A)
+                }
             }
         } catch {
             throw .failure("a stored value is damaged: \(error)")
-        }
-    }
-
-    private func appendCSV(_ cells: inout RowsResult.CellCursor, to out: inout ByteWriter) {
-        var field = ByteWriter()
-        while cells.left > 0 {
-            for index in types.indices {
-                if index > 0 { out.append(csv.style.delimiter) }
-                guard let value = cells.next() else {
-                    csv.appendNull(to: &out)
-                    continue
-                }
-                field.removeAll()
-                ValueWriter.append(value, types[index], isShellStyle: csv.style.isShellStyle, to: &field)
-                csv.append(field.view, isNumber: isNumber[index], to: &out)
-            }
-            out.append(0x0A)
         }
         // The views of the field must not outlive it.
         field.removeAll()
     }
 
-    private func appendJSON(_ cells: inout RowsResult.CellCursor, to out: inout ByteWriter) throws(MalformedBytes) {
-        let json = ExportJSON(isExtended: csv.style.format == .extendedJSON)
-        // The rows of SELECT JSON are objects already.
-        let isVerbatim = names == ["[json]"]
-        while cells.left > 0 {
-            if isVerbatim {
-                out.append(cells.next() ?? .empty)
-            } else {
-                for index in types.indices {
-                    out.append(keys[index])
-                    try json.append(cells.next(), types[index], to: &out)
-                }
-                out.append(UInt8(ascii: "}"))
+    private func appendCSV(_ row: [ByteView?], through field: inout ByteWriter, to out: inout ByteWriter) {
+        for index in types.indices {
+            if index > 0 { out.append(csv.style.delimiter) }
+            guard let value = row[index] else {
+                csv.appendNull(to: &out)
+                continue
             }
-            out.append(0x0A)
+            field.removeAll()
+            ValueWriter.append(value, types[index], isShellStyle: csv.style.isShellStyle, to: &field)
+            csv.append(field.view, isNumber: isNumber[index], to: &out)
         }
+    }
+
+    private func appendJSON(_ row: [ByteView?], to out: inout ByteWriter) throws(MalformedBytes) {
+        // The rows of SELECT JSON are objects already.
+        guard names.count > 1 || names.first != "[json]" else { return out.append(row[0] ?? .empty) }
+        let json = ExportJSON(isExtended: csv.style.format == .extendedJSON)
+        for index in types.indices {
+            out.append(keys[index])
+            try json.append(row[index], types[index], to: &out)
+        }
+        out.append(UInt8(ascii: "}"))
     }
 }

@@ -23,6 +23,7 @@ package struct RowExport: Sendable {
     private struct Part: Sendable {
         let statement: String
         let range: ClosedRange<Int64>?
+        var statics: PartitionStatics?
         var pagingState: [UInt8]?
     }
 
@@ -31,10 +32,12 @@ package struct RowExport: Sendable {
 
     private static let chunkSize: Int = 2 << 20
 
-    private let fetch: Fetch
+    private var fetch: Fetch
     package var style: ExportStyle
     package var parallelism: Int = 4
     package var pageSize: Int = 5000
+    /// Called for each page that lacks the times of the rows' liveness.
+    var onMissingLiveness: @Sendable () -> Void = {}
 
     package init(style: ExportStyle, fetch: @escaping Fetch) {
         self.style = style
@@ -43,7 +46,10 @@ package struct RowExport: Sendable {
 
     package func run(query: String, write: Write) async throws(ExportError) {
         let columns = try await fetch(query, 1, nil).metadata.columns.columns
-        let encoder = RowEncoder(names: columns.map(\.name), types: columns.map(\.type), style: style)
+        try await run(query: query, RowEncoder(names: columns.map(\.name), types: columns.map(\.type), style: style), write)
+    }
+
+    private func run(query: String, _ encoder: RowEncoder, _ write: Write) async throws(ExportError) {
         try write(ExportChunk(bytes: encoder.header))
         var pending = [read(Part(statement: query, range: nil), encoder)]
         while try await next(&pending, encoder, write) != nil {}
@@ -51,14 +57,31 @@ package struct RowExport: Sendable {
 
     package func run(_ table: TableSelection, write: Write) async throws(ExportError) {
         let plan = try await TablePlan(table, fetch: fetch)
-        guard let token = plan.token else { return try await run(query: plan.statement, write: write) }
+        var export = self
+        // During an upgrade, any page may go to an older node.
+        export.fetch = { [fetch, onMissingLiveness] text, size, state throws(ExportError) in
+            do throws(ExportError) {
+                return try await fetch(text, size, state)
+            } catch {
+                guard plan.statement != plan.statementWithoutLiveness, "\(error)".contains("of something else than a column") else {
+                    throw error
+                }
+                onMissingLiveness()
+                return try await fetch(text.replacing(plan.statement, with: plan.statementWithoutLiveness), size, state)
+            }
+        }
+        try await export.run(plan, tokens: table.tokens, write: write)
+    }
+
+    private func run(_ plan: TablePlan, tokens: ClosedRange<Int64>, write: Write) async throws(ExportError) {
         let encoder = RowEncoder(names: plan.names, types: plan.types, style: style)
+        guard let token = plan.token else { return try await run(query: plan.statement, encoder, write) }
         try write(ExportChunk(bytes: encoder.header))
-        var (ranges, pending, byteCount) = (TokenRanges(table.tokens), [Read](), 0)
+        var (ranges, pending, byteCount) = (TokenRanges(tokens), [Read](), 0)
         while true {
             while pending.count < parallelism, let range = ranges.next() {
                 let statement = "\(plan.statement) WHERE \(token) >= \(range.lowerBound) AND \(token) <= \(range.upperBound)"
-                pending.append(read(Part(statement: statement, range: range), encoder))
+                pending.append(read(Part(statement: statement, range: range, statics: PartitionStatics(plan)), encoder))
             }
             guard let (size, part) = try await next(&pending, encoder, write, ranges) else { return }
             byteCount += size
@@ -104,7 +127,7 @@ package struct RowExport: Sendable {
         var out = ByteWriter()
         repeat {
             let page = try await fetch(part.statement, pageSize, part.pagingState)
-            try encoder.append(page, to: &out)
+            try encoder.append(page, statics: part.statics, to: &out)
             rowCount += page.rowCount
             part.pagingState = page.metadata.pagingState
             // A filter may return short pages for a long time, and the writer must notice Ctrl-C meanwhile.

@@ -12,19 +12,35 @@ package struct TableSelection: Sendable {
     package var columns: [String] = []
     package var includesTTL: Bool = false
     package var includesWriteTime: Bool = false
+    /// Whether the TTL and write time of each row's liveness follow those of its cells.
+    var includesLiveness: Bool = true
     package var tokens: ClosedRange<Int64> = .min ... .max
 
     package init(table: String) { self.table = table }
 }
 
 /// The statement that reads a selection, worked out from the schema.
-struct TablePlan {
+struct TablePlan: Sendable {
     /// A SELECT without a WHERE clause.
     let statement: String
+    /// The same with nulls for the times of the rows' liveness, which nodes before 0.3.0 cannot select.
+    let statementWithoutLiveness: String
     let names: [String]
     let types: [CQLType]
     /// `token(…)` of the partition key; nil for a table that is not read by token.
     let token: String?
+    /// The fields of the partition key, and those of static columns and their times.
+    private(set) var keyFields: [Int] = []
+    private(set) var staticFields: [Int] = []
+
+    private struct Column {
+        let name: String
+        let kind: String
+        let position: Int32
+        let isCounter: Bool
+
+        var isKey: Bool { kind == "partition_key" || kind == "clustering" }
+    }
 
     init(_ selection: TableSelection, fetch: RowExport.Fetch) async throws(ExportError) {
         func select(_ selectors: [String]) -> String {
@@ -32,37 +48,47 @@ struct TablePlan {
         }
         let columns = try await fetch(select(selection.columns) + " LIMIT 1", 1, nil).metadata.columns.columns
         guard let first = columns.first else { throw .failure("\(selection.table) has no columns") }
-        let key = try await Self.key(of: first, fetch: fetch)
+        let schema = try await Self.columns(besides: first, fetch: fetch)
+        let partition = schema.filter { $0.kind == "partition_key" }.sorted { $0.position < $1.position }.map(\.name)
+        let keys = Set(schema.filter(\.isKey).map(\.name))
+        let statics = Set(schema.filter { $0.kind == "static" }.map(\.name))
         var names = columns.map(\.name)
+        // The column that each field is about.
+        var subjects = names
         var selectors = selection.columns.isEmpty ? names.map(CQLIdentifier.quoted) : selection.columns
         let functions = (selection.includesWriteTime ? ["writetime"] : []) + (selection.includesTTL ? ["ttl"] : [])
-        for column in columns where !key.all.contains(column.name) && column.type != .counter {
+        for column in columns where !keys.contains(column.name) && column.type != .counter {
             names += functions.map { "\($0)(\(column.name))" }
+            subjects += functions.map { _ in column.name }
             selectors += functions.map { "\($0)(\(CQLIdentifier.quoted(column.name)))" }
         }
-        statement = select(selectors)
-        self.names = names
-        types = (functions.isEmpty ? columns : try await fetch(statement + " LIMIT 1", 1, nil).metadata.columns.columns).map(\.type)
-        let isLocal = key.partition.isEmpty || first.keyspace == "system" || first.keyspace.hasPrefix("system_")
-        token = isLocal ? nil : "token(\(key.partition.map(CQLIdentifier.quoted).joined(separator: ", ")))"
+        let cells = functions.isEmpty ? columns : try await fetch(select(selectors) + " LIMIT 1", 1, nil).metadata.columns.columns
+        let ofLiveness = selection.includesLiveness && !schema.contains(where: \.isCounter) ? functions : []
+        let livenessTypes: [CQLType] = ofLiveness.map { $0 == "ttl" ? .int : .bigint }
+        statement = select(selectors + ofLiveness.map { "\($0)()" })
+        statementWithoutLiveness = select(selectors + livenessTypes.map { "(\($0)) null" })
+        self.names = names + ofLiveness.map { "\($0)()" }
+        types = cells.map(\.type) + livenessTypes
+        let isLocal = partition.isEmpty || first.keyspace == "system" || first.keyspace.hasPrefix("system_")
+        token = isLocal ? nil : "token(\(partition.map(CQLIdentifier.quoted).joined(separator: ", ")))"
+        guard partition.allSatisfy(subjects.contains) else { return }
+        keyFields = partition.compactMap(subjects.firstIndex)
+        staticFields = subjects.indices.filter { statics.contains(subjects[$0]) }
     }
 
-    /// The key columns of a column's table; none if `system_schema` does not list it.
-    private static func key(
-        of column: ColumnSpecification,
-        fetch: RowExport.Fetch
-    ) async throws(ExportError) -> (partition: [String], all: Set<String>) {
+    /// The columns of a column's table; none if `system_schema` does not list it.
+    private static func columns(besides column: ColumnSpecification, fetch: RowExport.Fetch) async throws(ExportError) -> [Column] {
         let query = """
-            SELECT column_name, kind, position FROM system_schema.columns WHERE keyspace_name = \
+            SELECT column_name, kind, position, type FROM system_schema.columns WHERE keyspace_name = \
             \(CQLIdentifier.stringLiteral(column.keyspace)) AND table_name = \(CQLIdentifier.stringLiteral(column.table))
             """
-        let rows = try await fetch(query, 100_000, nil).arrays.filter { $0.count == 3 }.map { row in
-            (
-                name: String(decoding: row[0] ?? [], as: UTF8.self), kind: String(decoding: row[1] ?? [], as: UTF8.self),
-                position: row[2]?.withView { Int32(cql: $0) } ?? 0
+        return try await fetch(query, 100_000, nil).arrays.filter { $0.count == 4 }.map { row in
+            Column(
+                name: String(decoding: row[0] ?? [], as: UTF8.self),
+                kind: String(decoding: row[1] ?? [], as: UTF8.self),
+                position: row[2]?.withView { Int32(cql: $0) } ?? 0,
+                isCounter: row[3] == Array("counter".utf8)
             )
         }
-        let partition = rows.filter { $0.kind == "partition_key" }.sorted { $0.position < $1.position }.map(\.name)
-        return (partition, Set(partition + rows.filter { $0.kind == "clustering" }.map(\.name)))
     }
 }

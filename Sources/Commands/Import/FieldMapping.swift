@@ -9,6 +9,8 @@ struct FieldMapping {
         case column(Int)
         case writeTime(Int)
         case timeToLive(Int)
+        /// The times of the row's liveness.
+        case livenessWriteTime, livenessTimeToLive
         case ignored
     }
 
@@ -55,6 +57,7 @@ struct FieldMapping {
     func target(_ field: String) -> Target? {
         if let target = renamed[field] { return target }
         if exact[field] == nil, let (name, isWriteTime) = Self.cellTime(field) {
+            if name.isEmpty { return table.hasCounters ? nil : isWriteTime ? .livenessWriteTime : .livenessTimeToLive }
             if renamed[name] == .ignored { return .ignored }
             if let index = column(name), !table.columns[index].role.isKey, table.columns[index].type != .counter {
                 return isWriteTime ? .writeTime(index) : .timeToLive(index)
@@ -88,6 +91,9 @@ struct FieldMapping {
             }
             switch target {
             case .ignored: break
+            case .livenessWriteTime, .livenessTimeToLive:
+                guard fieldOf.updateValue(field, forKey: target) != nil else { break }
+                throw .usage("\(file): the field \"\(field)\" stands twice; \(input.renamingAdvice)")
             case .column(let index), .writeTime(let index), .timeToLive(let index):
                 guard let other = fieldOf.updateValue(field, forKey: target) else { break }
                 throw .usage(

@@ -23,6 +23,7 @@ final class FileImport {
     private let ledger: ImportLedger
     private let reader: RecordReader
     private let mapper: RowMapper
+    private let repeats: StaticRepeats?
     /// Whether the fields of `--map` are checked at the end, because only then are all names of the file known.
     private let checksNames: Bool
 
@@ -35,12 +36,14 @@ final class FileImport {
         table: ImportTable,
         columns: [ImportColumn],
         ledger: ImportLedger,
+        repeats: StaticRepeats?,
         position: ImportPosition
     ) throws(ImportError) {
         let options = job.options
         self.file = file
         self.options = options
         self.ledger = ledger
+        self.repeats = repeats
         checksNames = file.header == nil && !file.isRejectFile && position.offset == 0
         reader = try file.records(job.environment, at: position)
         mapper = try RowMapper(file, job: job, table: table, columns: columns, ledger: ledger)
@@ -84,9 +87,20 @@ final class FileImport {
         return progress
     }
 
+    /// Converts the records up to `offset` without writing them, so that a resumed import knows their static values.
+    func replay(upTo offset: Int, in batch: RowBatch) throws(ImportError) {
+        while reader.offset < offset, case let outcome = try reader.next(), outcome != .end {
+            batch.rows.removeAll()
+            _ = convert(outcome, into: batch)
+        }
+    }
+
     /// Appends the record as a row, or says what is wrong with it.
     private func convert(_ outcome: RecordReader.Outcome, into batch: RowBatch) -> String? {
         if case .malformed(let reason) = outcome { return reason }
-        return mapper.append(reader, to: batch)
+        let first = batch.rowCount
+        if let reason = mapper.append(reader, to: batch) { return reason }
+        repeats?.remove(from: batch, first: first)
+        return nil
     }
 }

@@ -125,9 +125,6 @@ package struct ImportCommand: AsyncParsableCommand {
         guard embedded == nil || host == nil else {
             throw .usage("--embedded and --host exclude each other")
         }
-        guard embedded == nil || (port == 9042 && documentPort == nil) else {
-            throw .usage("--port and --document-port are for a node, not for --embedded")
-        }
         guard (1...65_535).contains(port) else { throw .usage("--port: expected 1 to 65535, got \(port)") }
         var options = ImportOptions(table: name, files: files)
         try setDocumentOptions(&options)

@@ -16,6 +16,9 @@ extension ImportCommand {
         do throws(ImportError) {
             if let code = try await migrate(words: CommandLine.arguments, output: Self.output(isQuiet: quiet)) { return code }
             let options = try self.options()
+            if embedded != nil, port != 9042 || documentPort != nil {
+                Self.output(isQuiet: quiet).line("warning: --port and --document-port have no effect with --embedded")
+            }
             let security = try loadSecurity(options)
             Interruption.catchSignals()
             let environment = Environment.system()

@@ -113,7 +113,7 @@ package struct ImportJob: Sendable {
         return try await attempting { try await target.table(options.table) }
     }
 
-    /// Refuses options that ask for another table than the one that exists.
+    /// Checks the options that ask for another table than the one that exists.
     private func checkOptions(against table: ImportTable) throws(ImportError) {
         let mapping = try FieldMapping(table, renames: options.values.fieldColumns)
         var userTypes: [UserType] = []
@@ -127,10 +127,10 @@ package struct ImportJob: Sendable {
             )
         }
         if let key = options.key {
-            let names = mapping.column(key) != nil ? [key] : try KeyClause(key).columns
+            let names = mapping.column(key) != nil ? [key] : (try? KeyClause(key).columns) ?? []
             let actual = table.keyColumns.map(\.name)
             if names.map({ mapping.column($0).map { table.columns[$0].name } ?? $0 }) != actual {
-                throw .usage("--key is for a new table, but \(table.name) exists with the key \(FieldName.list(actual))")
+                output.line("warning: --key has no effect, because \(table.name) exists with the key \(FieldName.list(actual))")
             }
         }
         noteUnusedReplication()
@@ -146,11 +146,6 @@ package struct ImportJob: Sendable {
         let file = files[0]
         let sample = try Sample(try file.records(environment, again: true), header: file.header, format: format, count: options.sampleRecords)
         if file.header == nil, sample.recordCount == 0 { throw .usage("\(file.path) has no JSON object to propose a table from") }
-        if file.header == nil, files.count == 1, sample.isComplete,
-            let field = Set(options.values.fieldColumns.keys).subtracting(sample.columns.map(\.name)).min()
-        {
-            throw .usage("--map names \"\(field)\", which is no field of \(file.path)")
-        }
         let proposal = try TableProposal(sample, options: options)
         // Fields that have no column of their own are refused before there is a table.
         _ = try importedColumns(proposal.table, files)
@@ -221,6 +216,7 @@ package struct ImportJob: Sendable {
                     + "\(table.name) and run the import again, or pass --fresh to add all values once more"
             )
         }
-        output.line("\(table.name) is a counter table: each value is added to its counter")
+        let statics = columns.contains { $0.role == .static } ? ", but static values that a partition's next row repeats only once" : ""
+        output.line("\(table.name) is a counter table: each value is added to its counter\(statics)")
     }
 }

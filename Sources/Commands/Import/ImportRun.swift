@@ -19,6 +19,7 @@ final class ImportRun {
     private var freeBatches: [RowBatch] = []
     private var limiter: RateLimiter
     private let hasCounters: Bool
+    private let repeats: StaticRepeats?
 
     private typealias Group = ThrowingTaskGroup<Written, any Error>
 
@@ -43,6 +44,7 @@ final class ImportRun {
         window = AcknowledgementWindow(at: position)
         limiter = RateLimiter(rowsPerSecond: job.options.writes.rate, environment: job.environment)
         hasCounters = table.hasCounters
+        repeats = StaticRepeats(columns)
         ledger = try ImportLedger(job, files: files, identity: table.identity, from: position)
     }
 
@@ -100,7 +102,13 @@ final class ImportRun {
 
     /// Reads one file to its end; returns why the import is to stop there, if it is.
     private func readFile(_ file: InputFile, _ group: inout Group) async throws -> ImportError? {
-        let reading = try FileImport(file, job: job, table: table, columns: columns, ledger: ledger, position: position)
+        func open(at position: ImportPosition) throws(ImportError) -> FileImport {
+            try FileImport(file, job: job, table: table, columns: columns, ledger: ledger, repeats: repeats, position: position)
+        }
+        if repeats != nil, position.offset > 0 {
+            try open(at: ImportPosition()).replay(upTo: position.offset, in: RowBatch(columnCount: columns.count))
+        }
+        let reading = try open(at: position)
         if position.offset > 0 { ledger.beginRates(consumed: reading.consumed) }
         while true {
             if job.interruption.isRequested { return .interrupted("stopped") }

@@ -46,12 +46,20 @@ package final class RowBatch: @unchecked Sendable {
 
 /// How one row of a batch is written. A row whose clustering is unset has only static cells.
 package struct RowWrite: Equatable {
+    package enum Mode: Sendable {
+        /// Replaces its cells, and gives the row its liveness.
+        case insert
+        /// Replaces its cells, and leaves the row's liveness as it is.
+        case update
+        /// Like `update`, but adds elements to non-frozen collections and user-defined types.
+        case append
+    }
+
     /// In microseconds since 1970; nil is the time of the import.
     package var timestamp: Int64?
     /// In seconds, where 0 never expires; nil is the table's default.
     package var timeToLive: Int32?
-    /// Whether its cells add elements to non-frozen collections and user-defined types, instead of replacing them.
-    package var isAppend: Bool = false
+    package var mode: Mode = .insert
     /// Its number among the rows that one record became.
     package var part: UInt32 = 0
 }
@@ -117,6 +125,12 @@ struct RowBuffer: ~Copyable {
         ends.deallocate()
         ends = larger
         capacity *= 2
+    }
+
+    /// Keeps a finished cell from being written.
+    mutating func unset(_ index: Int) {
+        invariant(index >= 0 && index < cellCount, "cell outside of the batch")
+        ends[index] = ends[index] & ~3 | RowBuffer.unsetMark
     }
 
     /// Forgets the cells from `count` on: a row that turned out to be bad.

@@ -207,7 +207,8 @@ def test_the_advice_for_a_repeated_name_skips_the_header(load, remote_tools):
     assert "--skip 2" in load(content, "--key name", code=2, table=True)
     load(content, "--key name --columns name,city,city2 --skip 2", table=True)
     assert rows(remote_tools) == ["Ann,Leeds,York"]
-    assert "exists with the key name" in load("name,city\nBo,Hull\n", "--key city", code=2, table=True)
+    assert "exists with the key name" in load("name,city\nBo,Hull\n", "--key city", table=True)
+    assert rows(remote_tools) == ["Ann,Leeds,York", "Bo,Hull,"]
 
 
 def test_the_advised_types_take_nested_values(load):
@@ -220,8 +221,48 @@ def test_the_advised_types_take_nested_values(load):
 def test_an_export_has_the_format_of_its_name(remote_tools, db):
     db.c.insert_one({})
     command = [BINARY, "export", *remote_tools.import_place, "--documents", f"{db.name}.c"]
-    for arguments in ["out.parquet", "out.XLSX.gz", "out.csv --format json", "out.csv.gz --compression zstd"]:
+    for arguments in ["out.parquet", "out.XLSX.gz", "out.xz --format csv", "out.xls --compression none"]:
         assert arguments.split()[0] in remote_tools.run(command + arguments.split(), code=2).stderr
     assert not list(remote_tools.folder.glob("out*"))
     remote_tools.run([*command, "out.ldjson"])
     assert "$oid" in (remote_tools.folder / "out.ldjson").read_text()
+
+
+def test_an_option_of_an_export_overrides_the_name_with_a_warning(remote_tools, db):
+    db.c.insert_one({"_id": 1, "a": 2})
+    for arguments, start in [
+        ("out.csv --format tsv", b"_id\ta"),
+        ("out.xls --format csv", b"_id,a"),
+        ("out.tsv --delimiter ;", b"_id;a"),
+        ("out.csv --compression gzip", b"\x1f\x8b"),
+        ("out.zip --compression none", b'{"_id"'),
+    ]:
+        name, *options = arguments.split()
+        done = remote_tools.run([BINARY, "export", *remote_tools.import_place, "--documents", f"{db.name}.c", name, *options])
+        assert f"Warning: {options[0]}" in done.stderr
+        assert (remote_tools.folder / name).read_bytes().startswith(start)
+
+
+def test_an_option_without_effect_gets_a_warning(load, db, remote_tools):
+    output = load('{"a": 1}', "--delimiter ; --columns x --dialect excel --decimal , --type b=string")
+    assert all(f"warning: {option}" in output for option in ["--delimiter", "--columns", "--dialect", "--decimal", "--type"]), (
+        output
+    )
+    assert "warning: in: line 3 is not UTF-8" in load(b"a\nAnn\nZo\xeb\n", code=1)
+    assert stored(db) == [{"a": 1}, {"a": "Ann"}]
+    assert "warning: --map" in load('{"a": 1}', "--key a --map b=-", table=True)
+    embedded = [BINARY, "import", "--embedded", "data", "--port", "1", "--create", "--key", "a", "k.t", "in"]
+    assert "warning: --port" in remote_tools.run(embedded).stdout
+
+
+def test_capitalized_booleans_stay_strings_only_beside_stored_strings(load, db):
+    db.c.insert_many([{"a": True, "b": True, "lower": "x", "chosen": "x"}, {"a": "False", "in": {"a": "no"}}])
+    load(
+        "n,a,b,new,in.a,lower,chosen\n1,True,True,TRUE,false,true,True\n2,NA,False,FALSE,False,false,False\n", "--type chosen=bool"
+    )
+    assert stored(db)[2:] == [
+        {"n": 1, "a": "True", "b": True, "new": True, "in": {"a": "false"}, "lower": True, "chosen": True},
+        {"n": 2, "a": "NA", "b": False, "new": False, "in": {"a": "False"}, "lower": False, "chosen": False},
+    ]
+    load("a\nTrue\n", "--drop")
+    assert stored(db) == [{"a": True}]

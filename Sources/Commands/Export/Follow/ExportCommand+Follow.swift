@@ -31,6 +31,7 @@ extension ExportCommand {
         guard try chosenCompression() == .none else {
             throw .usage("--follow does not take --compression, nor a file named .gz or .zst: its output has no end")
         }
+        if let nameWarning { throw .usage(nameWarning) }
         switch format ?? namedFormat ?? .ndjson {
         case .ndjson: return .ndjson
         case .json, .extendedJSON: return .extendedJSON

@@ -6,6 +6,7 @@ internal import Model
 /// Gives cells the write times and TTLs of the fields `writetime(COLUMN)` and `ttl(COLUMN)`, or those of the options.
 ///
 /// A write has one time and one TTL, so a record whose cells differ in them becomes several rows of its batch.
+/// The fields `writetime()` and `ttl()` give those of the row's liveness. Without them, it gets those of its cells.
 final class CellTimes {
     /// One of the rows that a record becomes.
     private struct Part {
@@ -15,12 +16,21 @@ final class CellTimes {
         var cells: [Int: [UInt8]?] = [:]
     }
 
+    /// What a record says about its row's liveness.
+    private enum Liveness: Equatable {
+        case unknown
+        /// The row exists only through its cells.
+        case absent
+        case written(RowWrite)
+    }
+
     private struct Invalid: Error { let reason: String }
 
     private let columns: [RowConverter.Column]
     private let format: ValueFormat
     private let numbers: ValueConverter = ValueConverter(.bigint)
     private let standard: RowWrite
+    /// By place in the row. The last are those of the liveness.
     private var slots: [(writeTime: Int, timeToLive: Int)]
     private var hasFields: Bool = false
     /// The times of the column at hand: one, or one for each element.
@@ -31,7 +41,7 @@ final class CellTimes {
         self.columns = columns
         self.format = format
         standard = RowWrite(timestamp: options.timestamp, timeToLive: options.timeToLive)
-        slots = Array(repeating: (.max, .max), count: columns.count)
+        slots = Array(repeating: (.max, .max), count: columns.count + 1)
     }
 
     func setWriteTimeSlot(_ slot: Int, of place: Int) { (slots[place].writeTime, hasFields) = (slot, true) }
@@ -46,10 +56,11 @@ final class CellTimes {
         }
         let first = rows.cellCount - columns.count
         do throws(Invalid) {
-            if let write = try commonWrite(fields, rows, first) {
+            let liveness = try liveness(fields)
+            if let write = try commonWrite(fields, rows, first, liveness) {
                 rows.writes.append(write)
             } else {
-                replaceRow(at: first, with: try parts(fields, rows, first), &rows)
+                replaceRow(at: first, with: try parts(fields, rows, first, liveness), &rows)
             }
             return nil
         } catch {
@@ -58,20 +69,37 @@ final class CellTimes {
         }
     }
 
-    /// The write of all cells, if they have the same.
-    private func commonWrite(_ fields: borrowing FieldList, _ rows: borrowing RowBuffer, _ first: Int) throws(Invalid) -> RowWrite?
-    {
+    /// The write of all cells and the liveness, if they have the same.
+    private func commonWrite(
+        _ fields: borrowing FieldList,
+        _ rows: borrowing RowBuffer,
+        _ first: Int,
+        _ liveness: Liveness
+    ) throws(Invalid) -> RowWrite? {
         var common: RowWrite?
+        if case .written(let write) = liveness { common = write }
         for place in columns.indices where !columns[place].isKey {
             guard case .value = rows.cell(first + place) else { continue }
             // The row itself must not get the TTL of a static cell.
             guard columns[place].role != .static, try read(fields, place) == 1, common ?? write(0) == write(0) else { return nil }
             common = write(0)
         }
-        return common ?? standard
+        if liveness == .absent { common?.mode = .update }
+        return common ?? writeWithoutCells(liveness)
     }
 
-    private func parts(_ fields: borrowing FieldList, _ rows: borrowing RowBuffer, _ first: Int) throws(Invalid) -> [Part] {
+    /// A row without cells needs a liveness, also if the record has none: its cells are in columns that are not imported.
+    private func writeWithoutCells(_ liveness: Liveness) -> RowWrite {
+        guard liveness == .absent, slots[columns.count].timeToLive != .max else { return standard }
+        return RowWrite(timestamp: standard.timestamp, timeToLive: standard.timeToLive ?? 0)
+    }
+
+    private func parts(
+        _ fields: borrowing FieldList,
+        _ rows: borrowing RowBuffer,
+        _ first: Int,
+        _ liveness: Liveness
+    ) throws(Invalid) -> [Part] {
         var parts: [Part] = []
         for (place, column) in columns.enumerated() where !column.isKey {
             guard case .value(let value) = rows.cell(first + place) else { continue }
@@ -88,15 +116,23 @@ final class CellTimes {
             if index == parts.count { parts.append(Part(write: whole.write, isStatic: isStatic)) }
             parts[index].cells.updateValue(whole.value, forKey: place)
             for var run in runs where runs.count > 1 {
-                run.write.isAppend = true
+                run.write.mode = .append
                 parts.append(Part(write: run.write, isStatic: isStatic, cells: [place: run.value]))
             }
         }
-        var hasRow = false
+        var hasRow = !columns.contains(where: \.role.isClustering)
         for (place, column) in columns.enumerated() where column.role.isClustering {
             if case .value = rows.cell(first + place) { hasRow = true }
         }
-        if hasRow, parts.allSatisfy(\.isStatic) { parts.append(Part(write: standard, isStatic: false)) }
+        guard hasRow else { return parts }
+        if case .written(let write) = liveness {
+            if !parts.contains(where: { !$0.isStatic && $0.write == write }) { parts.append(Part(write: write, isStatic: false)) }
+        } else if parts.allSatisfy(\.isStatic) {
+            return parts + [Part(write: writeWithoutCells(liveness), isStatic: false)]
+        }
+        for index in parts.indices where liveness != .unknown && !parts[index].isStatic && parts[index].write.mode == .insert {
+            if liveness != .written(parts[index].write) { parts[index].write.mode = .update }
+        }
         return parts
     }
 
@@ -176,9 +212,27 @@ final class CellTimes {
         )
     }
 
-    /// Reads a column's fields into `timestamps` and `lifetimes`, and returns for how many elements they are.
+    private func liveness(_ fields: borrowing FieldList) throws(Invalid) -> Liveness {
+        let (writeTime, timeToLive) = slots[columns.count]
+        guard fields.kind(writeTime) != .absent || fields.kind(timeToLive) != .absent else { return .unknown }
+        if isNull(fields, writeTime), isNull(fields, timeToLive) { return .absent }
+        _ = try read(fields, columns.count)
+        // Here 0 says what an empty field says for a cell, so --ttl applies.
+        if lifetimes[0] == 0, standard.timeToLive != nil { lifetimes[0] = nil }
+        return .written(write(0))
+    }
+
+    private func isNull(_ fields: borrowing FieldList, _ slot: Int) -> Bool {
+        fields.kind(slot) == .absent || isNull(fields.view(slot).trimmed)
+    }
+
+    private func isNull(_ text: ByteView) -> Bool {
+        text.isWord("null") || format.nulls.contains(text, isQuoted: false, isText: false)
+    }
+
+    /// Reads a place's fields into `timestamps` and `lifetimes`, and returns for how many elements they are.
     private func read(_ fields: borrowing FieldList, _ place: Int) throws(Invalid) -> Int {
-        let column = columns[place]
+        let column = place < columns.count ? columns[place] : nil
         try read(fields, slots[place].writeTime, column, isWriteTime: true, into: &timestamps)
         try read(fields, slots[place].timeToLive, column, isWriteTime: false, into: &lifetimes)
         return max(timestamps.count, lifetimes.count)
@@ -187,19 +241,19 @@ final class CellTimes {
     private func read(
         _ fields: borrowing FieldList,
         _ slot: Int,
-        _ column: RowConverter.Column,
+        _ column: RowConverter.Column?,
         isWriteTime: Bool,
         into values: inout [Int64?]
     ) throws(Invalid) {
         values.removeAll(keepingCapacity: true)
         guard fields.kind(slot) != .absent else { return values.append(nil) }
         var rest = fields.view(slot).trimmed
-        let isList = column.converter.type.isMultiCell && rest.count >= 2 && rest[0] == UInt8(ascii: "[")
+        let isList = column?.converter.type.isMultiCell == true && rest.count >= 2 && rest[0] == UInt8(ascii: "[")
         if isList { rest = rest[1..<rest.count - 1] }
         while true {
             let end = (isList ? rest.firstIndex(of: UInt8(ascii: ",")) : nil) ?? rest.count
             let text = rest.prefix(end).trimmed
-            if text.isWord("null") || format.nulls.contains(text, isQuoted: false, isText: false) {
+            if isNull(text) {
                 // A cell that had no TTL does not get the table's default.
                 values.append(isWriteTime || standard.timeToLive != nil ? nil : 0)
             } else if let value = number(text) ?? (isWriteTime ? WriteOptions.microseconds(text, format) : nil),
@@ -210,7 +264,7 @@ final class CellTimes {
                 let expected =
                     isWriteTime ? "microseconds since 1970 or a timestamp" : "seconds up to \(WriteOptions.timeToLiveMax)"
                 throw Invalid(
-                    reason: "\(isWriteTime ? "writetime" : "ttl")(\(column.name)): expected \(expected), got \(text.quoted)"
+                    reason: "\(isWriteTime ? "writetime" : "ttl")(\(column?.name ?? "")): expected \(expected), got \(text.quoted)"
                 )
             }
             guard end < rest.count else { return }

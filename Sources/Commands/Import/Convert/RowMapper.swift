@@ -46,6 +46,8 @@ final class RowMapper {
             if column.slot == .max { column.slot = slot } else { otherNames.append((slot, column)) }
         case .writeTime(let index): if let place = places[index] { times.setWriteTimeSlot(slot, of: place) }
         case .timeToLive(let index): if let place = places[index] { times.setTimeToLiveSlot(slot, of: place) }
+        case .livenessWriteTime: times.setWriteTimeSlot(slot, of: converter.columns.count)
+        case .livenessTimeToLive: times.setTimeToLiveSlot(slot, of: converter.columns.count)
         }
     }
 

@@ -27,7 +27,7 @@ struct CSVColumn {
     /// The dotted path in the documents; nil if the column is left out.
     let path: String?
     let isUnnamed: Bool
-    /// For a reject file: the type that the column had in the first import.
+    /// The type that an earlier import gave the column: that of a reject file, or of the strings in the collection.
     var inherited: FieldType?
     private let chosen: FieldType?
     private let format: ValueFormat
@@ -42,6 +42,8 @@ struct CSVColumn {
     /// The first sampled value that `--decimal` would make a number.
     private var numberWithComma: (line: Int, text: String)?
     private var hasDefaultNull = false
+    /// Whether a sampled boolean is written like `True` or `TRUE`.
+    private var hasCapitals: Bool = false
     /// The first line behind the sample whose value did not fit, and was stored as a string.
     private var misfitLine: Int?
 
@@ -72,6 +74,9 @@ struct CSVColumn {
     var hasValues: Bool { candidate != nil || exception != nil }
     var hasDefaultNulls: Bool { hasDefaultNull && type != .string }
 
+    /// Whether release 0.1.0 stored the booleans of this column as strings.
+    var hasAmbiguousBooleans: Bool { hasCapitals && chosen == nil && inherited == nil && type == .bool }
+
     mutating func sample(_ field: ByteView, line: Int, nulls: NullValues) {
         guard !field.isEmpty, candidate == nil || exception == nil else { return }
         if format.decimal == nil, numberWithComma == nil, field.count < 32, field.firstIndex(of: UInt8(ascii: ",")) != nil,
@@ -83,6 +88,7 @@ struct CSVColumn {
             hasDefaultNull = !nulls.areChosen
         } else if let found = inferredType(of: field), found == candidate ?? found {
             candidate = found
+            if found == .bool, field.buffer.contains(where: { $0 < UInt8(ascii: "a") }) { hasCapitals = true }
         } else if exception == nil {
             exception = (line, ExtendedJSON.excerpt(.string(String(decoding: field.buffer, as: UTF8.self))))
         }

@@ -104,6 +104,13 @@ final class CSVDocumentReader: DocumentReader {
     var types: [FieldType] { columns.map(\.type) }
     var consumed: Int { reader.source.consumed }
 
+    /// Reads `True` and `False` as strings in the fields for which `holdsStrings` is true. Call it before the first record is read.
+    func keepStrings(where holdsStrings: (_ path: String) async -> Bool) async {
+        for index in columns.indices where columns[index].hasAmbiguousBooleans {
+            if let path = columns[index].path, await holdsStrings(path) { columns[index].inherited = .string }
+        }
+    }
+
     /// For a pipe, whose reader is opened before the records of earlier files are counted.
     func advanceRowNumber(by count: Int) { reader.rowNumber?.value += count }
 

@@ -107,6 +107,14 @@ struct CollectionWriter: Sendable {
         }
     }
 
+    /// Whether a stored document matches. The search takes a minute at most.
+    func contains(_ filter: Document) async throws(ImportError) -> Bool {
+        let command: Document = [
+            "find": .string(name.table), "filter": .document(filter), "projection": ["_id": 1], "limit": 1, "maxTimeMS": 60_000,
+        ]
+        return !DocumentCursor(try await run(command)).batch.isEmpty
+    }
+
     /// The bytes of the documents with these ids.
     private func find(_ ids: [Value]) async throws(ImportError) -> Set<[UInt8]> {
         var found: Set<[UInt8]> = []

@@ -22,11 +22,11 @@ extension DocumentImport {
         var pipes: [Int: any DocumentReader] = [:]
         var hasDates = options.fieldTypes.contains { $0.type == .date }
         for (index, file) in files.enumerated() {
-            // Rows rarely have an _id, so a second run with the right encoding would store the others twice.
             if !isResumed, file.header != nil, let line = file.undecodedLine {
-                throw .usage(
-                    "\(file.path): line \(line) is not UTF-8; name the file's encoding, such as --encoding windows-1252 "
-                        + "(utf-8 rejects such records)"
+                // Rows rarely have an _id, so a second run with the right encoding would store the others twice.
+                try job.warn(
+                    "\(file.path): line \(line) is not UTF-8, and such records are rejected. Name the encoding, such as --encoding "
+                        + "windows-1252; after an import without it, import only the reject file again"
                 )
             }
             let infersTypes = file.isPipe || (!hasDates && !values.dateFormats.isEmpty)
@@ -71,7 +71,9 @@ extension DocumentImport {
             }
             sizeLeft -= reader.offset
         }
-        guard !files.isEmpty, let (path, option) = rules.unused.min(by: <) else { return }
+        // A file may lack an optional field, so --type gets only the warning.
+        let refused = rules.unused.filter { job.options.drop || $0.value != "--type" }
+        guard !files.isEmpty, let (path, option) = refused.min(by: <) else { return }
         throw .usage("\(option): no document has the field \(ExtendedJSON.quoted(path))")
     }
 }

@@ -71,7 +71,7 @@ final class DocumentImport {
         let run = try DocumentImport(job, files: files, writer: writer, identity: identity, from: start, isResumed: isResumed)
         do throws(ImportError) {
             try run.ledger.save(start)
-            try await run.readFiles(pipes: pipes)
+            try await run.readFiles(pipes: pipes, isNew: isNew)
             // Before the state is removed: a run that is killed while the database closes must not start over.
             try await writer?.close()
         } catch {
@@ -137,8 +137,28 @@ final class DocumentImport {
         ledger.say(remark)
     }
 
+    /// Whether `True` and `False` stay strings in a field, because the programs that read the collection expect strings there.
+    ///
+    /// - Parameter isResumed: whether a part of the file is stored. Its booleans then show what was chosen before.
+    private func holdsStrings(at path: String, isResumed: Bool) async -> Bool {
+        let condition: Value = isResumed ? ["$regex": "^(true|false)$", "$options": "i"] : ["$type": "string"]
+        let name = ExtendedJSON.quoted(path)
+        do throws(ImportError) {
+            guard try await writer?.contains(Document([(path, condition)])) == true else { return false }
+            ledger.say("True and False stay strings in \(name), like its stored values; --type FIELD=bool converts them")
+            return true
+        } catch {
+            ledger.say(
+                "warning: cannot search \(name) for strings, so it gets booleans; --type FIELD=string keeps the text: \(error)"
+            )
+            return false
+        }
+    }
+
     /// A pipe can be opened only once, so its reader is the one that checked the header.
-    private func readFiles(pipes: [Int: any DocumentReader]) async throws(ImportError) {
+    ///
+    /// - Parameter isNew: whether this run has created the collection.
+    private func readFiles(pipes: [Int: any DocumentReader], isNew: Bool) async throws(ImportError) {
         var position = done
         var shownTypes = ""
         var limiter = RateLimiter(rowsPerSecond: job.options.writes.rate, environment: job.environment)
@@ -148,6 +168,7 @@ final class DocumentImport {
             if position.offset > 0 { ledger.beginRates(consumed: reader.consumed) }
             let csv = reader as? CSVDocumentReader
             if pipes[index] != nil { csv?.advanceRowNumber(by: position.read) }
+            if !isNew { await csv?.keepStrings { await holdsStrings(at: $0, isResumed: position.offset > 0) } }
             if let csv { ledger.setDocumentTypes(csv.types, file: index) }
             if let types = csv?.typeSummary, types != shownTypes {
                 say("fields of \(files[index].path):\n\(types)")

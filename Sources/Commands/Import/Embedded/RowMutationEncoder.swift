@@ -128,7 +128,7 @@ final class RowMutationEncoder {
                 key.truncate(to: partitionCount)
             }
             let isStatic = plan.clustering.first.map { batch.isUnset(row: row, column: $0.cell) } ?? false
-            let isInsert = plan.keepsEmptyRows && !write.isAppend
+            let isInsert = plan.keepsEmptyRows && write.mode == .insert
             if !isStatic, isInsert || plan.regulars.contains(where: { !batch.isUnset(row: row, column: $0.cell) }) {
                 encodeClustering(batch, row)
                 let liveness = isInsert ? liveness(timestamp) : nil
@@ -252,7 +252,7 @@ final class RowMutationEncoder {
         _ column: ValueColumn,
         _ timestamp: Int64
     ) {
-        if !write.isAppend { put(column.id, .collectionDeletion, timestamp - 1, base: timestamp) }
+        if write.mode != .append { put(column.id, .collectionDeletion, timestamp - 1, base: timestamp) }
         if case .userDefined(let type, _) = column.type {
             var fields = ElementReader(tuple: view)
             for place in type.types.indices {

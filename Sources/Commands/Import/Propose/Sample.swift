@@ -26,8 +26,6 @@ struct Sample {
     private(set) var columns: [Column] = []
     /// How many records were looked at.
     private(set) var recordCount = 0
-    /// Whether those are all records of the file.
-    private(set) var isComplete: Bool = false
     private let format: ValueFormat
 
     /// A sample holds at most this many bytes of records.
@@ -47,8 +45,7 @@ struct Sample {
         let start = reader.offset
         while recordCount < count, reader.offset - start <= Sample.sizeMax, recordCount * columns.count < Sample.cellCountMax {
             let outcome = try reader.next()
-            isComplete = outcome == .end
-            if isComplete { break }
+            if outcome == .end { break }
             guard outcome == .record else { continue }
             if header == nil {
                 while columns.count < reader.names.count { addColumn(reader.names[columns.count]) }

@@ -32,7 +32,8 @@ struct TableProposal {
         let all = Set(sample.columns.map(\.name))
         let fields = sample.columns.indices.filter { index in
             let field = sample.columns[index].name
-            let isCellTime = FieldMapping.cellTime(renames[field] ?? field).map { all.contains(FieldName.unquoted($0.name)) } ?? false
+            let timed = FieldMapping.cellTime(renames[field] ?? field)?.name
+            let isCellTime = timed.map { $0.isEmpty || all.contains(FieldName.unquoted($0)) } ?? false
             return field != "-" && renames[field] != "-" && !isCellTime
         }
         guard !fields.isEmpty else { throw .usage("the input has no records, so no table can be proposed for it") }

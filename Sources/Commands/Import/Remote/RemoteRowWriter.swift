@@ -55,7 +55,7 @@ final class RemoteRowWriter: Sendable {
         hasCounters = table.hasCounters
         isIdempotent = RemoteImportTarget.isIdempotent(columns)
         firstClustering = columns.firstIndex(where: \.role.isClustering)
-        _ = try await statement(WriteStatement.Kind(isStatic: false, isAppend: hasCounters))
+        _ = try await statement(WriteStatement.Kind(isStatic: false, mode: hasCounters ? .append : .insert))
     }
 
     private func statement(_ kind: WriteStatement.Kind) async throws(ClientError) -> (WriteStatement, PreparedStatement) {
@@ -94,7 +94,7 @@ final class RemoteRowWriter: Sendable {
         var lanes: [[Record]] = Array(repeating: [], count: isTransactional ? Self.laneCount : 0)
         for row in 0..<batch.rowCount {
             let isStatic = firstClustering.map { batch.isUnset(row: row, column: $0) } ?? false
-            let kind = WriteStatement.Kind(isStatic: isStatic, isAppend: hasCounters || batch.write(row: row).isAppend)
+            let kind = WriteStatement.Kind(isStatic: isStatic, mode: hasCounters ? .append : batch.write(row: row).mode)
             if last?.kind != kind {
                 let (statement, prepared) = try await statement(kind)
                 last = (kind, statement, prepared)

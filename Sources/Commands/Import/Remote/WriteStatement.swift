@@ -10,8 +10,8 @@ struct WriteStatement: Sendable {
     struct Kind: Hashable {
         /// Whether the row has no clustering, and so only static cells.
         let isStatic: Bool
-        /// Whether it adds to collections or counters: an UPDATE instead of an INSERT.
-        let isAppend: Bool
+        /// Counters are appended to.
+        let mode: RowWrite.Mode
     }
 
     private enum Marker {
@@ -30,14 +30,17 @@ struct WriteStatement: Sendable {
         let names = columns.map { CQLIdentifier.quotedIfNeeded($0.name) }
         let using = table.hasCounters ? "" : isTransactional ? " USING TTL ?" : " USING TIMESTAMP ? AND TTL ?"
         let times: [Marker] = table.hasCounters ? [] : isTransactional ? [.timeToLive] : [.timestamp, .timeToLive]
-        guard kind.isAppend else {
+        guard kind.mode != .insert else {
             let (list, values) = (used.map { names[$0] }.joined(separator: ", "), used.map { _ in "?" }.joined(separator: ", "))
             text = "INSERT INTO \(table.name.cql) (\(list)) VALUES (\(values))\(using)"
             markers = used.map(Marker.cell) + times
             return
         }
         var assignments: [(text: String, marker: Marker)] = []
-        for index in used where columns[index].type.isMultiCell || columns[index].type == .counter {
+        for index in used where kind.mode == .update && !columns[index].role.isKey {
+            assignments.append(("\(names[index]) = ?", .cell(index)))
+        }
+        for index in used where kind.mode == .append && (columns[index].type.isMultiCell || columns[index].type == .counter) {
             guard case .userDefined(let type, _) = columns[index].type else {
                 assignments.append(("\(names[index]) = \(names[index]) + ?", .cell(index)))
                 continue
