@@ -63,6 +63,7 @@ package final class DocumentService: Sendable {
     let processID: ObjectID
     private let nextID: Atomic<UInt64>
     private let replicaSetStatus: Mutex<ReplicaSetStatus?>
+    private let loggedWarnings: Mutex<Set<String>> = Mutex([])
 
     package init(node: Node, settings: DocumentSettings = DocumentSettings(), admission: AdmissionControl? = nil) {
         self.node = node
@@ -154,6 +155,13 @@ package final class DocumentService: Sendable {
         // A change stream that starts at a write's time must have its event.
         let isExact: Bool = time > 0 && invocation?.command.isWrite == true
         connection.replyTime.store(isExact ? time : max(node.clock.now(), time), ordering: .relaxed)
+    }
+
+    /// Logs once that an option has no effect. Replies have no place for warnings that drivers show.
+    ///
+    /// - Parameter text: from a small set, so without anything that a client has written.
+    func warn(_ text: String) {
+        if loggedWarnings.withLock({ $0.insert(text).inserted }) { settings.notice(text) }
     }
 
     /// Nil if the node presents itself as a router.

@@ -10,8 +10,23 @@ internal import Synchronization
 
 /// Identifies a retryable write: the client's session and its `txnNumber`.
 struct RetryID: Equatable, Sendable {
+    /// The ids that a client has given to the first statements of its command. The others count on from the greatest.
+    struct Statements: Equatable, Sendable {
+        private let listed: [Int32]
+        private let next: Int
+
+        init(_ listed: [Int32]) {
+            self.listed = listed
+            next = Int(listed.max() ?? -1) + 1
+        }
+
+        subscript(position: Int) -> Int { position < listed.count ? Int(listed[position]) : next + position - listed.count }
+    }
+
     let session: UUID
     let number: Int64
+    /// Nil if each statement's id is its position.
+    var statements: Statements?
 }
 
 /// What the reads and writes of one command or background job share: consistency levels and a time limit.
@@ -48,6 +63,7 @@ final class Operation: MeteredRequest {
     /// What it reads instead of the stored documents, and where it buffers its writes. Both are set before its command runs.
     nonisolated(unsafe) var snapshot: Snapshot?  // Owner: the task of its command.
     nonisolated(unsafe) var transaction: Transaction?  // Owner: the task of its command.
+    nonisolated(unsafe) var replicaPreference: ReplicaPreference?  // Owner: the task of its command.
     private let written: Atomic<Bool> = Atomic(false)
     private let latestTime: Atomic<Int64> = Atomic(0)
     private let unconfirmed = Mutex<DocumentError?>(nil)
@@ -141,6 +157,7 @@ final class Operation: MeteredRequest {
     var proxy: StorageProxy {
         var proxy: StorageProxy = service.node.proxy
         proxy.deadline = end
+        proxy.preference = replicaPreference
         return proxy
     }
 

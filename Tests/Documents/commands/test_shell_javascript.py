@@ -159,10 +159,9 @@ def test_older_forms_of_methods_work_and_options_do_not_widen_a_write(remote_too
     script = """for (const _id of [1, 2, 3]) db.c.update({_id}, {n: 0}, true)
         db.c.update({}, {$inc: {n: 1}}, false, true).modifiedCount
         db.c.remove({}, 1).deletedCount
-        print(db.c.find().readPref('nearest').readConcern('majority').count())"""
+        print(db.c.find().readPref('nearest', [{dc: 'a'}]).readConcern('majority').count())"""
     assert remote_tools.query(script) == [3, 1, 2]
     for call, text in [
-        ("find().readPref('nearest', [{dc: 'a'}]).count()", "tags"),
         ("update({}, {n: 1}, {upsert: false}, true)", "argument 3"),
         ("updateOne({}, {$set: {n: 2}}, {multi: true})", "option multi"),
         ("deleteOne({}, {limit: 0})", "option limit"),
@@ -176,7 +175,7 @@ def test_a_script_creates_and_inspects_indexes(remote_tools):
         db.c.totalIndexSize() === Number(db.c.stats().totalIndexSize)
         print([true, {nameOnly: true}, false].map(given => 'options' in db.getCollectionInfos({}, given)[0]))"""
     assert remote_tools.query(script) == ["a_1", {"_id": 1}, {"a": 1}, True, [False, False, True]]
-    assert "commitQuorum" in run(remote_tools, "use NAME\ndb.c.createIndex({b: 1}, {}, 9)", code=1).stderr
+    assert remote_tools.query("db.c.createIndex({b: 1}, {}, 9)") == ["b_1"]
 
 
 def test_a_script_manages_roles(remote_tools):

@@ -3,6 +3,7 @@
 
 import json
 import random
+import re
 import socket
 
 import gridfs
@@ -69,10 +70,7 @@ def test_server_status_counts_operations(node, db):
         ({"listIndexes": "absent"}, 26, "ns does not exist"),
         ({"collMod": "absent"}, 26, "ns does not exist"),
         ({"aggregate": "c", "pipeline": [{"$no": {}}], "cursor": {}}, 40324, "Unrecognized pipeline stage name"),
-        ({"aggregate": "c", "pipeline": [{"$collStats": {"queryExecStats": {}}}], "cursor": {}}, 238, "queryExecStats"),
-        ({"createIndexes": "c", "indexes": [{"key": {"a": 1}, "name": "a"}], "commitQuorum": 9}, 278, "commitQuorum"),
         ({"killAllSessionsByPattern": [{"roles": []}]}, 238, "roles"),
-        ({"aggregate": 1, "pipeline": [{"$currentOp": {"idleCursors": True}}], "cursor": {}}, 238, "idleCursors"),
         ({"profile": 1}, 2, "level 1"),
         ({"shardCollection": "a.b", "key": {"x": 1}}, 115, "hashed"),
         ({"killSessions": [{}]}, 40414, "id"),
@@ -101,20 +99,19 @@ def test_what_a_router_answers(node, client, db):
     assert split(force=True, min={"_id": 10}, max={"_id": 20}) == [15]
 
 
-def test_a_strict_client_gets_only_the_stable_api(node, db):
+def test_the_log_names_what_a_strict_client_uses_beyond_the_stable_api(node, db):
     with node.connect(server_api=ServerApi("1", strict=True)) as strict:
         c = strict[db.name].c
         c.insert_one({"a": 1})
         c.create_index("a")
         assert c.count_documents({"a": 1}) == 1
-        for refused in (
-            lambda: c.distinct("a"),
-            lambda: c.create_index([("a", "text")]),
-            lambda: c.find_one(return_key=True),
-            lambda: c.aggregate([{"$unionWith": {"coll": "c", "pipeline": [{"$indexStats": {}}]}}]),
-        ):
-            with pytest.raises(OperationFailure, match="APIStrictError"):
-                refused()
+        assert "apiStrict" not in node.read_log()
+        assert c.distinct("a") == c.distinct("a") == [1]
+        c.create_index([("a", "text")])
+        c.find_one(return_key=True)
+        c.aggregate([{"$unionWith": {"coll": "c", "pipeline": [{"$indexStats": {}}]}}])
+    for part in ["the command distinct", "a text index", "the option returnKey", "the stage $indexStats"]:
+        assert wait_for(lambda part=part: node.read_log().count(f"a client uses {part}"), "a warning") == 1
 
 
 def test_options_have_their_effect(db):
@@ -124,10 +121,12 @@ def test_options_have_their_effect(db):
     assert listed == [{"spec": index} for index in db.c.list_indexes()]
     assert db.c.aggregate([{"$collStats": {"latencyStats": {}}}]).next()["latencyStats"]["writes"]["ops"] > 0
     assert "writeErrors" not in db.command("insert", "c", documents=[{"_id": 1}], writeConcern={"w": 0})
-    for preference in (Nearest([{"dc": "east"}, {}], max_staleness=90), SecondaryPreferred([{"dc": "east"}])):
+    for preference in (
+        Nearest([{"dc": "east"}, {}], max_staleness=90),
+        SecondaryPreferred([{"dc": "east"}]),
+        Nearest([{"dc": "east"}]),
+    ):
         assert db.c.with_options(read_preference=preference).find_one() == {"_id": 1}
-    with pytest.raises(OperationFailure, match="tags"):
-        db.c.with_options(read_preference=Nearest([{"dc": "east"}])).find_one()
 
 
 def test_retryable_writes_are_counted_for_their_collection(node, db):
@@ -141,20 +140,42 @@ def test_retryable_writes_are_counted_for_their_collection(node, db):
 
 
 @pytest.mark.filterwarnings("ignore:.*hedge")
-def test_hedged_reads_are_refused(db):
-    assert db.c.with_options(read_preference=Nearest(hedge={"enabled": False})).find_one() is None
-    with pytest.raises(OperationFailure, match="hedge"):
-        db.c.with_options(read_preference=Nearest(hedge={"enabled": True})).find_one()
+def test_options_without_effect_are_accepted_with_a_warning(node, client, db):
+    db.c.insert_one({"_id": 1})
+    for preference in (Nearest(hedge={"enabled": True}), Nearest([{"disk": "ssd"}])):
+        assert db.c.with_options(read_preference=preference).find_one() == {"_id": 1}
+    statistics = {"latencyStats": {"histograms": True}, "queryExecStats": {}, "count": {}}
+    assert db.c.aggregate([{"$collStats": statistics}]).next()["count"] == 1
+    assert list(client.admin.aggregate([{"$currentOp": {"idleCursors": True, "backtrace": True}}]))
+    for name, quorum in [("a", 9), ("b", "east")]:
+        db.c.create_index(name, commitQuorum=quorum)
+    assert len(db.command("listIndexes", "c", includeIndexBuildInfo=True, includeBuildUUIDs=True)["cursor"]["firstBatch"]) == 3
+    for option in [
+        "hedge",
+        "a tag set",
+        "histograms",
+        "queryExecStats",
+        "idleCursors",
+        "backtrace",
+        "commitQuorum",
+        "includeBuildUUIDs",
+    ]:
+        wait_for(lambda option=option: re.search(f"{option} .*has no effect", node.read_log()), f"a warning about {option}")
 
 
-def test_a_statement_with_another_id_is_not_skipped_as_a_repeat(node, db):
+def test_a_retry_knows_a_statement_by_its_id(node, db):
     with node.connect() as client, client.start_session() as session:
-        retryable = {"txnNumber": Int64(1), "session": session}
-        client[db.name].command("insert", "c", documents=[{"_id": 1}, {"_id": 2}], stmtIds=[0, 1], **retryable)
-        for name, fields in [("insert", {"documents": [{}], "stmtIds": [2]}), ("findAndModify", {"remove": True, "stmtId": 2})]:
-            with pytest.raises(OperationFailure, match="stmtId"):
-                client[db.name].command(name, "c", **fields, **retryable)
-    assert db.c.distinct("_id") == [1, 2]
+
+        def add(number, amounts, **ids):
+            updates = [{"q": {"_id": 1}, "u": {"$inc": {"n": amount}}, "upsert": True} for amount in amounts]
+            client[db.name].command("update", "c", updates=updates, txnNumber=Int64(number), session=session, **ids)
+            return db.c.find_one()["n"]
+
+        assert add(1, [1, 10]) == 11
+        assert add(1, [100], stmtIds=[7]) == 111
+        assert add(1, [100, 10], stmtIds=[7, 1]) == 111
+        assert add(1, [100, 1000], stmtId=7) == 1111
+        assert add(2, [1, 1], stmtIds=[-1, -1]) == 1113
 
 
 def test_a_node_without_a_usable_openssl_says_so(new_node, tmp_path, monkeypatch):

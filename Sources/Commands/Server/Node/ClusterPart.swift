@@ -339,7 +339,7 @@ extension NodeLocation {
     /// Where a configuration says that the node stands, or the file that it names.
     ///
     /// - Throws: `ConfigurationProblem` for a file that can't be used.
-    init(_ configuration: Configuration) throws {
+    init(_ configuration: Configuration) throws(ConfigurationProblem) {
         guard let file = configuration.rackDCFile else {
             self.init(dataCenter: configuration.dataCenter, rack: configuration.rack)
             return

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import Foundation
+import Model
 internal import Node
 
 extension ReplicaSetStatus {
@@ -28,7 +29,7 @@ extension ReplicaSetStatus {
             )
         }
         let address: String = "\(host.contains(":") ? "[\(host)]" : host):\(configuration.documentPort.number)"
-        self.init(name: name, address: address, isPrimary: configuration.seeds == nil)
+        self.init(name: name, address: address, location: try NodeLocation(configuration), isPrimary: configuration.seeds == nil)
     }
 
     /// Where drivers reach the document port.

@@ -36,11 +36,12 @@ extension Coordinator {
         among: Set<NodeID>? = nil,
         needed: [NodeID] = [],
         lost: [NodeID]? = nil,
+        preference: ReplicaPreference? = nil,
         restarts: Int = 0,
         completion: @escaping @Sendable (Result<MergedAnswers, ReadRefusal>) -> Void
     ) {
         if let refusal = refusal(owner) { return completion(.failure(.outcome(refusal))) }
-        if among == nil, needed.isEmpty, lost == nil, request.conditions.isEmpty,
+        if among == nil, needed.isEmpty, lost == nil, preference == nil, request.conditions.isEmpty,
             readPlainly(
                 request,
                 of: table,
@@ -71,11 +72,13 @@ extension Coordinator {
                 among: among,
                 needed: needed,
                 lost: lost,
+                preference: preference,
                 restarts: restarts + 1,
                 completion: completion
             )
         }
         var candidates = replicas(of: token, placement, in: view, statistics)
+        preference?.order(&candidates)
         let rule = confine(&candidates, placement, level, view, among: among, needed: needed, lost: lost)
         if !request.conditions.isEmpty {
             if rule.required > 1 { stretch.conditions = request.conditions.judgedByEach(of: table) }

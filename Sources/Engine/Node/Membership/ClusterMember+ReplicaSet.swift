@@ -2,7 +2,7 @@
 
 internal import Cluster
 internal import Environment
-internal import Model
+package import Model
 
 /// The replica set that a node presents to MongoDB's drivers.
 package struct ReplicaSetStatus: Equatable, Sendable {
@@ -11,16 +11,19 @@ package struct ReplicaSetStatus: Equatable, Sendable {
     package let address: String
     /// The addresses of all members, in the same order on each.
     package var hosts: [String]
+    /// The data center and rack of each of `hosts`, which drivers see as tags.
+    package var locations: [String: NodeLocation]
     package var unreachable: Set<String> = []
     package var primary: String?
     /// Rises with each election.
     package var term: Int64 = 1
 
     /// A set of one node.
-    package init(name: String, address: String, isPrimary: Bool) {
+    package init(name: String, address: String, location: NodeLocation, isPrimary: Bool) {
         self.name = name
         self.address = address
         hosts = [address]
+        locations = [address: location]
         primary = isPrimary ? address : nil
     }
 }
@@ -77,6 +80,10 @@ extension ClusterMember {
         gossip.say(replicaSet: part.election.own)
         let former: ReplicaSetStatus = part.status
         part.status.hosts = Set(peers.map(\.member.address) + [former.address]).sorted()
+        let members: [(String, NodeID)] = [(former.address, id)] + peers.map { ($0.member.address, $0.id) }
+        for (address, id) in members.reversed() {
+            if let location = coordinator.view.node(id)?.location { part.status.locations[address] = location }
+        }
         part.status.unreachable = Set(peers.filter { !$0.isReachable }.map(\.member.address)).subtracting([former.address])
         (part.status.primary, part.status.term) = (part.election.primary, part.election.own.term)
         replicaSet = part

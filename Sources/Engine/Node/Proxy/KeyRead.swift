@@ -29,7 +29,7 @@ struct KeyRead: Sendable {
     ///
     /// Call it on the shard's executor.
     @Sendable func start(_ indices: [Int], on shard: Shard, _ batch: ShardedBatch<Row>) {
-        guard let source = ReplicaSource(of: table.keyspace, at: level, proxy.node, on: shard) else {
+        guard let source = ReplicaSource(of: table.keyspace, at: level, proxy.node, on: shard, preference: proxy.preference) else {
             return readLocally(indices[...], on: shard, batch)
         }
         batch.runConcurrently(indices[...], on: shard) { index, done in

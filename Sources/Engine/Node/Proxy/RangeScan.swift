@@ -109,7 +109,9 @@ final class RangeScan: @unchecked Sendable {  // Owner: the shard's executor.
     func start() {
         let shard = proxy.node.shard(of: token)
         shard.executor.yield { [self] in
-            guard let source = ReplicaSource(of: request.table.keyspace, at: request.level, proxy.node, on: shard) else {
+            let keyspace = request.table.keyspace
+            guard let source = ReplicaSource(of: keyspace, at: request.level, proxy.node, on: shard, preference: proxy.preference)
+            else {
                 return readLocally(shard)
             }
             if let refusal = proxy.refusal(ofScanning: request.table, on: shard) { return completion(.failure(refusal)) }

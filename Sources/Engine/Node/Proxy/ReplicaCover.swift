@@ -23,6 +23,7 @@ struct ReplicaCover: Sendable {
         _ owner: Shard,
         excluded: [NodeID],
         slow: [NodeID],
+        preference: ReplicaPreference?,
         isWanted: ((TokenRange) -> Bool)?
     ) throws(ProxyError) {
         guard let placement = view.placement(of: table.keyspace) else { throw .tableDropped }
@@ -32,10 +33,10 @@ struct ReplicaCover: Sendable {
         for range in isWanted.map({ placement.map.ranges.map(\.range).filter($0) }) ?? placement.map.readRanges(in: .all) {
             let replicas = coordinator.replicas(of: range.last, placement, in: view, coordinator.statistics[owner.index])
             let usable = replicas.filter { $0.isAlive && !$0.isPending && rule.counts($0.dataCenter) && !excluded.contains($0.id) }
-            func cost(_ replica: Replica) -> Int {
+            func cost(_ replica: Replica) -> (isSlow: Int, rank: Int, distance: Int) {
                 let isAsked: Bool = replica.id == view.local || nodes.contains { $0.id == replica.id }
-                return (slow.contains(replica.id) ? 4 : 0) + (replica.dataCenter == view.localDataCenter ? 0 : 2)
-                    + (isAsked ? 0 : 1)
+                let distance = (replica.dataCenter == view.localDataCenter ? 0 : 2) + (isAsked ? 0 : 1)
+                return (slow.contains(replica.id) ? 1 : 0, preference?.rank(of: replica.id) ?? 0, distance)
             }
             let ranked: [Replica] = usable.sorted { cost($0) < cost($1) }
             let chosen: [Replica] =

@@ -62,6 +62,7 @@ final class ReplicaFanOut: @unchecked Sendable {  // Owner: the shard's executor
     let deadline: UInt64
     private let table: TableSchema
     private let level: Consistency
+    private let preference: ReplicaPreference?
     /// Nodes that are not asked again, and the reason for the last one.
     private var excluded: [NodeID] = []
     private var lastFailure: ProxyError?
@@ -70,9 +71,17 @@ final class ReplicaFanOut: @unchecked Sendable {  // Owner: the shard's executor
     private var restarts: Int = 0
 
     /// - Parameter timeout: for all attempts together, in nanoseconds.
-    init(_ table: TableSchema, at level: Consistency, _ coordinator: Coordinator, owner: Shard, timeout: UInt64) {
+    init(
+        _ table: TableSchema,
+        at level: Consistency,
+        preference: ReplicaPreference?,
+        _ coordinator: Coordinator,
+        owner: Shard,
+        timeout: UInt64
+    ) {
         self.table = table
         self.level = level
+        self.preference = preference
         self.coordinator = coordinator
         self.owner = owner
         deadline = coordinator.node.environment.clock.monotonicNanoseconds() + timeout
@@ -100,12 +109,22 @@ final class ReplicaFanOut: @unchecked Sendable {  // Owner: the shard's executor
     }
 
     private func cover(_ routes: Routes, isWanted: ((TokenRange) -> Bool)?) throws(ProxyError) -> ReplicaCover {
-        let isUsual: Bool = isWanted == nil && excluded.isEmpty && slow.isEmpty && coordinator.silentNodes.isEmpty
+        let isUsual: Bool =
+            isWanted == nil && excluded.isEmpty && slow.isEmpty && preference == nil && coordinator.silentNodes.isEmpty
         let route: ReadRoute? = isUsual ? routes.route(readingFrom: table.keyspace, level) : nil
         let now: UInt64 = coordinator.node.environment.clock.monotonicNanoseconds()
         if let known = route?.cover, now < known.expiry { return known.nodes }
-        let cover: ReplicaCover =
-            try ReplicaCover(table, at: level, routes.view, coordinator, owner, excluded: excluded, slow: slow, isWanted: isWanted)
+        let cover = try ReplicaCover(
+            table,
+            at: level,
+            routes.view,
+            coordinator,
+            owner,
+            excluded: excluded,
+            slow: slow,
+            preference: preference,
+            isWanted: isWanted
+        )
         route?.cover = (cover, now + Self.coverLifetime)
         return cover
     }

@@ -18,6 +18,8 @@ package struct StorageProxy: Sendable {
     package var deadline: UInt64 = .max
     /// Asked before reads and scans copy large rows, and before an update asks replicas for one.
     package var gate: (any LargeRowGate)?
+    /// The replicas that reads ask first; nil for the nearest.
+    package var preference: ReplicaPreference?
 
     /// A timeout in nanoseconds, shortened so that it ends just after the deadline.
     func limit(_ timeout: UInt64) -> UInt64 {

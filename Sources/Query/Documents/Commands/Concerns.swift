@@ -59,14 +59,15 @@ struct WriteConcern: Sendable {
     private static let fields: FieldNames = ["w", "j", "wtimeout", "fsync", "provenance", "getLastError"]
 }
 
-/// A command's `readConcern` and `$readPreference` as a consistency level.
+/// A command's `readConcern` as a consistency level.
 enum ReadConcern {
+    /// - Parameter preferred: the level of the read preference.
     /// - Returns: also the snapshot that the command asks for.
     static func level(
         _ generic: Arguments,
+        preferred: Consistency,
         inTransaction: Bool
     ) throws(DocumentError) -> (level: Consistency, isDurable: Bool, snapshot: Snapshot?) {
-        let preferred: Consistency = try generic.document("$readPreference").map(level(preferring:)) ?? .quorum
         guard let document = try generic.document("readConcern") else { return (inTransaction ? .quorum : preferred, false, nil) }
         let concern = Arguments(document, of: "readConcern")
         try concern.allow(only: ["level", "afterClusterTime", "atClusterTime", "afterOpTime", "provenance"])
@@ -103,26 +104,6 @@ enum ReadConcern {
             let known: String = "local, available, majority, snapshot or linearizable"
             throw DocumentError(.badValue, "unknown read concern '\(level)'; use \(known)")
         }
-    }
-
-    private static func level(preferring preference: Document) throws(DocumentError) -> Consistency {
-        let fields: Arguments = Arguments(preference, of: "$readPreference")
-        if let hedge = try fields.document("hedge"), hedge["enabled"] != false {
-            throw DocumentError(.invalidOptions, "hedged reads are not supported; remove hedge from the read preference")
-        }
-        let mode: String = try fields.string("mode") ?? "primary"
-        switch mode {
-        case "primary", "primaryPreferred": return .quorum
-        case "secondary", "secondaryPreferred", "nearest": break
-        default: throw DocumentError(.failedToParse, "unknown read preference '\(mode)'")
-        }
-        // Nodes have no tags, so only an empty tag set matches.
-        if let tags = try fields.documents("tags"), !tags.isEmpty, !tags.contains(where: \.isEmpty) {
-            if mode == "secondaryPreferred" { return .quorum }
-            throw DocumentError(133, "no node matches the read preference's tags, since nodes have none; remove the tags")
-        }
-        // How stale one replica is cannot be known, but a quorum never is.
-        return try fields.integer("maxStalenessSeconds") ?? 0 > 0 ? .quorum : .one
     }
 
     private static func isWrite(_ generic: Arguments) -> Bool { Command.byName[generic.owner]?.isWrite == true }

@@ -53,7 +53,7 @@ final class Invocation: Sendable {
         guard !command.isAdminOnly || database == "admin" else {
             throw DocumentError(.unauthorized, "\(name) may only be run against the admin database")
         }
-        try Self.checkAPIVersion(arguments)
+        try Self.checkAPIVersion(arguments, service)
         let seenTime: Int64 = try Self.seenTime(arguments)
         clientTime = command.needs.needsLogin ? seenTime : 0
         self.service = service
@@ -66,7 +66,8 @@ final class Invocation: Sendable {
         session = try arguments.document("lsid").map { (lsid) throws(DocumentError) in try Self.sessionID(lsid, of: user) }
         step = try TransactionStep(arguments, session: session)
         writeConcern = try WriteConcern(arguments, isWrite: command.isWrite, replicas: service.catalog.replicas(of: database))
-        let read = try ReadConcern.level(arguments, inTransaction: step != nil)
+        let preference = try ReadPreference(arguments, service)
+        let read = try ReadConcern.level(arguments, preferred: preference.level, inTransaction: step != nil)
         operation = Operation(
             service,
             timeLimit: try Self.timeLimit(arguments),
@@ -74,7 +75,7 @@ final class Invocation: Sendable {
             commitLevel: writeConcern.level,
             commitTimeout: writeConcern.timeout,
             isDurable: writeConcern.isDurable || read.isDurable,
-            retry: step == nil ? try Self.retry(arguments, session: session) : nil,
+            retry: step == nil ? try Self.retry(arguments, session: session, service) : nil,
             isWrite: command.isWrite,
             bypassesValidation: try arguments.flag("bypassDocumentValidation") == true,
             connection: connection,
@@ -82,6 +83,7 @@ final class Invocation: Sendable {
             outer: outer
         )
         operation.snapshot = read.snapshot
+        if operation.readLevel == .one { operation.replicaPreference = preference.replicas }
         if let permissions { try command.needs.check(permissions, self) }
     }
 
@@ -190,14 +192,14 @@ final class Invocation: Sendable {
         return max(seen, ofSession)
     }
 
-    private static func checkAPIVersion(_ arguments: Arguments) throws(DocumentError) {
+    private static func checkAPIVersion(_ arguments: Arguments, _ service: DocumentService) throws(DocumentError) {
         let isStrict = try arguments.bool("apiStrict") != nil || arguments.value("apiDeprecationErrors") != nil
         guard let version = try arguments.string("apiVersion") else {
             if isStrict { throw DocumentError(4_886_600, "apiStrict and apiDeprecationErrors need apiVersion") }
             return
         }
         guard version == "1" else { throw DocumentError(.apiVersionError, "apiVersion must be \"1\", got \"\(version)\"") }
-        if arguments.value("apiStrict") == true { try StableAPI.check(arguments) }
+        if arguments.value("apiStrict") == true { StableAPI.warnOfExcludedPart(in: arguments, service) }
     }
 
     /// In nanoseconds; nil for no limit.
@@ -211,12 +213,22 @@ final class Invocation: Sendable {
         return limit == 0 ? nil : UInt64(limit) * 1_000_000
     }
 
-    private static func retry(_ arguments: Arguments, session: UUID?) throws(DocumentError) -> RetryID? {
+    private static func retry(_ arguments: Arguments, session: UUID?, _ service: DocumentService) throws(DocumentError) -> RetryID?
+    {
         guard let number = try arguments.count("txnNumber") else { return nil }
         guard let session else { throw DocumentError(.invalidOptions, "txnNumber needs a session: add lsid") }
         guard retryable.contains(arguments.owner) else {
             throw DocumentError(50768, "\(arguments.owner) is not a retryable write and takes no txnNumber")
         }
-        return RetryID(session: session, number: Int64(number))
+        var id = RetryID(session: session, number: Int64(number))
+        if let given = arguments.value("stmtIds") ?? arguments.value("stmtId") {
+            let ids: [Int32] = (given.asArray ?? [given]).map { $0.asExactInt64.flatMap { Int32(exactly: $0) } ?? -1 }
+            if ids.allSatisfy({ $0 >= 0 }), Set(ids).count == ids.count {
+                id.statements = RetryID.Statements(ids)
+            } else {
+                service.warn("stmtId and stmtIds have no effect unless they are distinct integers from 0 to \(Int32.max)")
+            }
+        }
+        return id
     }
 }

@@ -28,7 +28,7 @@ enum IndexCommands {
     private static func create(_ invocation: Invocation) async throws(DocumentError) -> Document {
         let (namespace, catalog) = (try invocation.namespace(), invocation.service.catalog)
         let request = try IndexRequest(invocation)
-        let level: Consistency = try commitLevel(invocation)
+        let level: Consistency = commitLevel(invocation)
         if let existing = try catalog.collection(namespace) {
             let build: IndexBuild = IndexBuild(collection: existing, operation: invocation.operation)
             try await build.checkDocuments(request.missing(from: existing.table), onlyLarge: true)
@@ -75,8 +75,8 @@ enum IndexCommands {
             }
         let showsInfo: Bool = try invocation.arguments.flag("includeIndexBuildInfo") == true
         let showsIDs: Bool = try invocation.arguments.flag("includeBuildUUIDs") == true
-        guard !showsInfo || !showsIDs else {
-            throw DocumentError(.invalidOptions, "listIndexes takes includeIndexBuildInfo or includeBuildUUIDs, but not both")
+        if showsInfo, showsIDs {
+            invocation.service.warn("includeBuildUUIDs of listIndexes has no effect beside includeIndexBuildInfo")
         }
         let listed: [Document] = indexes.map { specification, build in
             let wrapped: Document = ["spec": .document(specification)]
@@ -99,13 +99,15 @@ enum IndexCommands {
     }
 
     /// How many replicas must have built the indexes before the reply. It is never less than a quorum.
-    private static func commitLevel(_ invocation: Invocation) throws(DocumentError) -> Consistency {
+    private static func commitLevel(_ invocation: Invocation) -> Consistency {
         guard let value = invocation.arguments.value("commitQuorum"), value != "majority" else { return .quorum }
         if value == "votingMembers" { return .all }
         let replicas: Int = invocation.service.catalog.replicas(of: invocation.database)
         guard let count = value.asExactInt64, count >= 0, count <= replicas else {
-            let choices: String = "\"majority\", \"votingMembers\" or 0 to \(replicas)"
-            throw DocumentError(278, "commitQuorum: expected \(choices), got \(ExtendedJSON.excerpt(value))")
+            invocation.service.warn(
+                "commitQuorum has no effect unless it is majority, votingMembers or at most the number of replicas"
+            )
+            return .quorum
         }
         return count > replicas / 2 + 1 ? .all : .quorum
     }

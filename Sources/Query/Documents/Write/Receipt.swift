@@ -10,14 +10,14 @@ struct Attempt: Sendable {
     static let internalNumber: Int64 = -1
 
     let id: RetryID
-    /// The statement's position in its command.
+    /// The statement's id, by default its position in its command.
     let statement: UInt32
     /// Counts the documents that a statement without `_id` has chosen (`Pins`).
     var generation = 0
 
     init(_ id: RetryID, statement: Int) {
         self.id = id
-        self.statement = UInt32(truncatingIfNeeded: statement)
+        self.statement = UInt32(truncatingIfNeeded: id.statements?[statement] ?? statement)
     }
 
     init?(origin: [UInt8]) {

@@ -27,7 +27,18 @@ struct CoordinatedCount: Sendable {
         // Releases 0.1.0 do not know the message.
         guard view.featureLevel >= .replicationChanges else { return done(RowCount(unknown: [.all])) }
         func cover(at level: Consistency) -> ReplicaCover? {
-            try? ReplicaCover(table, at: level, view, coordinator, owner, excluded: excluded, slow: []) { _ in true }
+            try? ReplicaCover(
+                table,
+                at: level,
+                view,
+                coordinator,
+                owner,
+                excluded: excluded,
+                slow: [],
+                preference: proxy.preference
+            ) {
+                _ in true
+            }
         }
         let full: ReplicaCover? = cover(at: level)
         // If too few replicas are up, the caller's scan reports that.

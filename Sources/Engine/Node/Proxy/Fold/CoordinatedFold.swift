@@ -61,8 +61,9 @@ struct CoordinatedFold: Sendable {
     /// As many replicas as the level needs, the nearest first; nil if too few are up.
     private func replicas(of token: Token, _ placement: ClusterView.Placement, _ view: ClusterView) -> [NodeID]? {
         let rule: ConsistencyRule = ConsistencyRule(scan.level, placement.factors, localDataCenter: view.localDataCenter)
-        let usable: [Replica] = coordinator.replicas(of: token, placement, in: view, coordinator.statistics[owner.index])
+        var usable: [Replica] = coordinator.replicas(of: token, placement, in: view, coordinator.statistics[owner.index])
             .filter { $0.isAlive && !$0.isPending && rule.counts($0.dataCenter) }
+        proxy.preference?.order(&usable)
         guard rule.requiredByDataCenter.isEmpty, rule.required > 0, usable.count >= rule.required else { return nil }
         return usable.prefix(rule.required).map(\.id)
     }

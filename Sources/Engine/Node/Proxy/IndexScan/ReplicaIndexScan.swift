@@ -40,7 +40,8 @@ final class ReplicaIndexScan: FanOutQuery {
         self.proxy = proxy
         self.completion = completion
         now = coordinator.node.environment.clock.secondsSinceEpoch()
-        fanOut = ReplicaFanOut(table, at: level, coordinator, owner: owner, timeout: proxy.limit(coordinator.options.rangeTimeout))
+        let timeout = proxy.limit(coordinator.options.rangeTimeout)
+        fanOut = ReplicaFanOut(table, at: level, preference: proxy.preference, coordinator, owner: owner, timeout: timeout)
     }
 
     /// Call it on the owner's executor.

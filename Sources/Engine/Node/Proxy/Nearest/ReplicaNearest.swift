@@ -42,7 +42,14 @@ final class ReplicaNearest: FanOutQuery, @unchecked Sendable {  // Owner: the sh
         self.completion = completion
         query = search.query
         let timeout: UInt64 = proxy.limit(max(coordinator.options.rangeTimeout, search.timeout))
-        fanOut = ReplicaFanOut(search.table, at: search.level, coordinator, owner: owner, timeout: timeout)
+        fanOut = ReplicaFanOut(
+            search.table,
+            at: search.level,
+            preference: proxy.preference,
+            coordinator,
+            owner: owner,
+            timeout: timeout
+        )
         reader = search.table.indexes.first { $0.id == search.request.index }.flatMap {
             VectorReader($0, of: search.table, extractors: coordinator.node.options.store.termExtractors)
         }

@@ -12,14 +12,22 @@ package struct ReplicaSource: Sendable {
     /// Where the keyspace's rows were when the request began.
     package let map: ReplicaMap
     package let level: Consistency
+    private let preference: ReplicaPreference?
 
     /// Nil if this node's store alone has the keyspace's rows.
     ///
     /// - Parameter shard: the one on whose executor the call is made, if that is known. It spares a lock.
-    package init?(of keyspace: String, at level: Consistency, _ node: Node, on shard: Shard? = nil) {
+    package init?(
+        of keyspace: String,
+        at level: Consistency,
+        _ node: Node,
+        on shard: Shard? = nil,
+        preference: ReplicaPreference? = nil
+    ) {
         guard let coordinator = node.coordinator, let placement = node.placement(of: keyspace, on: shard) else { return nil }
         self.coordinator = coordinator
         self.level = level
+        self.preference = preference
         map = placement.map
     }
 
@@ -41,7 +49,8 @@ package struct ReplicaSource: Sendable {
         let token: Token = request.bounds.lower.withView { Key.token(of: $0) }
         let shard: Shard = coordinator.node.shard(of: token)
         guard shard.executor.isCurrent else { return shard.executor.execute { read(request, of: table, completion: completion) } }
-        coordinator.read(request, of: table, token: token, in: table.keyspace, level, owner: shard) { result in
+        coordinator.read(request, of: table, token: token, in: table.keyspace, level, owner: shard, preference: preference) {
+            result in
             completion(result.mapError { .replicaRead($0) })
         }
     }

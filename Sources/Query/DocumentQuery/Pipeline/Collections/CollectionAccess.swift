@@ -30,6 +30,9 @@ package protocol CollectionAccess: Sendable {
     func reserveTemporaryName() -> String
     func release(temporaryName: String)
 
+    /// Logs once that an option has no effect.
+    func warn(_ text: String)
+
     /// The result of `$indexStats`.
     func indexStatistics(of collection: String) throws(DocumentError) -> [Document]
 
@@ -50,6 +53,8 @@ extension CollectionAccess {
         filter: Filter,
         sort _: SortOrder?
     ) async throws(DocumentError) -> any DocumentStream { try await find(in: collection, filter: filter) }
+
+    package func warn(_: String) {}
 
     package func indexDefinitions(of _: String) throws(DocumentError) -> [IndexDefinition] { [] }
 

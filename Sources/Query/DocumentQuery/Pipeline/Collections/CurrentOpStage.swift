@@ -23,9 +23,6 @@ enum CurrentOpStage {
         guard given["targetAllNodes"] != true else {
             throw DocumentError(.failedToParse, "$currentOp lists the operations of one node; leave out targetAllNodes")
         }
-        for name in ["idleCursors", "backtrace"] where given[name] == true {
-            throw DocumentError(.notImplemented, "$currentOp: \(name) is not supported; leave it out")
-        }
         let hidesSessions: Bool = given["idleSessions"] == false
         let command: Document = [
             "currentOp": 1, "$ownOps": .bool(given["allUsers"] != true), "$all": .bool(given["idleConnections"] == true),
@@ -34,6 +31,9 @@ enum CurrentOpStage {
         return SourceStage(needsCollection: false) { _, access in
             guard access.database == "admin" else {
                 throw DocumentError(.invalidNamespace, "$currentOp must run on the database admin, with {aggregate: 1}")
+            }
+            for name in ["idleCursors", "backtrace"] where given[name] == true {
+                access.warn("\(name) of $currentOp has no effect")
             }
             let reply: Document = try await access.run(command, in: "admin")
             let listed: [Document] = reply["inprog"]?.asArray?.compactMap(\.asDocument) ?? []

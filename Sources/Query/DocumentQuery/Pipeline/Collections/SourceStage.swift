@@ -52,11 +52,10 @@ struct SourceStage: Sendable {
         if let flag = try latency.read(given[2] ?? [:], of: "latencyStats")[0], flag.type != .bool {
             throw DocumentError(.typeMismatch, "histograms", needs: "true or false", got: flag)
         }
-        if let option = given[3] != nil ? "queryExecStats" : given[2]?.asDocument?["histograms"] == true ? "histograms" : nil {
-            throw DocumentError(.notImplemented, "$collStats: \(option) is not supported; leave it out")
-        }
         let scale = given[0]?.asDocument?["scale"].nonNull ?? 1
         return SourceStage(needsCollection: true) { collection, access in
+            if given[2]?.asDocument?["histograms"] == true { access.warn("histograms of $collStats has no effect") }
+            if given[3] != nil { access.warn("queryExecStats of $collStats has no effect") }
             var result: Document = [
                 "ns": .string(access.database + "." + collection), "host": .string(access.host), "localTime": .date(context.now),
             ]

@@ -14,6 +14,8 @@ struct DatabaseAccess: CollectionAccess {
     var database: String { invocation.database }
     var host: String { invocation.service.settings.process.host }
 
+    func warn(_ text: String) { invocation.service.warn(text) }
+
     func find(in collection: String, filter: Filter) throws(DocumentError) -> any DocumentStream {
         try stream(of: Query(filter, context: context), in: collection)
     }

@@ -2,6 +2,7 @@
 
 internal import BSON
 internal import Environment
+internal import Model
 internal import Node
 
 /// What a node with `document_replica_set` tells drivers and tools about its replica set.
@@ -33,9 +34,14 @@ enum ReplicaSetCommands {
             "hosts": .array(set.hosts.map(Value.string)), "me": .string(set.address),
             "lastWrite": ["opTime": position, "lastWriteDate": date, "majorityOpTime": position, "majorityWriteDate": date],
         ])
+        fields.append("tags", tags(of: set.address, in: set))
         if let primary = set.primary { fields.append("primary", .string(primary)) }
         if isPrimary { fields.append("electionId", .objectID(ObjectID(seconds: 0x7FFF_FFFF, rest: UInt64(set.term)))) }
         return fields.finish()
+    }
+
+    private static func tags(of host: String, in set: ReplicaSetStatus) -> Value {
+        set.locations[host].map(ReadPreference.tags) ?? [:]
     }
 
     private static func position(_ set: ReplicaSetStatus, _ invocation: Invocation) -> Value {
@@ -81,7 +87,7 @@ enum ReplicaSetCommands {
         let members: [Value] = set.hosts.enumerated().map { index, host in
             [
                 "_id": .integer(index), "host": .string(host), "arbiterOnly": false, "buildIndexes": true, "hidden": false,
-                "priority": 1.0, "tags": [:], "secondaryDelaySecs": .int64(0), "votes": 1,
+                "priority": 1.0, "tags": tags(of: host, in: set), "secondaryDelaySecs": .int64(0), "votes": 1,
             ]
         }
         let configuration: Document = [

@@ -30,14 +30,6 @@ struct StatementParser {
         self.invocation = invocation
         keepsEmptyTimestamps = try invocation.arguments.bool("bypassEmptyTsReplacement") ?? false
         _ = try invocation.arguments.document("let")
-        if invocation.operation.retry != nil { try Self.checkStatementIDs(invocation.arguments) }
-    }
-
-    /// A retry knows a statement by its position, so one with another id would be taken for a repeat, and skipped.
-    private static func checkStatementIDs(_ arguments: Arguments) throws(DocumentError) {
-        let ids: [Value] = try arguments.array("stmtIds") ?? []
-        if try arguments.integer("stmtId") ?? 0 == 0, ids.indices.allSatisfy({ ids[$0].asExactInt64 == Int64($0) }) { return }
-        throw DocumentError(.invalidOptions, "stmtId and stmtIds must count from 0; give each command a txnNumber of its own")
     }
 
     func updateStatement(_ arguments: Arguments, names: UpdateNames) throws(DocumentError) -> Parsed {
