@@ -17,6 +17,7 @@ DECIMAL = "0.1000000000000000000000000000000010"
 @pytest.fixture(scope="module")
 def nodes(tmp_path_factory):
     settings = [f"rack: {rack}\nslow_query_threshold: 0\n" for rack in ["east", "west", json.dumps(MARKUP)]]
+    settings[1] += f"node_name: {json.dumps(MARKUP)}\n"
     with Nodes(tmp_path_factory.mktemp("cluster"), "127.0.85", settings) as running:
         running.execute("CREATE KEYSPACE shop WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 3}")
         running.execute(
@@ -60,7 +61,8 @@ def test_the_cluster_page_shows_the_ring_and_live_charts(page, nodes):
 
     page.until(has_requests)
     page.until(lambda: len(page.texts("#memory path.line")) == 3)
-    assert page.texts("#nodes td:first-child") == [f"{nodes.net}.{number}" for number in (1, 2, 3)]
+    names = [f"{nodes.net}.1", f"{MARKUP} {nodes.net}.2", f"{nodes.net}.3"]
+    page.until(lambda: page.texts("#nodes td:first-child") == names)
     assert all("core" in row and "MiB of" in row for row in page.texts("#nodes tbody tr"))
 
 
@@ -216,10 +218,14 @@ def test_a_killed_node_turns_down(page, nodes):
     """It is the last test, since the nodes stay down."""
     page.open("cluster")
     page.shows(".ring .summary", "3 of 3")
+    page.shows("#nodes td", MARKUP)
     nodes.run("kill", 2)
     page.shows(".ring .summary", "2 of 3")
-    assert page.texts(".ring .node.down .address") == [f"{nodes.net}.2"] and page.texts("#ring .badge.critical") == ["Down"]
+    assert page.texts(".ring .node.down .address") == [f"{MARKUP[:14]}…"] and page.texts("#ring .badge.critical") == ["Down"]
     page.shows("#problems li", f"{nodes.net}.2")
     assert page.shows("#nodes .badge", "down") == ["down"]
+    page.browser.refresh()
+    page.shows("#nodes .badge", "down")
+    assert MARKUP in page.texts("#memory path.line") and page.texts("#memory .legend b")[1] == "–"
     nodes.run("kill", 1)
     page.shows("#offline:not([hidden])")

@@ -223,6 +223,8 @@ package struct ClusterStatus: Codable, Sendable, Equatable {
         package var rack = ""
         /// Of Tholos; absent for a node that has been down since the answering one started.
         package var version: String?
+        /// Its `node_name`; absent if it has none, or has not yet told the answering node.
+        package var name: String?
         /// In order.
         package var tokens: [String] = []
 
@@ -417,6 +419,8 @@ package struct SnapshotRestored: Codable, Sendable, Equatable {
     /// How many came back.
     package var sstables: Int
     package var milliseconds: Int
+    /// Absent in the answers of releases before 0.3.0.
+    package var warnings: [String]?
 
     package init(tables: [String], sstables: Int, milliseconds: Int) {
         self.tables = tables

@@ -10,6 +10,7 @@ const formats = {
 export const count = (number) => formats.whole.format(number);
 export const compact = (number) => formats.compact.format(number);
 export const plural = (number, noun) => `${count(number)} ${noun}${number === 1 ? "" : "s"}`;
+export const nodeLabel = (node) => node.name ?? node.address;
 export const percent = (ratio) => `${formats.rounded.format(ratio * 100)}%`;
 export const clock = (time) => new Date(time).toLocaleTimeString("en-GB");
 export const timestamp = (time) => new Date(time).toLocaleString("sv");

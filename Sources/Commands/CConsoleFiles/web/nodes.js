@@ -4,7 +4,7 @@
 import { command, poll } from "./api.js";
 import { lineChart } from "./chart.js";
 import { card, h, patch, swatch, table } from "./dom.js";
-import { bytes, compact, duration, latency, percent, plural } from "./format.js";
+import { bytes, compact, duration, latency, nodeLabel, percent, plural } from "./format.js";
 
 const total = (counts) => Object.values(counts).reduce((sum, count) => sum + count, 0);
 const rate = (name) => ({
@@ -26,12 +26,15 @@ const charts = [
 ];
 
 function lines({ value, details }, nodes) {
-  function line({ report }, name, colour, read) {
-    const points = report?.history.map((sample) => [sample.time, read(sample, report)]) ?? [];
+  function line({ report, earlier }, name, colour, read) {
+    const pointsOf = (part) => part?.history.map((sample) => [sample.time, read(sample, part)]) ?? [];
+    // A gap separates the samples from before a node's death or restart from the later ones.
+    const gap = earlier ? [[earlier.history.at(-1).time, null]] : [];
+    const points = [...pointsOf(earlier), ...gap, ...pointsOf(report)];
     return { name, colour, points, current: report?.latest && read(report.latest, report) };
   }
   if (nodes.length === 1 && details) return details.map(([name, read], colour) => line(nodes[0], name, colour, read));
-  return nodes.map((node) => line(node, node.address, node.colour, value));
+  return nodes.map((node) => line(node, nodeLabel(node), node.colour, value));
 }
 
 /** The data centers of a `status`, with a `colour` for each node. */
@@ -40,7 +43,10 @@ export function coloured(status) {
   return status.data_centers.map((center) => ({ ...center, nodes: center.nodes.map((node) => ({ ...node, colour: colour++ })) }));
 }
 
-export const nodeName = (node) => h("span.nowrap", { title: node.host_id }, node.is_up ? swatch(node.colour) : h("span.swatch.down"), node.address);
+export function nodeName(node) {
+  const mark = node.is_up ? swatch(node.colour) : h("span.swatch.down");
+  return [h("span.nowrap", { title: node.host_id }, mark, nodeLabel(node)), node.name != null && h("span.dim", ` ${node.address}`)];
+}
 
 const outOf = (part, whole) => [part, h("span.dim.wide-only", ` of ${whole}`)];
 const space = (used, size) => (used == null ? "–" : size ? outOf(bytes(used), bytes(size)) : bytes(used));
@@ -65,7 +71,7 @@ export function nodeCards(signal) {
 
   function draw() {
     const chosen = nodes.find((node) => node.host_id === shown.value);
-    patch(shown, h("option", { value: "" }, "All nodes"), nodes.map((node) => h("option", { value: node.host_id }, node.address)));
+    patch(shown, h("option", { value: "" }, "All nodes"), nodes.map((node) => h("option", { value: node.host_id }, nodeLabel(node))));
     shown.value = chosen?.host_id ?? "";
     list.show(table(columns, nodes));
     for (const [index, chart] of charts.entries()) cards[index].show(lineChart(chart, lines(chart, chosen ? [chosen] : nodes)));

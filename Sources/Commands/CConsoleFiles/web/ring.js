@@ -2,7 +2,7 @@
 // The ring of one data center. From the outside in: racks, nodes by ownership, and token ranges by their first replica.
 
 import { seriesClass, svg } from "./dom.js";
-import { percent, plural, tokenPosition } from "./format.js";
+import { nodeLabel, percent, plural, tokenPosition } from "./format.js";
 
 /** With more nodes than this, only those that are down have a label. */
 const labelledMax = 12;
@@ -26,7 +26,7 @@ function tokenRanges(nodes) {
   const ranges = tokens.map(({ node, turn }, index) => ({ node, d: arc(tokens[index - 1]?.turn ?? tokens.at(-1).turn - 1, turn, 66) }));
   return nodes.map((node) => {
     const d = ranges.filter((range) => range.node === node).map((range) => range.d).join("");
-    return svg(`path.ranges.${style(node)}`, { d }, svg("title", `Token ranges of ${node.address}`));
+    return svg(`path.ranges.${style(node)}`, { d }, svg("title", `Token ranges of ${nodeLabel(node)}`));
   });
 }
 
@@ -36,12 +36,15 @@ function label(node, turn) {
   const top = y - 2 + (y / 128) * (anchor === "middle" ? 14 : 8);
   const state = !node.is_up ? "down" : node.state === "normal" ? null : node.state;
   return [
-    svg("text.address", { x, y: top, "text-anchor": anchor }, shortened(node.address)),
+    svg("text.address", { x, y: top, "text-anchor": anchor }, shortName(node)),
     svg("text.rack", { x, y: top + 14, "text-anchor": anchor }, shortened(node.rack), state && svg("tspan.state", ` ${state}`)),
   ];
 }
 
 const shortened = (text) => (text.length > 15 ? `…${text.slice(-14)}` : text);
+
+/** Names differ at their start, as in `db1.example.com`, and addresses at their end. */
+const shortName = (node) => (node.name?.length > 15 ? `${node.name.slice(0, 14)}…` : shortened(nodeLabel(node)));
 
 /** `nodes` are sorted by rack, and each has the number of its `colour`. */
 export function ring(nodes) {
@@ -58,7 +61,7 @@ export function ring(nodes) {
     racks.set(node.rack, [racks.get(node.rack)?.[0] ?? from, to]);
     const [x, y] = point((from + to) / 2, 94);
     return svg(`g.node.${style(node)}`,
-      svg("title", `${node.address} in ${node.rack}: ${node.is_up ? "up" : "down"}, owns ${percent(node.owns)}`),
+      svg("title", `${nodeLabel(node)} in ${node.rack}: ${node.is_up ? "up" : "down"}, owns ${percent(node.owns)}`),
       svg("path", { d: arc(from + gap, to - gap, 94) }),
       to - from > 0.06 && svg("text.share", { x, y }, `${Math.round(node.owns * 100)}%`),
       (nodes.length <= labelledMax || !node.is_up) && label(node, (from + to) / 2));

@@ -183,6 +183,7 @@ extension NodeCommand {
             own.hostId = context.system.hostID.description
             own.rack = context.system.rack
             own.version = ProductVersion.text
+            own.name = context.node.options.nodeName
             own.tokens = context.system.tokens.sorted().map(\.description)
             return ClusterStatus(
                 dataCenters: [.init(name: context.system.dataCenter, nodes: [own])],
@@ -216,6 +217,8 @@ extension NodeCommand {
             node.version = told?[.releaseVersion]
             node.owns = ownership.percent(of: record.id) / 100
             node.hostId = record.id.description
+            let peer = context.monitoring.peers.withLock { $0[record.id.description] }
+            node.name = record.id == view.local ? context.node.options.nodeName : peer?.name
             node.rack = record.location.rack
             node.tokens = record.tokens.map(\.description)
             centers[record.location.dataCenter, default: []].append(node)

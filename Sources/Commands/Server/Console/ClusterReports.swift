@@ -6,8 +6,11 @@ internal import Environment
 import Foundation
 import Model
 internal import Node
+import Synchronization
 
 /// Records this node's history and reports it to any member, so that every console shows all nodes.
+///
+/// It also collects the other members' samples, since a node that has died cannot report what led up to that.
 final class ClusterReports: Sendable {
     /// Nodes send it to each other as JSON, so its names stay, and those of the reports.
     private enum Question: Codable {
@@ -16,6 +19,7 @@ final class ClusterReports: Sendable {
     }
 
     private struct NodeReport: Codable, Sendable {
+        let name: String?
         let version: String
         let uptimeSeconds: Int
         let processors: Int
@@ -38,9 +42,11 @@ final class ClusterReports: Sendable {
             var report: Report?
             /// Why there is no report.
             var error: String?
+            /// The samples from before the node's death or restart.
+            var earlier: PeerHistory?
         }
 
-        let nodes: [Member]
+        var nodes: [Member]
     }
 
     static let commands: [NodeCommand] = [
@@ -54,7 +60,7 @@ final class ClusterReports: Sendable {
             guard let seconds = Int(text), (0...NodeHistory.span).contains(seconds) else {
                 throw AdminFailure(.badRequest, "seconds: expected 0 to \(NodeHistory.span), got \(AdminService.quoted(text))")
             }
-            return await ask(.node(seconds: seconds), for: NodeReport.self, context.node)
+            return await nodeStatistics(seconds: seconds, context)
         },
         NodeCommand(
             "indexstats",
@@ -84,6 +90,7 @@ final class ClusterReports: Sendable {
                 let reading: NodeHistory.Reading = await ClusterReports.read(context)
                 history.change { $0.append(reading) }
                 context.node.environment.background.schedule(after: UInt64(NodeHistory.interval) * 1_000_000_000) { tick.yield() }
+                await ClusterReports.collect(context)
             }
         }
         context.node.reporter.change { $0 = { [weak self] question in self?.answer(question) } }
@@ -95,6 +102,34 @@ final class ClusterReports: Sendable {
     func stop() async {
         recorder.cancel()
         await recorder.value
+    }
+
+    /// Asks for three intervals, so that a late or lost answer leaves no gap.
+    private static func collect(_ context: AdminContext) async {
+        guard context.node.coordinator?.view.isAlone == false else { return }
+        let members = await ask(.node(seconds: 3 * NodeHistory.interval), for: NodeReport.self, context.node).nodes
+        context.monitoring.peers.withLock { peers in
+            peers = peers.filter { id, _ in members.contains { $0.hostId == id } }
+            for member in members where member.hostId != context.node.hostID.description {
+                guard let report = member.report else { continue }
+                var peer = peers[member.hostId] ?? PeerHistory()
+                peer.name = report.name
+                peer.processors = report.processors
+                peer.add(report.history)
+                peers[member.hostId] = peer
+            }
+        }
+    }
+
+    private static func nodeStatistics(seconds: Int, _ context: AdminContext) async -> Answer<NodeReport> {
+        var answer = await ask(.node(seconds: seconds), for: NodeReport.self, context.node)
+        let peers = context.monitoring.peers.withLock { $0 }
+        let now = context.node.environment.clock.microsecondsSinceEpoch() / 1000
+        for (index, member) in answer.nodes.enumerated() where seconds > 0 {
+            let restart = member.report.map { now - Int64($0.uptimeSeconds) * 1000 } ?? .max
+            answer.nodes[index].earlier = peers[member.hostId]?.part(from: now - Int64(seconds) * 1000, to: restart)
+        }
+        return answer
     }
 
     private static func read(_ context: AdminContext) async -> NodeHistory.Reading {
@@ -123,6 +158,7 @@ final class ClusterReports: Sendable {
         case .node(let seconds)?:
             let history: NodeHistory = history.value
             let report: NodeReport = NodeReport(
+                name: context.node.options.nodeName,
                 version: ProductVersion.text,
                 uptimeSeconds: context.millisecondsSince(context.startedAt) / 1000,
                 processors: ProcessLimits.processorCount,

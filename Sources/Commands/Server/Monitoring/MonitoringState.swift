@@ -14,12 +14,16 @@ final class MonitoringState: Sendable {
     let startTime: Int64
     /// As `Configuration` has it.
     let isStoragePortOpen: Bool
+    let internodeEncryption: InternodeEncryption
     /// How many `toppartitions` commands are sampling.
     let samplings: Atomic<Int> = Atomic(0)
+    /// By host id.
+    let peers: Mutex<[String: PeerHistory]> = Mutex([:])
 
     init(_ configuration: Configuration, connections: ConnectionQuota, clock: any Clock) {
         tablesMax = configuration.metricsTablesMax
         isStoragePortOpen = configuration.isStoragePortOpen
+        internodeEncryption = configuration.internodeEncryption
         self.connections = connections
         startTime = clock.secondsSinceEpoch()
     }
