@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import AdminProtocol
+internal import Bytes
 internal import TextFormat
 
 /// Answers about tables, compactions and snapshots.
@@ -200,7 +201,8 @@ extension AnswerText {
     }
 
     static func restoresnapshot(_ answer: SnapshotRestored) -> String {
-        "Restored \(list(answer.tables)) in \(answer.milliseconds) ms: \(count(answer.sstables, "SSTable"))\n"
+        (answer.warnings ?? []).map { "Warning: \(TerminalText.escaped($0))\n" }.joined()
+            + "Restored \(list(answer.tables)) in \(answer.milliseconds) ms: \(count(answer.sstables, "SSTable"))\n"
     }
 
     static func clearsnapshot(_ answer: SnapshotList) -> String {

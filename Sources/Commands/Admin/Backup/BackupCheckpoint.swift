@@ -37,7 +37,7 @@ struct BackupCheckpoint: Codable, Equatable {
 
     var version: Int = 1
     let keyspaces: [String]
-    let consistency: String
+    var consistency: String
     /// When the first run began, in seconds since 1970.
     var started: Int64
     /// The time before all copies, from which the histories must be saved.

@@ -44,8 +44,8 @@ struct BackupCommand: ConnectedCommand {
     @Argument(help: ArgumentHelp("The keyspaces or databases. (default: all)", valueName: "keyspace"))
     var keyspaces: [String] = []
 
-    @Option(help: "How many replicas to read. Lower it if a node is down.")
-    var consistency: Level = .all
+    @Option(help: "How many replicas to read. (default: all, or quorum if some replica does not answer)")
+    var consistency: Level?
 
     @OptionGroup var connection: AdminCommand.Connection
     @ParentCommand var parent: AdminCommand
@@ -64,7 +64,7 @@ struct BackupCommand: ConnectedCommand {
         let (clock, random): (SystemClock, SystemRandom) = (SystemClock(), SystemRandom())
         let start: UInt64 = clock.monotonicNanoseconds()
         let output: BackupFolder = BackupFolder(store: try BackupLocation.open(folder))
-        var scan: BackupScan = try await BackupScan(keyspaces, at: consistency.rawValue, from: client, to: output)
+        var scan: BackupScan = try await BackupScan(keyspaces, at: consistency?.rawValue, from: client, to: output)
         let checkpoint: BackupCheckpoint? = try output.prepare()
         state = "The backup in \(folder) is incomplete. Run the command again."
         try await scan.resume(from: checkpoint)

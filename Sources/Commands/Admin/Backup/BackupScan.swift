@@ -25,7 +25,9 @@ struct BackupScan {
 
     private let client: AdminClient
     private let output: BackupFolder
-    private let consistency: String
+    private var consistency: String
+    /// Whether no level was asked for, so that `all` gives way to `quorum` when it cannot be met.
+    private let isLevelAutomatic: Bool
     /// Empty for all.
     private let keyspaces: [String]
     private let first: Schema
@@ -41,8 +43,10 @@ struct BackupScan {
     /// The size of what was kept of an interrupted run.
     private(set) var resumedBytes: Int = 0
 
-    init(_ keyspaces: [String], at consistency: String, from client: AdminClient, to output: BackupFolder) async throws {
-        (self.keyspaces, self.consistency, self.client, self.output) = (keyspaces, consistency, client, output)
+    init(_ keyspaces: [String], at level: String?, from client: AdminClient, to output: BackupFolder) async throws {
+        (self.keyspaces, self.client, self.output) = (keyspaces, client, output)
+        consistency = level ?? "all"
+        isLevelAutomatic = level == nil
         latest = try await Self.schema(of: keyspaces, client)
         first = latest.schema
         if latest.answer.histories != nil, ["all", "quorum"].contains(consistency) {
@@ -52,7 +56,9 @@ struct BackupScan {
 
     /// Keeps the copies of an interrupted run that are still valid, and removes its other files.
     mutating func resume(from earlier: BackupCheckpoint?) async throws {
-        if let earlier, checkpoint().canResume(earlier) {
+        var own = checkpoint()
+        if isLevelAutomatic, earlier?.consistency == "quorum" { own.consistency = "quorum" }
+        if let earlier, own.canResume(earlier) {
             for entry in earlier.copies {
                 guard let table = try? entry.decodedTable() else { continue }
                 let copy: Saved = Saved(table: table, rows: entry.rows, data: entry.data, next: entry.next)
@@ -69,7 +75,9 @@ struct BackupScan {
         let uncovered: Set<String> = try await history?.resume(from: earlier.historyStart, tables) ?? []
         forgetCollections(of: uncovered)
         resumedBytes = saved.values.reduce(0) { $0 + $1.data.bytes }
-        if !saved.isEmpty { started = earlier.started }
+        guard !saved.isEmpty else { return }
+        started = earlier.started
+        consistency = earlier.consistency
     }
 
     private func checkpoint(with partial: Saved? = nil) -> BackupCheckpoint {
@@ -171,6 +179,9 @@ struct BackupScan {
         for table in schema.baseTables where table.options.isTransactional {
             warnings.append("the backup of \(table.title) is not atomic: it may hold parts of CQL transactions that ran meanwhile")
         }
+        if isLevelAutomatic, consistency != "all" {
+            warnings.append("some replicas did not answer, so the backup may lack writes that fewer than a majority acknowledged")
+        }
         manifest.warnings = warnings + atomicityWarnings
         manifest.changes = try history?.finish()
         if manifest.changes != nil { manifest.format = BackupManifest.currentFormat }
@@ -197,15 +208,15 @@ struct BackupScan {
         saved.values.map(\.table).first { $0.title == title && $0.collection != nil && latest.schema.table(id: $0.id) == nil }
     }
 
-    private func save(_ table: TableSchema, after partial: Saved?, progress: (_ rows: Int) -> Void) async throws -> Saved {
+    private mutating func save(_ table: TableSchema, after partial: Saved?, progress: (_ rows: Int) -> Void) async throws -> Saved {
         let resumed: BlockFile.Writer? = try partial.flatMap { try output.writer(for: table, after: $0.data) }
         var writer: BlockFile.Writer = try resumed ?? output.writer(for: table)
-        var arguments: [String: AdminRequest.Value] = ["table": .encoded(table.encode), "consistency": .text(consistency)]
+        var arguments: [String: AdminRequest.Value] = ["table": .encoded(table.encode)]
         var rows: Int = 0
         if resumed != nil, let partial { (rows, arguments["from"]) = (partial.rows, partial.next.map { .text($0) }) }
         repeat {
             progress(rows)
-            let page: BackupRows = try await client.call("backuprows", arguments)
+            let page: BackupRows = try await readPage(arguments)
             for block in page.blocks { try writer.append(Self.bytes(block)) }
             rows += page.rows
             arguments["from"] = page.next.map { .text($0) }
@@ -214,6 +225,21 @@ struct BackupScan {
             }
         } while arguments["from"] != nil
         return Saved(table: table, rows: rows, data: try writer.finish())
+    }
+
+    private mutating func readPage(_ arguments: [String: AdminRequest.Value]) async throws -> BackupRows {
+        var arguments = arguments
+        arguments["consistency"] = .text(consistency)
+        do throws(AdminError) {
+            return try await client.call("backuprows", arguments)
+        } catch {
+            guard case .refused = error, isLevelAutomatic, consistency == "all" else { throw error }
+            // A failure with another cause, such as a dropped table, repeats itself here and leaves the level as it is.
+            arguments["consistency"] = .text("quorum")
+            let page: BackupRows = try await client.call("backuprows", arguments)
+            consistency = "quorum"
+            return page
+        }
     }
 
     /// The schema as it is now, in which named keyspaces may be missing.

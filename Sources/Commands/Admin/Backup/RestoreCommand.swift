@@ -14,7 +14,8 @@ struct RestoreCommand: ConnectedCommand {
         discussion: """
             Run it once, against any node. It first verifies the backup's checksums and looks for conflicts, and changes nothing if it \
             finds a problem. Then it creates the missing keyspaces, types, tables, views, indexes and collections, and writes the data to \
-            all replicas. To choose another replication, create the keyspace first. If the restore is interrupted, run it again.
+            all replicas. A majority of them is enough; it then says what to repair. To choose another replication, create the \
+            keyspace first. If the restore is interrupted, run it again.
 
             Unless keyspaces or tables are named, a superuser's restore also creates the users and roles that are missing, with their \
             passwords and grants. Existing ones stay as they are.
@@ -114,10 +115,11 @@ struct RestoreCommand: ConnectedCommand {
             warnings = try await begin(isDryRun: false).warnings
             state = "The restore is incomplete. Run the command again to complete it."
             try await forEachBlock("Restoring") { table, block in
-                let _: RestoreStep = try await client.call(
+                let step: RestoreStep = try await client.call(
                     "restorerows",
                     ["id": id, "table": .encoded(selection.source(of: table).encode), "block": .encoded { $0.append(block) }]
                 )
+                warnings += step.warnings.filter { !warnings.contains($0) }
             }
             // Before the last step, after which a second run would find tables with data.
             roles = try await restoreRoles(of: whole, client, isDryRun: false)

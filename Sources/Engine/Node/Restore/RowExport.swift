@@ -38,38 +38,40 @@ package struct RowExport: Sendable {
     ///
     /// A page may be empty before the table ends.
     package func page(from key: [UInt8]) async throws(ProxyError) -> Page {
-        try await node.retrying { done in
-            let token: Token = key.withView { Key.token(of: $0) }
-            let shard: Shard = node.shard(of: token)
-            let request: ReadRequest = ReadRequest(
-                storageID: table.storageID,
-                bounds: KeyBounds(lower: key, upper: []),
-                rowsMax: Self.workMax,
-                bytesMax: Self.bytesMax,
-                workMax: Self.workMax,
-                now: node.environment.clock.secondsSinceEpoch(),
-                timeout: (node.coordinator?.options.rangeTimeout ?? 0) / 1000
-            )
-            shard.executor.execute {
-                guard let coordinator = node.proxy.coordinator(of: table.keyspace, on: shard) else {
-                    return read(ReplicaRead.Run(request), at: token, on: shard, done: done)
-                }
-                coordinator.read(request, of: table, token: token, in: table.keyspace, level, owner: shard, lost: []) { result in
-                    done(result.mapError { .replicaRead($0) }.flatMap { page(of: $0, ReplicaRead.Run(request).unlimited) })
-                }
-            }
-        }
+        try await node.retrying { read(from: key, at: level, done: $0) }
     }
 
-    /// Whether the table has neither rows nor tombstones.
+    /// Whether the table has neither rows nor tombstones, at a majority if `level` cannot be met.
     package func isEmpty() async throws(ProxyError) -> Bool {
         var next: [UInt8]? = Self.start
         while let key = next {
-            let page: Page = try await page(from: key)
+            let page: Page = try await node.retrying(preferring: level) { read(from: key, at: $0, done: $1) }.value
             guard page.mutation.isEmpty else { return false }
             next = page.next
         }
         return true
+    }
+
+    private func read(from key: [UInt8], at level: Consistency, done: @escaping @Sendable (Result<Page, ProxyError>) -> Void) {
+        let token = key.withView { Key.token(of: $0) }
+        let shard = node.shard(of: token)
+        let request = ReadRequest(
+            storageID: table.storageID,
+            bounds: KeyBounds(lower: key, upper: []),
+            rowsMax: Self.workMax,
+            bytesMax: Self.bytesMax,
+            workMax: Self.workMax,
+            now: node.environment.clock.secondsSinceEpoch(),
+            timeout: (node.coordinator?.options.rangeTimeout ?? 0) / 1000
+        )
+        shard.executor.execute {
+            guard let coordinator = node.proxy.coordinator(of: table.keyspace, on: shard) else {
+                return read(ReplicaRead.Run(request), at: token, on: shard, done: done)
+            }
+            coordinator.read(request, of: table, token: token, in: table.keyspace, level, owner: shard, lost: []) { result in
+                done(result.mapError { .replicaRead($0) }.flatMap { page(of: $0, ReplicaRead.Run(request).unlimited) })
+            }
+        }
     }
 
     private func read(
@@ -103,26 +105,6 @@ package struct RowExport: Sendable {
             return .success(Page(mutation: result.mutation, rowCount: result.rowCount, next: answers.horizon.map { $0 + [0] }))
         } catch {
             return .failure(.storage(error))
-        }
-    }
-}
-
-extension Node {
-    /// Runs an idempotent request, and repeats it with backoff after timeouts and overloads, which must not end a job of hours.
-    func retrying<Value: Sendable>(
-        _ request: (@escaping @Sendable (Result<Value, ProxyError>) -> Void) -> Void
-    ) async throws(ProxyError) -> Value {
-        var delay: UInt64 = 100_000_000
-        while true {
-            let result: Result<Value, ProxyError> = await withCheckedContinuation { continuation in
-                request { continuation.resume(returning: $0) }
-            }
-            guard case .failure(let error) = result, [.overloaded, .timeout].contains(error.kind), delay < 20_000_000_000 else {
-                return try result.get()
-            }
-            await withCheckedContinuation { continuation in environment.background.schedule(after: delay) { continuation.resume() }
-            }
-            delay *= 2
         }
     }
 }

@@ -8,10 +8,13 @@ package import Storage
 
 /// Writes saved rows to their replicas through the ordinary write path, which also updates views and indexes.
 ///
-/// The rows keep their timestamps, so loading them again changes nothing.
+/// The rows keep their timestamps, so loading them again changes nothing. A majority of the replicas is enough, and the others get hints.
 package struct RowLoader: Sendable {
     private static let concurrentWrites: Int = 512
     private static let writeSizeMax: Int = 256 << 10
+
+    /// Whether some replica has not confirmed all rows so far.
+    package private(set) var needsRepair: Bool = false
 
     private let node: Node
     private let translation: RowTranslation
@@ -22,7 +25,7 @@ package struct RowLoader: Sendable {
     }
 
     /// Writes a mutation of the source table.
-    package func load(_ mutation: [UInt8]) async throws(RestoreError) {
+    package mutating func load(_ mutation: [UInt8]) async throws(RestoreError) {
         let writes: [RowTranslation.Write]
         do throws(MalformedBytes) {
             let latest: Int64
@@ -34,13 +37,14 @@ package struct RowLoader: Sendable {
         for start in stride(from: 0, to: writes.count, by: Self.concurrentWrites) {
             let batch: ArraySlice<RowTranslation.Write> = writes[start...].prefix(Self.concurrentWrites)
             do throws(ProxyError) {
-                try await node.retrying { (done: @escaping @Sendable (Result<Void, ProxyError>) -> Void) in
+                let written = try await node.retrying(preferring: level) { (level, done: @escaping Node.RetriedCompletion<Void>) in
                     let gate: Countdown<ProxyError> = Countdown(batch.count) { done($0.map { .failure($0) } ?? .success(())) }
-                    let level: Consistency = level
                     for (token, bytes) in batch {
                         node.proxy.write(bytes, token: token, in: translation.target.keyspace, at: level) { gate.finish($0) }
                     }
                 }
+                let confirmed = written.level == .all ? replicaCount : (placement?.factors.total ?? 1) / 2 + 1
+                if confirmed < replicaCount { needsRepair = true }
             } catch {
                 throw .refused("cannot write to \(translation.target.qualifiedName): \(error)")
             }
@@ -48,11 +52,11 @@ package struct RowLoader: Sendable {
     }
 
     /// Writes the rows of a snapshot of the source table.
-    package func load(_ contents: SnapshotContents) async throws(RestoreError) {
+    package mutating func load(_ contents: SnapshotContents) async throws(RestoreError) {
         // In the same table, rows of ranges that this node has lost are stale. Another table may be in another cluster.
         let isSame: Bool = translation.source.id == translation.target.id
         let tokens: [TokenRange] = (isSame ? node.coordinator?.view.rangesWritten(of: contents.table.keyspace) : nil) ?? [.all]
-        let reader: SnapshotReader = try await inBackground { () throws(StorageError) in
+        let reader: SnapshotReader = try await inBackground { [node] () throws(StorageError) in
             try SnapshotReader(contents, tokens: tokens, fileSystem: node.environment.fileSystem)
         }
         while let mutation = try await inBackground({ () throws(StorageError) in try reader.next() }) { try await load(mutation) }
@@ -60,9 +64,12 @@ package struct RowLoader: Sendable {
 
     /// `ALL`, so that no repair is needed, unless the keyspace asks for more replicas than there are nodes.
     private var level: Consistency {
-        guard let placement = node.coordinator?.view.placement(of: translation.target.keyspace) else { return .all }
-        return placement.map.replicas(of: .max).natural.count < placement.factors.total ? .quorum : .all
+        guard let placement else { return .all }
+        return replicaCount < placement.factors.total ? .quorum : .all
     }
+
+    private var placement: ClusterView.Placement? { node.coordinator?.view.placement(of: translation.target.keyspace) }
+    private var replicaCount: Int { placement?.map.replicas(of: .max).natural.count ?? 1 }
 
     private func inBackground<Value: Sendable>(
         _ body: @escaping @Sendable () throws(StorageError) -> Value

@@ -106,11 +106,12 @@ struct BackupRestore: Sendable {
         let table: TableSchema = try markedTable(for: source, mark(arguments), in: context.node.schema)
         let block: [UInt8] = try arguments.bytes("block")
         do throws(RestoreError) {
-            try await RowLoader(RowTranslation(from: source, to: table), on: context.node).load(block)
+            var loader = try RowLoader(RowTranslation(from: source, to: table), on: context.node)
+            try await loader.load(block)
+            return RestoreStep(warnings: loader.needsRepair ? [RestoreTarget.repairWarning(for: table.keyspace)] : [])
         } catch {
             throw AdminFailure(error)
         }
-        return RestoreStep()
     }
 
     private static func markedTable(for source: TableSchema, _ mark: String, in schema: Schema) throws(AdminFailure) -> TableSchema

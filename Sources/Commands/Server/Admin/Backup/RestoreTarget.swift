@@ -31,20 +31,43 @@ struct RestoreTarget: Sendable {
         return plan
     }
 
-    /// Why rows cannot be written to all replicas of these keyspaces.
+    /// Why rows cannot be written to a majority of the replicas of these keyspaces.
     func obstacles(toWriting keyspaces: Set<String>, in schema: Schema) -> [String] {
         guard !keyspaces.isEmpty else { return [] }
-        let down: [NodeRecord] = members.filter {
-            $0.id != node.coordinator?.view.local && node.coordinator?.isAlive($0.id) == false
-        }
-        var obstacles: [String] = down.map { "the node \($0.address) is down; start or remove it" }
+        var obstacles: [String] = []
         if context.isDrained { obstacles.append("this node is drained; restart it") }
-        for keyspace in keyspaces.compactMap({ schema.keyspaces[$0] }) where !fit.hasQuorum(keyspace.replication) {
-            obstacles.append(
-                "\(keyspace.name) has too few nodes for its replication \(ReplicationFit.text(keyspace.replication)); alter it"
-            )
+        for keyspace in keyspaces.sorted().compactMap({ schema.keyspaces[$0] }) {
+            if !fit.hasQuorum(keyspace.replication) {
+                obstacles.append(
+                    "\(keyspace.name) has too few nodes for its replication \(ReplicationFit.text(keyspace.replication)); alter it"
+                )
+                continue
+            }
+            obstacles += missingNodes(for: keyspace.replication).map {
+                "the node \($0.address) is down, and \(keyspace.name) needs it for a majority of its replicas; start or remove it"
+            }
         }
         return obstacles
+    }
+
+    /// The nodes that are down, in the ranges that therefore lack a majority. The keyspace need not exist yet.
+    private func missingNodes(for replication: [String: String]) -> [NodeRecord] {
+        guard let coordinator = node.coordinator, let strategy = ReplicationStrategy(options: replication) else { return [] }
+        let view = coordinator.view
+        let down = members.filter { $0.id != view.local && !coordinator.isReachable($0.id) }
+        guard !down.isEmpty else { return [] }
+        var missing: Set<NodeID> = []
+        for range in ReplicaMap(strategy, nodes: view.nodes, local: view.local).ranges {
+            let absent = range.replicas.natural.filter { id in down.contains { $0.id == id } }
+            if range.replicas.natural.count - absent.count <= strategy.factor / 2 { missing.formUnion(absent) }
+        }
+        return down.filter { missing.contains($0.id) }
+    }
+
+    /// The warning for a keyspace whose rows only a majority of the replicas has confirmed.
+    static func repairWarning(for keyspace: String) -> String {
+        "some replicas of \(keyspace) missed rows, and hints may not hold them all; "
+            + "run 'tholos admin repair \(keyspace)' on each node that was down, once it is back"
     }
 
     /// Applies edits as one schema change, and tells clients of new objects.

@@ -56,6 +56,7 @@ struct SnapshotRestore: Sendable {
         // Also before the rows, since the restore may stop halfway.
         try await target.restartHistories(of: plan.translations.map(\.target))
         var restored: SnapshotRestored = SnapshotRestored(tables: [], sstables: 0, milliseconds: 0)
+        var unrepaired: Set<String> = []
         for ((facts, contents), translation) in zip(snapshots, plan.translations) {
             do throws(RestoreError) {
                 if plan.canLink(translation) {
@@ -64,7 +65,9 @@ struct SnapshotRestore: Sendable {
                     }
                     restored.sstables += try result.get()
                 } else {
-                    try await RowLoader(translation, on: node).load(contents)
+                    var loader = RowLoader(translation, on: node)
+                    try await loader.load(contents)
+                    if loader.needsRepair { unrepaired.insert(translation.target.keyspace) }
                     restored.sstables += contents.files.count
                 }
             } catch {
@@ -77,6 +80,7 @@ struct SnapshotRestore: Sendable {
         guard violations.isEmpty else {
             throw AdminFailure(.failed, "the snapshot was restored, but " + violations.joined(separator: "; "))
         }
+        restored.warnings = unrepaired.sorted().map(RestoreTarget.repairWarning)
         return restored
     }
 
