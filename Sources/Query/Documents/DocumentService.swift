@@ -41,6 +41,7 @@ package final class DocumentService: Sendable {
     package let settings: DocumentSettings
     package let activity: Activity
     package let quiesce: Quiesce
+    package let cutOffSignal: CutOffSignal = CutOffSignal()
     package let failPoints: FailPoints?
     // Parts of the node's environment, which is costly to copy for each request.
     let clock: any Clock
@@ -171,6 +172,11 @@ package final class DocumentService: Sendable {
     package func update(replicaSet status: ReplicaSetStatus) {
         replicaSetStatus.withLock { $0 = status }
         quiesce.noteTopologyChange()
+    }
+
+    /// Afterwards the caller wakes the connections that wait in `hello`.
+    package func update(isCutOff: Bool) {
+        if cutOffSignal.update(isCutOff: isCutOff) { quiesce.noteTopologyChange() }
     }
 
     package var transactionCounts: TransactionCounts { transactions.counts }

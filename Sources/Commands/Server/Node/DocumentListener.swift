@@ -120,7 +120,8 @@ private final class DocumentConnection: DocumentRequestHandler {
 
     func delay(of request: CommandRequest) -> UInt64 {
         let delay: UInt64 = service.quiesce.delay(of: request)
-        if delay > 0 { service.activity.monitors.noteAwaiting(state) }
+        guard delay > 0 else { return service.cutOffSignal.delay(of: request, on: state) }
+        service.activity.monitors.noteAwaiting(state)
         return delay
     }
 

@@ -176,6 +176,10 @@ package final class NodeServer: Sendable {
     /// Tells the cluster that this node serves clients, until it leaves.
     private static func serve(_ clients: ServedClients, as member: ClusterMember, _ database: Database, quiesceTimeout: UInt64) {
         member.note(isServing: true)
+        member.onOutage { [documents = database.documents] outage in
+            documents.update(isCutOff: outage == .cutOff)
+            clients.wakeMonitors()
+        }
         // A node that has left coordinates nothing any more, so its clients move away before.
         member.beforeLeaving { [batches = database.batches] done in
             Task {

@@ -19,7 +19,18 @@ extension ClusterMember {
     /// Read it on any thread.
     package var outage: MemberOutage? { currentOutage.withLock { $0 } }
 
-    func note(outage: MemberOutage?) { currentOutage.withLock { $0 = outage } }
+    /// Calls `handler` with `outage`, now and after each change.
+    package func onOutage(_ handler: @escaping @Sendable (MemberOutage?) -> Void) {
+        control.execute { [self] in
+            events.outageHandler = handler
+            handler(outage)
+        }
+    }
+
+    func note(outage: MemberOutage?) {
+        currentOutage.withLock { $0 = outage }
+        events.outageHandler(outage)
+    }
 
     /// Finds out whether this node is cut off: it reaches less than half of the cluster, and of its own data center.
     ///

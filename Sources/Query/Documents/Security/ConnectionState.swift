@@ -23,6 +23,8 @@ package final class ConnectionState: Sendable {
     let hasOnlyGreeted: Atomic<Bool> = Atomic(true)
     /// For `Quiesce`.
     let hasWorked: Atomic<Bool> = Atomic(false)
+    /// For `CutOffSignal`; negative before the first `hello`.
+    let seenCutOffChanges: Atomic<Int> = Atomic(-1)
     /// Whether the driver pins its cursors and transactions to this connection.
     let isLoadBalanced: Atomic<Bool> = Atomic(false)
     /// For `FailPoints`.

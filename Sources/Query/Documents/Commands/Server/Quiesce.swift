@@ -16,7 +16,7 @@ package final class Quiesce: Sendable {
         case refusingHello
     }
 
-    private static let helloNames: [String?] = ["hello", "isMaster", "ismaster"]
+    static let helloNames: [String?] = ["hello", "isMaster", "ismaster"]
     /// The shortest wait between two replies of a stream, in milliseconds.
     private static let streamIntervalMin: Int64 = 10
 

@@ -58,6 +58,7 @@ enum ServerCommands {
         }
         // The version is read first, so that a driver never waits with a new version and an old state.
         if let version = quiesce.topologyVersion { reply.append("topologyVersion", .document(version)) }
+        try invocation.service.cutOffSignal.checkHello(on: invocation.connection)
         if let set = invocation.service.replicaSet {
             reply.append(contentsOf: ReplicaSetCommands.description(of: set, role: role, invocation))
         } else {
