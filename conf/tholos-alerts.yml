@@ -96,6 +96,14 @@ groups:
           summary: "{{ $labels.instance }} has another schema version than {{ $value }} of its peers."
           description: "'tholos admin describecluster' shows the versions. Read the log of the node that differs, and restart it."
 
+      - alert: TholosCertificateExpiring
+        expr: tholos_certificate_expiry_timestamp_seconds - time() < 30 * 24 * 3600
+        labels:
+          severity: warning
+        annotations:
+          summary: "A certificate in {{ $labels.setting }} of {{ $labels.instance }} expires within 30 days, or has expired."
+          description: "'tholos admin doctor' names it. Replace it in that file, which the node reloads within a minute."
+
       # Only the node that served a backup knows of it, and may be down by now. 26 hours suit a daily backup.
       - alert: TholosBackupOld
         expr: time() - (max by (job) (max_over_time(tholos_last_backup_timestamp_seconds[26h])) > 0) > 26 * 3600

@@ -43,8 +43,8 @@
 # Values: a whole number from 1 to 65535.
 # storage_port: 7000
 
-# Whether nodes connect with mutual TLS. It must be the same on all nodes.
-# Values: one of none, all.
+# Whether nodes connect with mutual TLS. optional also allows plain connections, to go between none and all.
+# Values: one of none, optional, all.
 # internode_encryption: none
 
 # A PEM file with the node's certificate, used as client and server, and any intermediate

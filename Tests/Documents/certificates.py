@@ -27,13 +27,13 @@ commonName = supplied
 class Authority:
     """A CA in a folder of its own. `file` is its certificate."""
 
-    def __init__(self, folder):
+    def __init__(self, folder, days=3650):
         folder.mkdir(parents=True)
         self.folder = folder
         self.file = folder / "ca.pem"
         (folder / "index.txt").touch()
         (folder / "ca.conf").write_text(CONFIGURATION)
-        self.openssl(f"req -x509 -newkey {P256} -nodes -days 2 -subj /CN={folder.name} -keyout ca.key -out ca.pem")
+        self.openssl(f"req -x509 -newkey {P256} -nodes -days {days} -subj /CN={folder.name} -keyout ca.key -out ca.pem")
 
     def openssl(self, arguments):
         subprocess.run(["openssl", *arguments.split()], cwd=self.folder, check=True, capture_output=True)

@@ -101,7 +101,7 @@ final class Certificate {
         return String(decoding: bytes.prefix(Int(max(count, 0))), as: UTF8.self)
     }
 
-    private static func date(_ seconds: time_t) -> String {
+    static func date(_ seconds: time_t) -> String {
         var (seconds, fields): (time_t, tm) = (seconds, tm())
         gmtime_r(&seconds, &fields)
         var text: [UInt8] = Array(repeating: 0, count: 40)

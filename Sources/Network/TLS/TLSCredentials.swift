@@ -72,6 +72,15 @@ package struct TLSCredentials: Sendable {
         return problems.count == authorities.count ? problems.first.map(files.authority.error) : nil
     }
 
+    /// Those of its own certificate, the intermediate ones and the authorities.
+    package var expiries: [CertificateExpiry] {
+        [(files.certificate, chain), (files.authority, authorities)].flatMap { file, certificates in
+            certificates.map {
+                CertificateExpiry(setting: file.setting, subject: Certificate($0)?.subject ?? "", time: Int64($0.notValidAfter))
+            }
+        }
+    }
+
     /// For peers that share one authority: whether it has not signed this end's own certificate.
     package var issuerProblem: TLSError? {
         let own: [Certificate] = chain.compactMap(Certificate.init)

@@ -154,7 +154,7 @@ package struct Configuration: Sendable, Equatable {
 
 /// Which connections between nodes go under TLS.
 package enum InternodeEncryption: String, Sendable, CaseIterable {
-    case none, all
+    case none, optional, all
 }
 
 /// Whether a node repairs its ranges by itself.

@@ -89,7 +89,7 @@ extension Setting {
 
 extension Configuration {
     /// Whether clients must log in while nodes need not prove who they are, which matters on loopback too.
-    var isStoragePortOpen: Bool { authenticator == .password && seeds != nil && internodeEncryption == .none }
+    var isStoragePortOpen: Bool { authenticator == .password && seeds != nil && internodeEncryption != .all }
 
     /// What is unprotected on the port between nodes, and on the addresses that other machines can reach.
     var exposureWarnings: [String] {
@@ -101,7 +101,7 @@ extension Configuration {
         var warnings: [String] = []
         if isStoragePortOpen {
             warnings.append(
-                "Warning: anyone who can reach storage_port can act as a node, without a login; set internode_encryption"
+                "Warning: anyone who can reach storage_port can act as a node, without a login; set internode_encryption: all"
             )
         }
         guard !exposed.isEmpty else { return warnings }

@@ -78,7 +78,7 @@ extension Setting {
                 .choice(
                     "internode_encryption",
                     \.internodeEncryption,
-                    "Whether nodes connect with mutual TLS. It must be the same on all nodes."
+                    "Whether nodes connect with mutual TLS. optional also allows plain connections, to go between none and all."
                 ),
                 .path(
                     "internode_certificate",

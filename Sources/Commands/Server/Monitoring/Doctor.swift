@@ -38,6 +38,8 @@ struct Doctor {
         let state: NodeCondition = await NodeCondition(context)
         var doctor: Doctor = Doctor(state)
         await doctor.checkService(context)
+        doctor.checkInternodeEncryption(state, context)
+        doctor.checkCertificates(context.certificateExpiries, now: context.node.environment.clock.secondsSinceEpoch())
         await doctor.checkSchema(state, context)
         let featureLevel = await FeatureLevelFacts(context.node)
         return ProblemList(
@@ -47,7 +49,7 @@ struct Doctor {
         )
     }
 
-    private mutating func add(_ kind: String, _ severity: ProblemList.Severity, _ text: String, _ advice: String) {
+    mutating func add(_ kind: String, _ severity: ProblemList.Severity, _ text: String, _ advice: String) {
         problems.append(ProblemList.Problem(kind: kind, severity: severity, text: text, advice: advice))
     }
 
@@ -183,14 +185,6 @@ struct Doctor {
         case .drained: add("not_ready", .warning, "This node is drained and refuses writes.", "Restart it.")
         case .disabled: add("not_ready", .warning, "This node's client ports are disabled.", "Run 'tholos admin enablebinary'.")
         case .ended: add("not_ready", .warning, "This node has left the cluster or is stopping.", "Stop it, and use another node.")
-        }
-        if context.monitoring.isStoragePortOpen {
-            add(
-                "internode_open",
-                .warning,
-                "Clients must log in, but anyone who can reach storage_port can join as a node and read all data.",
-                "Set internode_encryption: all on every node, with internode_certificate, internode_key and internode_authority."
-            )
         }
         if case let open = context.openBreakerCount, open > 0 {
             add(

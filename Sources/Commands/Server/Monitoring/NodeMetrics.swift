@@ -10,6 +10,7 @@ import Foundation
 import Model
 internal import Node
 import Storage
+internal import TLS
 import Transport
 
 /// The answer to `GET /metrics`.
@@ -28,6 +29,7 @@ struct NodeMetrics {
         metrics.addFeatureLevel(await FeatureLevelFacts(context.node))
         metrics.addRequests(await context.latencies.totals())
         metrics.addLimits()
+        metrics.addCertificates()
         metrics.addTables()
         metrics.addMemory()
         metrics.addRequestMemory(await context.requestMemory())
@@ -112,6 +114,12 @@ struct NodeMetrics {
             "Writes refused for lack of memory or disk space."
         )
         text.gauge("tholos_writes_waiting", state.shards.sum(\.heldWrites), "Writes that are being delayed.")
+    }
+
+    private mutating func addCertificates() {
+        text.begin("tholos_certificate_expiry_timestamp_seconds", .gauge, "The earliest expiry in a PEM file, in Unix time.")
+        let earliest = Dictionary(context.certificateExpiries.map { ($0.setting, $0.time) }, uniquingKeysWith: min)
+        for (setting, time) in earliest.sorted(by: <) { text.sample(time, Labels(["setting": setting])) }
     }
 
     private mutating func addTables() {

@@ -13,7 +13,7 @@ import Transport
 /// The node's part in a cluster: its network, the thread of its membership, and the settings that they need.
 final class ClusterPart: Sendable {
     let member: ClusterMember
-    private let network: InternodeNetwork
+    let network: InternodeNetwork
     private let control: ThreadExecutor
     private let resolver: SeedResolver
     /// Whether the seeds name no other node, so that a new node usually founds a cluster instead of joining one.
@@ -45,6 +45,7 @@ final class ClusterPart: Sendable {
         // A seed that restarts empty must hear from the members before it founds a cluster.
         internode.reconnectDelays = internode.reconnectDelays.lowerBound...400_000_000
         internode.certificates = try InternodeCertificates(configuration)
+        internode.isTLSOptional = configuration.internodeEncryption == .optional
         let network = try await InternodeNetwork.start(
             internode,
             on: loops,
@@ -172,9 +173,10 @@ extension InternodeCertificates {
     ///
     /// - Throws: `ConfigurationProblem` for a file that isn't named.
     init?(_ configuration: Configuration) throws {
-        guard configuration.internodeEncryption == .all else { return nil }
+        let mode = configuration.internodeEncryption
+        guard mode != .none else { return nil }
         func file(_ path: String?, _ setting: String) throws -> String {
-            guard let path else { throw ConfigurationProblem("internode_encryption: all needs \(setting)") }
+            guard let path else { throw ConfigurationProblem("internode_encryption: \(mode.rawValue) needs \(setting)") }
             return path
         }
         self.init(

@@ -8,6 +8,7 @@ internal import NIOCore
 internal import NIOPosix
 internal import NIOSSL
 internal import Synchronization
+package import TLS
 
 /// What a node needs to reach the others.
 package struct InternodeSettings: Sendable {
@@ -19,6 +20,8 @@ package struct InternodeSettings: Sendable {
     package var cluster: String
     /// For connections under TLS; nil for open ones.
     package var certificates: InternodeCertificates?
+    /// Whether a node with certificates also accepts plain connections, and makes one if TLS fails.
+    package var isTLSOptional: Bool = false
     /// How many bytes may wait for a peer before what comes after them is dropped.
     package var queueBytesMax = 64 << 20
     /// The longest message that this node takes; others are told.
@@ -53,6 +56,7 @@ package final class InternodeNetwork: Network {
     private let handler = Mutex<Handler?>(nil)
     private let unreachableHandler: Mutex<Handler?> = Mutex(nil)
     private let notices: RareNotices
+    private let fallbacks: Mutex<[NodeAddress: String]> = Mutex([:])
 
     /// In a structure of its own: a bare closure gets another wrapping each time that the lock gives it out.
     struct Handler: Sendable {
@@ -109,7 +113,11 @@ package final class InternodeNetwork: Network {
             handshakes.insert(channel)
             channel.closeFuture.whenComplete { _ in self.handshakes.remove(channel) }
             let pipeline = channel.pipeline.syncOperations
-            if let tls { try pipeline.addHandler(NIOSSLServerHandler(context: tls.server)) }
+            if let tls, settings.isTLSOptional {
+                try pipeline.addHandler(OptionalTLSDetector(tls))
+            } else if let tls {
+                try pipeline.addHandler(NIOSSLServerHandler(context: tls.server))
+            }
             try pipeline.addHandler(InternodeReceiver(network: self))
         }
         _ = try? channel.wait()
@@ -163,10 +171,9 @@ package final class InternodeNetwork: Network {
     }
 
     /// The loop that a node's connection should be on: of two nodes with as many shards each, those of the same number have the
-    /// same tokens, so that what comes is mostly for the shard on whose loop it comes. Nil if any loop is as good, and under TLS,
-    /// whose state is bound to a channel.
+    /// same tokens, so that what comes is mostly for the shard on whose loop it comes. Nil if any loop is as good.
     func loop(for hello: InternodeHello) -> (any EventLoop)? {
-        guard tls == nil, let shard = hello.shard, shard.count == peers.count, shard.index < shard.count else { return nil }
+        guard let shard = hello.shard, shard.count == peers.count, shard.index < shard.count else { return nil }
         return peers[Int(shard.index)].loop
     }
 
@@ -179,6 +186,21 @@ package final class InternodeNetwork: Network {
 
     /// Says a sentence to the operator, but not again and again.
     func tell(_ sentence: String) { notices.tell(sentence) }
+
+    /// Why TLS failed, for each peer whose latest connection is plain although this node has certificates.
+    package var plainPeers: [NodeAddress: String] { fallbacks.withLock { $0 } }
+
+    /// Notes a new connection to a peer. `tlsFailure` is nil unless it is plain because TLS failed.
+    func noteConnection(to peer: NodeAddress, tlsFailure: String?) {
+        let isNews = fallbacks.withLock { fallbacks in
+            defer { fallbacks[peer] = tlsFailure }
+            return fallbacks[peer] != tlsFailure
+        }
+        if isNews, let tlsFailure { tell("Connected to the node at \(peer) without TLS: \(tlsFailure)") }
+    }
+
+    /// Those of the certificates and authorities in use.
+    package var certificateExpiries: [CertificateExpiry] { tls?.expiries ?? [] }
 
     /// Takes the files of certificates as they are by now for the connections that are made from now on; those that there
     /// are stay. Waits for the disk.

@@ -62,6 +62,8 @@ final class InternodeTLS: Sendable {
     /// For the next connection from another node.
     var server: NIOSSLContext { contexts.withLock { $0.server } }
 
+    var expiries: [CertificateExpiry] { contexts.withLock { $0.credentials }.expiries }
+
     /// Why other nodes are likely to refuse this one. It may pass, or their authority may differ, so the node starts anyway.
     var warning: TLSError? {
         let credentials = contexts.withLock { $0.credentials }

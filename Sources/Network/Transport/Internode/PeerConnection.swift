@@ -14,6 +14,8 @@ internal import NIOSSL
 ///
 /// Messages wait while it connects, as far as there is room, and are dropped when that fails, which the network reports
 /// (`onUnreachable`). What one turn of the loop sends leaves in one write.
+///
+/// Where TLS is optional, each attempt begins with TLS, and goes on with a plain connection if the peer breaks that off.
 final class PeerConnection: @unchecked Sendable {  // Owner: the loop.
     private enum State {
         case idle
@@ -49,6 +51,8 @@ final class PeerConnection: @unchecked Sendable {  // Owner: the loop.
     /// How long nothing is tried after the next failure, in nanoseconds.
     private var delay: UInt64
     private var lastRefusal = ""
+    /// Why this attempt goes on without TLS; nil if it does not.
+    private var tlsFailure: String?
     /// The longest message that the peer takes, as it said last.
     private var payloadMax = InternodeFrame.payloadMax
 
@@ -106,8 +110,12 @@ final class PeerConnection: @unchecked Sendable {  // Owner: the loop.
         channel.writeAndFlush(buffer, promise: nil)
     }
 
-    private func connect() {
+    /// Nil if the current attempt is plain.
+    private var tls: InternodeTLS? { tlsFailure == nil ? network.tls : nil }
+
+    private func connect(after tlsFailure: String? = nil) {
         state = .connecting
+        self.tlsFailure = tlsFailure
         let hello = network.hello(from: loop)
         // Many NATs do not route a node to its own outer address.
         let target: NodeAddress = peer == network.address ? network.settings.listenAddress ?? peer : peer
@@ -122,7 +130,7 @@ final class PeerConnection: @unchecked Sendable {  // Owner: the loop.
                 .channelInitializer { [self] channel in
                     channel.eventLoop.makeCompletedFuture {
                         let pipeline = channel.pipeline.syncOperations
-                        if let tls = network.tls {
+                        if let tls {
                             try pipeline.addHandler(NIOSSLClientHandler(context: tls.client, serverHostname: nil))
                         }
                         let timeout = TimeAmount.nanoseconds(Int64(clamping: network.settings.welcomeTimeout))
@@ -142,13 +150,20 @@ final class PeerConnection: @unchecked Sendable {  // Owner: the loop.
         guard case .connecting = state else { return channel.close(promise: nil) }
         payloadMax = min(welcome.payloadMax, InternodeFrame.payloadMax)
         state = .open(channel)
-        socket = network.tls == nil ? SocketWriter(channel) : nil
+        socket = tls == nil ? SocketWriter(channel) : nil
+        network.noteConnection(to: peer, tlsFailure: tlsFailure)
         delay = network.settings.reconnectDelays.lowerBound
         lastRefusal = ""
         flush()
     }
 
     func becameWritable() { flush() }
+
+    /// The peer has ended the handshake without a welcome or a refusal.
+    func brokenOff(_ reason: String?) {
+        guard case .connecting = state, network.settings.isTLSOptional, tls != nil else { return failed(reason ?? tlsFailure) }
+        connect(after: reason ?? "it closed the connection during the TLS handshake")
+    }
 
     /// The connection couldn't be made, or was lost.
     func failed(_ refusal: String?) {
@@ -198,6 +213,8 @@ private final class PeerHandshake: ChannelInboundHandler, @unchecked Sendable { 
     private let timeout: TimeAmount
     private var decoder = InternodeDecoder(payloadMax: PeerHandshake.answerMax)
     private var isWelcome = false
+    /// Whether the peer has neither answered as a node nor let the time pass.
+    private var isUndecided = true
     private var refusal: String?
     private var timer: Scheduled<Void>?
 
@@ -212,7 +229,8 @@ private final class PeerHandshake: ChannelInboundHandler, @unchecked Sendable { 
         hello.bytes.withView { InternodeFrame.append(.hello, $0, to: &writer) }
         let channel = context.channel
         channel.writeAndFlush(channel.allocator.buffer(bytes: writer.view.buffer), promise: nil)
-        timer = context.eventLoop.scheduleTask(in: timeout) {
+        timer = context.eventLoop.scheduleTask(in: timeout) { [self] in
+            isUndecided = false
             channel.close(promise: nil)
         }
         context.fireChannelActive()
@@ -232,6 +250,7 @@ private final class PeerHandshake: ChannelInboundHandler, @unchecked Sendable { 
 
     private func take(_ frame: InternodeDecoder.Frame, _ context: ChannelHandlerContext) {
         timer?.cancel()
+        isUndecided = false
         switch frame.kind {
         case .welcome:
             isWelcome = true
@@ -249,7 +268,7 @@ private final class PeerHandshake: ChannelInboundHandler, @unchecked Sendable { 
 
     func channelInactive(context: ChannelHandlerContext) {
         timer?.cancel()
-        owner.failed(refusal)
+        if isUndecided { owner.brokenOff(refusal) } else { owner.failed(refusal) }
     }
 
     func errorCaught(context: ChannelHandlerContext, error: any Error) {
@@ -350,7 +369,8 @@ final class InternodeReceiver: ChannelInboundHandler, @unchecked Sendable {  // 
         timer?.cancel()
         network.handshakes.remove(channel)
         network.noteGreeting(of: hello.address)
-        guard let loop = network.loop(for: hello), loop !== channel.eventLoop else {
+        // The state of TLS is bound to its channel, which cannot change loops.
+        guard context.tlsVersion == nil, let loop = network.loop(for: hello), loop !== channel.eventLoop else {
             return welcome(hello.address, channel)
         }
         isOver = true

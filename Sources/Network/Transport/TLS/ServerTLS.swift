@@ -4,7 +4,7 @@ package import Environment
 internal import NIOCore
 internal import NIOSSL
 internal import Synchronization
-internal import TLS
+package import TLS
 
 /// TLS 1.2 and 1.3 for the ports of clients, with files that are reloaded when they change.
 package final class ServerTLS: Sendable {
@@ -78,6 +78,9 @@ package final class ServerTLS: Sendable {
 
     /// For the next connection.
     var current: Loaded { state.withLock { $0 } }
+
+    /// Those of the certificates and authorities in use.
+    package var expiries: [CertificateExpiry] { current.credentials.expiries }
 
     /// Uses the files' present contents for new connections, and returns whether they had changed.
     ///

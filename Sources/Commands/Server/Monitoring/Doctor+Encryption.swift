@@ -1,0 +1,58 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import AdminProtocol
+import Model
+internal import TLS
+import Transport
+
+/// The problems of TLS, for clients and between nodes.
+extension Doctor {
+    private static let certificateSecondsMin: Int64 = 30 * 24 * 3600
+
+    mutating func checkInternodeEncryption(_ state: NodeCondition, _ context: AdminContext) {
+        guard let network = context.cluster?.network else { return }
+        if context.monitoring.internodeEncryption == .optional {
+            add(
+                "internode_optional",
+                .warning,
+                "internode_encryption: optional protects nothing yet: anyone who can reach storage_port can join as a node.",
+                "Once all nodes are up and none reports a connection without TLS, set internode_encryption: all on one node at a time."
+            )
+        } else if context.monitoring.isStoragePortOpen {
+            add(
+                "internode_open",
+                .warning,
+                "Clients must log in, but anyone who can reach storage_port can join as a node and read all data.",
+                "Give the nodes certificates and internode_encryption: optional, one at a time. Then set it to all in the same way."
+            )
+        }
+        let reasons = network.plainPeers
+        for address in state.peers.map(\.record.address) {
+            guard let reason = reasons[address] else { continue }
+            add(
+                "internode_plain",
+                .warning,
+                "This node connects to \(address) without TLS: \(reason).",
+                "Check internode_encryption and the certificates of both nodes, and restart the one that you change."
+            )
+        }
+    }
+
+    /// `now` is in seconds since 1970.
+    mutating func checkCertificates(_ expiries: [CertificateExpiry], now: Int64) {
+        for expiry in expiries where expiry.time - now < Self.certificateSecondsMin {
+            let hasExpired = expiry.time < now
+            add(
+                "certificate_expiry",
+                hasExpired ? .critical : .warning,
+                "The certificate \(expiry.subject) in \(expiry.setting) \(hasExpired ? "expired" : "expires") on \(expiry.date).",
+                "Replace it in that file, or remove it if it is no longer needed. The node reloads the file within a minute."
+            )
+        }
+    }
+}
+
+extension AdminContext {
+    /// Those of all certificates and authorities that the node has loaded.
+    var certificateExpiries: [CertificateExpiry] { (tls?.expiries ?? []) + (cluster?.network.certificateExpiries ?? []) }
+}
