@@ -18,6 +18,7 @@ import Testing
         #expect(patience.timeout(at: 0) == 800 * millisecond)
         patience.noteSilence(at: 0)
         #expect(patience.timeout(at: millisecond) == 100 * millisecond)
+        #expect(patience.timeout(at: 4000 * millisecond) == 0)
     }
 
     @Test func aNodeThatWasLateGetsMoreTimeForAWhile() {

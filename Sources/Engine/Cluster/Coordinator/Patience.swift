@@ -26,9 +26,11 @@ package struct Patience: Sendable {
         forgetAt = now + Self.memory
     }
 
+    /// 0 once the node has been silent for as long as any other would be waited for.
     package func timeout(at now: UInt64) -> UInt64 {
         let extra: UInt64 = now < forgetAt ? 2 * lateness : 0
         guard let silentSince else { return Self.usual + extra }
-        return Self.short + extra - min(extra, now - silentSince)
+        let silence: UInt64 = now - silentSince
+        return silence > Self.usual + extra ? 0 : Self.short + extra - min(extra, silence)
     }
 }

@@ -173,6 +173,7 @@ extension ClusterMember {
         others.filter { other in
             let adopted = adoption.ofOthers[other] ?? 0
             return adopted < epoch && adopted >= adoption.missedEpoch && coordinator.isReachable(other)
+                && coordinator.patience(with: other) > 0
         }
     }
 
