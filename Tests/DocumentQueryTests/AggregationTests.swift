@@ -142,6 +142,8 @@ import Testing
 
         func release(temporaryName: String) {}
 
+        func publish(_: OutputResult) {}
+
         func findNearest(_: VectorSearchStage, in _: String) -> [(document: Document, score: Double)] { [] }
 
         func indexStatistics(of collection: String) -> [Document] { [] }

@@ -145,6 +145,7 @@ extension PipelineTrial: CollectionAccess {
 
     func reserveTemporaryName() -> String { "temporary" }
     func release(temporaryName: String) {}
+    func publish(_: OutputResult) {}
     func indexStatistics(of collection: String) -> [Document] { [] }
 
     func findNearest(_ stage: VectorSearchStage, in collection: String) -> [(document: Document, score: Double)] {

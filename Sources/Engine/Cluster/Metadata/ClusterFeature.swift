@@ -44,6 +44,7 @@ package enum ClusterFeature: String, Sendable {
     case nodeReports = "the figures of other nodes"
     case cappedCollections = "capped collections"
     case collationRebuilds = "rebuilding indexes after an ICU change"
+    case pendingIndexes = "rolling back a unique index whose claims are complete"
     case guessedInserts = "unique inserts without a prior read"
     case deletionsOnFullDisks = "conditional deletes on a full disk"
     case transactions = "transactions, snapshot reads and change streams"
@@ -55,6 +56,7 @@ package enum ClusterFeature: String, Sendable {
         case .chainedRounds, .readDigests: .replicationChanges
         case .clockOffsets: .majorities
         case .documentRoles: .replicationChanges
+        case .pendingIndexes: .majorities
         case .collections, .roles, .columnMasks, .readdedColumns, .partitionRateLimits, .vectorIndexes: .documents
         case .clusterSettings, .nodeReports: .replicationChanges
         case .replicationChanges, .deletionsOnFullDisks, .transactions: .replicationChanges

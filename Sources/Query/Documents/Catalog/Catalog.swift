@@ -289,7 +289,7 @@ final class Catalog: Sendable {
 
     /// The edits that add indexes.
     ///
-    /// New unique ones are then checked by `UniqueIndexBuild`.
+    /// Unless the collection is new, they are pending until `IndexBuild` has checked its documents.
     func adding(_ definitions: [IndexDefinition], to table: TableSchema, isNew: Bool = false) -> [SchemaEdit] {
         let numbered = zip(definitions, table.nextIndexID...)
         let claims = numbered.filter { $0.0.hasClaims }.map {
@@ -299,13 +299,14 @@ final class Catalog: Sendable {
             indexes: table.indexes + numbered.map { CollectionTables.index($0, id: $1) },
             nextIndexID: table.nextIndexID + UInt32(definitions.count)
         )
-        return (claims + [changed]).map(SchemaEdit.putTable)
+        return (claims + [isNew ? changed : changed.marking(numbered.map(\.1), isPending: true)]).map(SchemaEdit.putTable)
     }
 
     /// The edits that remove indexes and their claims.
     static func removing(_ indexes: [IndexSchema], from table: TableSchema, in schema: Schema) -> [SchemaEdit] {
         let kept = table.indexes.filter { index in !indexes.contains { $0.id == index.id } }
-        return [.putTable(table.changing(indexes: kept))] + droppingClaims(of: indexes, table, in: schema)
+        let changed: TableSchema = table.changing(indexes: kept).marking(indexes.map(\.id), isPending: false)
+        return [.putTable(changed)] + droppingClaims(of: indexes, table, in: schema)
     }
 
     private static func droppingClaims(of indexes: [IndexSchema], _ table: TableSchema, in schema: Schema) -> [SchemaEdit] {

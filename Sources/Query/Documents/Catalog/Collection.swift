@@ -19,6 +19,8 @@ final class Collection: Sendable {
         let isOutdated: Bool
         /// The node that is filling its claims after a change of ICU.
         let rebuilder: UUID?
+        /// Whether no build of it has been acknowledged yet, so that the one that added it may still remove it.
+        let isPending: Bool
         /// The fields that scans have found to be multikey, a bit for each.
         ///
         /// Only a cache: scans verify what plans assume.
@@ -26,8 +28,9 @@ final class Collection: Sendable {
         /// How many queries of this node have chosen it since `loadTime`.
         let uses = Atomic<Int64>(0)
 
-        init(schema: IndexSchema, definition: IndexDefinition, claims: TableSchema?) {
+        init(schema: IndexSchema, definition: IndexDefinition, claims: TableSchema?, isPending: Bool) {
             self.schema = schema
+            self.isPending = isPending
             self.definition = definition
             self.claims = claims
             plainKey = claims == nil ? nil : PlainKey(definition)
@@ -92,7 +95,7 @@ final class Collection: Sendable {
         indexes = try table.listedIndexes.map { (index) throws(DocumentError) in
             guard let definition = index.definition.flatMap(IndexDefinition.init(stored:)) else { throw unreadable }
             let claims = schema.table(table.keyspace, CollectionTables.claimsName(of: table, index: index.id))
-            return Index(schema: index, definition: definition, claims: claims)
+            return Index(schema: index, definition: definition, claims: claims, isPending: table.isPending(index: index.id))
         }
         uniqueIndexes = indexes.filter { $0.claims != nil }
     }

@@ -39,9 +39,12 @@ extension DocumentService {
         for index in build.collection.uniqueIndexes where !index.isOutdated && (all || index.rebuilder == nil) {
             do throws(DocumentError) {
                 try await UniqueIndexBuild(index: index, collection: build.collection, operation: build.operation).run()
+                try await build.confirm(pending: [], checked: [index])
             } catch {
+                if error.code == .indexBuildAborted { continue }
                 guard error.code == .duplicateKey || error.code == .cannotIndexParallelArrays else { throw error }
-                try await build.remove([index.schema.id])
+                // A client may have corrected the documents and built the index since.
+                guard try await build.remove([index.schema.id], where: { !$0.isUniquenessChecked }) else { continue }
                 violations.append("the unique index \(ExtendedJSON.quoted(index.definition.name)) was dropped: \(error.message)")
             }
         }

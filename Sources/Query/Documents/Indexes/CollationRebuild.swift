@@ -125,7 +125,8 @@ struct CollationRebuild: Sendable {
             edits.append(.putTable(Self.marking(claims, "rebuilder", .string(node.hostID.description))))
         }
         let next: UInt32 = table.nextIndexID + UInt32(old.count)
-        return edits + [.putTable(table.changing(options: options, indexes: indexes, nextIndexID: next))]
+        let changed: TableSchema = table.changing(options: options, indexes: indexes, nextIndexID: next)
+        return edits + [.putTable(changed.marking(old.map(\.schema.id), isPending: false))]
     }
 
     private static func marking(_ claims: TableSchema, _ name: String, _ value: Value) -> TableSchema {

@@ -10,38 +10,74 @@ internal import Storage
 
 /// Completes indexes that are in the schema: checks the existing documents against them, and waits for their postings.
 ///
-/// Storage builds the postings by itself, also after a restart.
+/// Storage builds the postings by itself, also after a restart. Several clients may build one index at once, through any nodes.
+/// The index is pending until the first of them succeeds, and only a pending index is rolled back. Both steps are schema changes,
+/// so one of them comes first and the other sees it.
 struct IndexBuild {
     let collection: Collection
     let operation: Operation
 
-    /// Returns when a quorum of replicas can scan the indexes.
+    /// Returns when a quorum of replicas can scan the indexes, and no failed build can remove them any more.
     ///
-    /// - Parameter new: the ids of those that the caller has added. They are removed again if the build fails.
+    /// - Parameter new: the ids of those that the caller has added. If the build fails, it removes those that are still pending.
     func finish(_ indexes: [Collection.Index], new: [UInt32], at level: Consistency = .quorum) async throws(DocumentError) {
         // Applications create their indexes at each start, which must not wait for a rolling upgrade.
-        let indexes: [Collection.Index] = indexes.filter { !$0.awaitsRebuild }
+        let usable: [Collection.Index] = indexes.filter { !$0.awaitsRebuild }
+        let pending: [Collection.Index] = indexes.filter(\.isPending)
+        // A node of release 0.2.0 acknowledges a build without clearing the mark, but it completes the claims.
+        let trustsMarks: Bool = operation.proxy.isEnabled(.pendingIndexes)
         do throws(DocumentError) {
-            try await checkDocuments(indexes.filter { new.contains($0.schema.id) }.map(\.definition), onlyLarge: false)
-            for index in indexes { try await UniqueIndexBuild(index: index, collection: collection, operation: operation).run() }
+            try await checkDocuments(pending.map(\.definition), onlyLarge: false)
+            for index in usable { try await UniqueIndexBuild(index: index, collection: collection, operation: operation).run() }
             // Naming an index that exists must not fail because one node is down.
-            for index in indexes { try await waitForPostings(of: index, at: new.contains(index.schema.id) ? level : .quorum) }
+            for index in usable { try await waitForPostings(of: index, at: new.contains(index.schema.id) ? level : .quorum) }
+            try await confirm(pending: pending, checked: usable)
         } catch {
+            let isPlanted: Bool = operation.service.planted.contains(.dropAcknowledgedIndex)
             // If this fails too, `IndexMaintenance` checks a unique index again, and any other is complete in time.
-            try? await remove(new)
+            _ = try? await remove(new) { isPlanted || $0.isPending && (trustsMarks || $0.claims == nil || !$0.isUniquenessChecked) }
             throw error.code == .queryPlanKilled ? Self.aborted(collection.namespace) : error
         }
     }
 
-    /// Removes indexes by their ids.
-    func remove(_ ids: [UInt32]) async throws(DocumentError) {
-        guard !ids.isEmpty else { return }
-        let id = collection.table.id
-        try await operation.service.catalog.change { schema in
-            guard let table = schema.table(id: id) else { return [] }
-            let indexes = table.indexes.filter { ids.contains($0.id) }
-            return indexes.isEmpty ? [] : Catalog.removing(indexes, from: table, in: schema)
+    /// Records a successful build in one schema change. Throws if one of its indexes is gone.
+    ///
+    /// - Parameters:
+    ///   - pending: the indexes that stop being pending.
+    ///   - checked: those for which `UniqueIndexBuild` has run.
+    func confirm(pending: [Collection.Index], checked: [Collection.Index]) async throws(DocumentError) {
+        let unique: [Collection.Index] = checked.filter { $0.definition.isUnique && !$0.isUniquenessChecked }
+        guard !pending.isEmpty || !unique.isEmpty else { return }
+        try await operation.service.catalog.change { [collection] (schema) throws(DocumentError) in
+            guard let table = schema.table(id: collection.table.id),
+                (pending + unique).allSatisfy({ index in table.indexes.contains { $0.id == index.schema.id } })
+            else { throw Self.aborted(collection.namespace) }
+            let complete: [UInt8] = CollectionTables.claimsDefinition(isComplete: true)
+            let claims: [TableSchema] = unique.compactMap(\.claims).compactMap { schema.table(id: $0.id) }
+            let marked: [UInt32] = pending.map(\.schema.id).filter(table.isPending)
+            return claims.map { SchemaEdit.putTable($0.changing(collection: complete)) }
+                + (marked.isEmpty ? [] : [.putTable(table.marking(marked, isPending: false))])
         }
+    }
+
+    /// Removes indexes by their ids, and returns whether it has removed any.
+    ///
+    /// - Parameter isUnconfirmed: tells from an index's state at the time of the change that no client relies on it.
+    func remove(
+        _ ids: [UInt32],
+        where isUnconfirmed: @escaping @Sendable (Collection.Index) -> Bool
+    ) async throws(DocumentError) -> Bool {
+        guard !ids.isEmpty else { return false }
+        let id: UUID = collection.table.id
+        let isRemoved: Collected<Bool> = Collected(false)
+        try await operation.service.catalog.change { (schema) throws(DocumentError) in
+            isRemoved.change { $0 = false }
+            guard let table = schema.table(id: id) else { return [] }
+            let indexes = try Collection(table, in: schema).indexes.filter { ids.contains($0.schema.id) && isUnconfirmed($0) }
+            isRemoved.change { $0 = !indexes.isEmpty }
+            return indexes.isEmpty ? [] : Catalog.removing(indexes.map(\.schema), from: table, in: schema)
+        }
+        return isRemoved.value
     }
 
     static func aborted(_ namespace: Namespace) -> DocumentError {
@@ -91,5 +127,18 @@ struct IndexBuild {
             if case .page = result, node.proxy.isBuilt(index.schema, of: table) { return }
             try await operation.backOff(attempt: attempt)
         }
+    }
+}
+
+extension TableSchema {
+    private static func pendingMark(_ index: UInt32) -> String { "pending.\(index)" }
+
+    func isPending(index id: UInt32) -> Bool { options.extensions[Self.pendingMark(id)] != nil }
+
+    /// The same table with some indexes marked as pending, or no longer so.
+    func marking(_ ids: [UInt32], isPending: Bool) -> TableSchema {
+        var marked: TableOptions = options
+        for id in ids { marked.extensions[Self.pendingMark(id)] = isPending ? "true" : nil }
+        return changing(options: marked)
     }
 }

@@ -50,6 +50,9 @@ struct IndexChange: Sendable {
     /// - Parameter checkedClaims: the id of the claims against which all documents were found unique.
     func apply(to collection: Collection, checkedClaims: UUID?, newID: () -> UUID) throws(DocumentError) -> Result {
         let index = try selector.find(in: collection)
+        guard !index.isPending else {
+            throw DocumentError(.conflictingOperationInProgress, "the index \(index.definition.name) is being built; run collMod again")
+        }
         let old = index.definition
         var new = old
         var reply = DocumentBuilder()

@@ -25,37 +25,77 @@ enum IndexCommands {
         Command("dropIndexes", "deleteIndexes", needs: .collection(.index), fields: ["index"], isWrite: true, run: drop),
     ]
 
+    /// What the schema change of `createIndexes` has done.
+    private struct Addition: Sendable {
+        /// As that change has left it. By now its name and the ids of its indexes may stand for others.
+        let collection: Collection
+        let added: [UInt32]
+        let isNew: Bool
+    }
+
     private static func create(_ invocation: Invocation) async throws(DocumentError) -> Document {
-        let (namespace, catalog) = (try invocation.namespace(), invocation.service.catalog)
+        let namespace: Namespace = try invocation.namespace()
         let request = try IndexRequest(invocation)
         let level: Consistency = commitLevel(invocation)
+        while true {
+            let addition: Addition = try await add(request, to: namespace, invocation)
+            let collection: Collection = addition.collection
+            // Also those that another client is building: when the command returns, all that it names are ready.
+            let named = collection.indexes.filter { index in request.definitions.contains { $0.hasSameName(as: index.definition) } }
+            let build = IndexBuild(collection: collection, operation: invocation.operation)
+            do throws(DocumentError) {
+                try await build.finish(named, new: addition.added, at: level)
+                return reply(to: request, addition)
+            } catch {
+                // As in MongoDB, it starts over if another client's build, which it had joined, was aborted.
+                let joined: Set<UInt32> = Set(named.filter(\.isPending).map(\.schema.id)).subtracting(addition.added)
+                guard error.code == .indexBuildAborted, let table = Catalog.table(namespace, in: invocation.service.node.schema),
+                    table.id == collection.table.id, !joined.isSubset(of: table.indexes.map(\.id))
+                else { throw error }
+            }
+        }
+    }
+
+    /// Puts the missing indexes into the schema.
+    private static func add(
+        _ request: IndexRequest,
+        to namespace: Namespace,
+        _ invocation: Invocation
+    ) async throws(DocumentError) -> Addition {
+        let catalog: Catalog = invocation.service.catalog
         if let existing = try catalog.collection(namespace) {
             let build: IndexBuild = IndexBuild(collection: existing, operation: invocation.operation)
             try await build.checkDocuments(request.missing(from: existing.table), onlyLarge: true)
         }
-        let outcome = Collected<(before: Int, added: [UInt32], isNew: Bool)>((0, [], false))
-        let schema = try await invocation.changeSchema { (schema) throws(DocumentError) in
+        let outcome: Collected<Addition?> = Collected(nil)
+        try await invocation.changeSchema { (schema) throws(DocumentError) in
             let existing = Catalog.table(namespace, in: schema)
             if existing == nil { try invocation.permissions?.require(.create, on: namespace) }
             if existing != nil { _ = try Catalog.existing(namespace, in: schema) }
-            let (edits, table) = if let existing { ([SchemaEdit](), existing) } else { try catalog.creating(namespace, in: schema) }
+            let (creation, table) =
+                if let existing { ([SchemaEdit](), existing) } else { try catalog.creating(namespace, in: schema) }
             let new = try request.missing(from: table)
-            let count = table.listedIndexes.count
-            outcome.change { $0 = (count, zip(new, table.nextIndexID...).map(\.1), existing == nil) }
-            return new.isEmpty ? edits : edits.dropLast() + catalog.adding(new, to: table, isNew: existing == nil)
+            let edits: [SchemaEdit] =
+                new.isEmpty ? creation : creation.dropLast() + catalog.adding(new, to: table, isNew: existing == nil)
+            var changed: Schema = schema
+            for edit in edits { changed.apply(edit, version: schema.version) }
+            let added: [UInt32] = zip(new, table.nextIndexID...).map(\.1)
+            let addition = Addition(collection: try Catalog.existing(namespace, in: changed), added: added, isNew: existing == nil)
+            outcome.change { $0 = addition }
+            return edits
         }
-        let (before, added, isNew) = outcome.value
-        guard let table = Catalog.table(namespace, in: schema) else { throw IndexBuild.aborted(namespace) }
-        let collection = try Collection(table, in: schema)
-        // Also those that another client is building: when the command returns, all that it names are ready.
-        let named = collection.indexes.filter { index in request.definitions.contains { $0.hasSameName(as: index.definition) } }
-        try await IndexBuild(collection: collection, operation: invocation.operation).finish(named, new: added, at: level)
+        guard let addition = outcome.value else { throw IndexBuild.aborted(namespace) }
+        return addition
+    }
+
+    private static func reply(to request: IndexRequest, _ addition: Addition) -> Document {
+        let added: Int = addition.added.count
         var reply = DocumentBuilder()
-        reply.append("numIndexesBefore", .integer(before))
-        reply.append("numIndexesAfter", .integer(before + added.count))
-        if isNew || !added.isEmpty { reply.append("createdCollectionAutomatically", .bool(isNew)) }
-        if added.count < request.definitions.count {
-            reply.append("note", added.isEmpty ? "all indexes already exist" : "index already exists")
+        reply.append("numIndexesBefore", .integer(addition.collection.indexes.count - added))
+        reply.append("numIndexesAfter", .integer(addition.collection.indexes.count))
+        if addition.isNew || added > 0 { reply.append("createdCollectionAutomatically", .bool(addition.isNew)) }
+        if added < request.definitions.count {
+            reply.append("note", added == 0 ? "all indexes already exist" : "index already exists")
         }
         return reply.finish()
     }

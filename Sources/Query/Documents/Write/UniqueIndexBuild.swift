@@ -15,16 +15,13 @@ struct UniqueIndexBuild {
     let collection: Collection
     let operation: Operation
 
-    /// Marks the index as checked, or throws 11000; then the caller removes the index.
+    /// Throws 11000 if two documents have the same term. Otherwise `IndexBuild.confirm` may mark the index as checked.
     ///
     /// An index with `prepareUnique` tolerates the duplicates that it finds, and stays unchecked.
     func run() async throws(DocumentError) {
-        guard let table = index.claims, !index.isUniquenessChecked else { return }
-        guard index.definition.isUnique else { return try await claimAll { _ in } }
-        try await claimAll { (duplicate) throws(DocumentError) in throw duplicate }
-        try await operation.service.catalog.change { schema in
-            let complete = schema.table(id: table.id)?.changing(collection: CollectionTables.claimsDefinition(isComplete: true))
-            return complete.map { [.putTable($0)] } ?? []
+        guard !index.isUniquenessChecked else { return }
+        try await claimAll { (duplicate) throws(DocumentError) in
+            if index.definition.isUnique { throw duplicate }
         }
     }
 

@@ -2,6 +2,18 @@
 
 package import BSON
 
+/// The temporary collection that `$out` has filled.
+package struct OutputResult: Sendable {
+    /// Both names include the database.
+    package let temporary: String
+    package let target: String
+    /// That of the temporary collection before the first insert.
+    package let uuid: Value?
+    /// What it has copied from the target, without the index `_id_`.
+    package let options: Document
+    package let indexes: [Document]
+}
+
 /// How a pipeline reaches other collections.
 package protocol CollectionAccess: Sendable {
     /// The database that the pipeline runs in.
@@ -33,6 +45,9 @@ package protocol CollectionAccess: Sendable {
     /// Logs once that an option has no effect.
     func warn(_ text: String)
 
+    /// Renames the temporary collection of `$out` to its target, unless another client has changed either of them.
+    func publish(_ result: OutputResult) async throws(DocumentError)
+
     /// The result of `$indexStats`.
     func indexStatistics(of collection: String) throws(DocumentError) -> [Document]
 
@@ -58,10 +73,14 @@ extension CollectionAccess {
 
     package func indexDefinitions(of _: String) throws(DocumentError) -> [IndexDefinition] { [] }
 
+    /// Its entry in `listCollections`; nil if the collection does not exist.
+    func listing(of collection: String, in database: String) async throws -> Document? {
+        firstBatch(of: try await run(["listCollections": 1, "filter": ["name": .string(collection)]], in: database)).first
+    }
+
     /// Nil if the collection does not exist.
     func options(of collection: String, in other: String? = nil) async throws -> Document? {
-        let reply = try await run(["listCollections": 1, "filter": ["name": .string(collection)]], in: other ?? database)
-        return firstBatch(of: reply).first.map { $0["options"]?.asDocument ?? Document() }
+        try await listing(of: collection, in: other ?? database).map { $0["options"]?.asDocument ?? Document() }
     }
 
     /// The specifications of a collection's indexes; none if it does not exist.

@@ -31,9 +31,7 @@ struct OutStage: Stage {
             let temporary = access.reserveTemporaryName()
             defer { access.release(temporaryName: temporary) }
             do {
-                try await fill(temporary, in: database, from: input, access)
-                let (from, to) = (database + "." + temporary, database + "." + target.name)
-                _ = try await access.run(["renameCollection": .string(from), "to": .string(to), "dropTarget": true], in: "admin")
+                try await access.publish(fill(temporary, in: database, from: input, access))
             } catch {
                 _ = try? await access.run(["drop": .string(temporary)], in: database)
                 throw error
@@ -47,7 +45,7 @@ struct OutStage: Stage {
         in database: String,
         from input: any DocumentStream,
         _ access: any CollectionAccess
-    ) async throws {
+    ) async throws -> OutputResult {
         let options: Document = try await access.options(of: target.name, in: database) ?? Document()
         guard options["capped"] != true else {
             throw DocumentError(17152, "$out cannot replace the capped collection \(target.name.excerpt); use $merge")
@@ -56,6 +54,7 @@ struct OutStage: Stage {
         create.append("create", .string(name))
         create.append(contentsOf: options)
         _ = try await access.run(create.finish(), in: database)
+        let uuid: Value? = try await access.listing(of: name, in: database)?["info"]?.asDocument?["uuid"]
         let indexes = try await access.indexes(of: target.name, in: database).filter { $0["name"]?.asString != "_id_" }
         if !indexes.isEmpty {
             _ = try await access.run(
@@ -70,6 +69,8 @@ struct OutStage: Stage {
             )
             if let first = OutputCollection.errors(in: reply).first { throw first.error }
         }
+        let prefix: String = database + "."
+        return OutputResult(temporary: prefix + name, target: prefix + target.name, uuid: uuid, options: options, indexes: indexes)
     }
 }
 

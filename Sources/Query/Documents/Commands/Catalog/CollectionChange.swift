@@ -28,6 +28,7 @@ struct CollectionChange: Sendable {
         }
         let checked: UUID? = try await checkUniqueness()
         if isDryRun { return Document() }
+        try await finishPendingIndex()
         let reply: Collected<Document> = Collected(Document())
         let schema: Schema = try await invocation.changeSchema { (schema) throws(DocumentError) in
             if let table = Catalog.table(namespace, in: schema), table.isDocumentView {
@@ -59,6 +60,14 @@ struct CollectionChange: Sendable {
             try await UniqueIndexBuild(index: index, collection: collection, operation: invocation.operation).run()
         }
         return reply.value
+    }
+
+    /// Joins the build of the index that is to change. Otherwise a failure of that build would remove the changed index.
+    private func finishPendingIndex() async throws(DocumentError) {
+        guard let indexChange, let collection = try? catalog.collection(namespace),
+            let index = try? indexChange.selector.find(in: collection), index.isPending
+        else { return }
+        try await IndexBuild(collection: collection, operation: invocation.operation).finish([index], new: [])
     }
 
     private func changing(view table: TableSchema, in schema: Schema) throws(DocumentError) -> [SchemaEdit] {

@@ -60,6 +60,26 @@ struct Rename: Sendable {
         return Document()
     }
 
+    /// The last step of `$out`, which must not undo a change that another client has made to the target meanwhile.
+    func run(publishing result: OutputResult) async throws(DocumentError) {
+        try await invocation.changeSchema { (schema) throws(DocumentError) in
+            let edits: [SchemaEdit] = try Self.renaming(source, to: target, dropsTarget: dropsTarget, in: schema)
+            guard Catalog.table(source, in: schema)?.uuid == result.uuid else { throw Self.interrupted(source) }
+            guard Catalog.table(target, in: schema) != nil else { return edits }
+            let current: Collection = try Catalog.existing(target, in: schema)
+            let indexes: [Document] = current.indexes.dropFirst().map(\.definition.specification)
+            guard current.options == result.options, indexes == result.indexes else {
+                throw DocumentError(125, "the indexes or options of \(target) were changed during $out; run it again")
+            }
+            return edits
+        }
+    }
+
+    /// An insert creates a dropped collection again, so only its id tells that a temporary one has all its documents.
+    private static func interrupted(_ temporary: Namespace) -> DocumentError {
+        DocumentError(125, "the temporary collection \(temporary) was dropped while it was filled; run the command again")
+    }
+
     private static func renaming(
         _ from: Namespace,
         to: Namespace,
@@ -110,7 +130,9 @@ struct Rename: Sendable {
             try await invocation.operation.settleWrites(to: copied.table)
             if copied.history != nil { try await invocation.operation.awaitGroups(in: source.database) }
             try await fill(copy, from: copied)
+            let copyID: UUID? = Catalog.table(copy, in: schema)?.id
             try await invocation.changeSchema { (schema) throws(DocumentError) in
+                guard Catalog.table(copy, in: schema)?.id == copyID else { throw Self.interrupted(copy) }
                 let current = try Catalog.existing(source, in: schema)
                 guard current.movingTo == name, current.table.indexes == copied.table.indexes else {
                     throw DocumentError(

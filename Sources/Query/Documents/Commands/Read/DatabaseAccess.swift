@@ -49,6 +49,18 @@ struct DatabaseAccess: CollectionAccess {
     }
 
     func run(_ command: Document, in database: String) async throws(DocumentError) -> Document {
+        let inner: Invocation = try self.inner(command, in: database)
+        let reply = try await inner.command.run(inner)
+        if let unconfirmed = inner.operation.writeConcernError { throw unconfirmed }
+        return reply
+    }
+
+    func publish(_ result: OutputResult) async throws(DocumentError) {
+        let command: Document = ["renameCollection": .string(result.temporary), "to": .string(result.target), "dropTarget": true]
+        try await Rename(inner(command, in: "admin")).run(publishing: result)
+    }
+
+    private func inner(_ command: Document, in database: String) throws(DocumentError) -> Invocation {
         var body = DocumentBuilder()
         body.append(contentsOf: command)
         body.append("$db", .string(database))
@@ -58,16 +70,13 @@ struct DatabaseAccess: CollectionAccess {
                 if let field = invocation.arguments.body.field(name) { body.append(field) }
             }
         }
-        let inner = try Invocation(
+        return try Invocation(
             CommandRequest(body: body.finish()),
             connection: invocation.connection,
             service: invocation.service,
             // What cleans up must also run after the deadline.
             outer: isWrite ? invocation.operation : nil
         )
-        let reply = try await inner.command.run(inner)
-        if let unconfirmed = inner.operation.writeConcernError { throw unconfirmed }
-        return reply
     }
 
     func reserveTemporaryName() -> String { invocation.service.temporaries.reserve(for: .out) }
