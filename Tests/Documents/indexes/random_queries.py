@@ -254,19 +254,19 @@ def canonical(value, is_collated):
     return repr(value.lower().replace("\0", "") if is_collated and isinstance(value, str) else value)
 
 
-def answer(collection, query, **fields):
+def answer(collection, query, session=None, **fields):
     """The count, the distinct values or the documents."""
     command = query.command(collection.name) | fields
     if query.kind in ("count", "distinct"):
-        return collection.database.command(command)["n" if query.kind == "count" else "values"]
-    return list(collection.database.cursor_command(command).batch_size(max(query.batch_size, 2)))
+        return collection.database.command(command, session=session)["n" if query.kind == "count" else "values"]
+    return list(collection.database.cursor_command(command, session=session).batch_size(max(query.batch_size, 2)))
 
 
 class Checker:
-    """Make a new one after each write."""
+    """Make a new one after each write. It reads `indexed` in the session, if there is one."""
 
-    def __init__(self, plain, indexed):
-        self.plain, self.indexed = plain, indexed
+    def __init__(self, plain, indexed, session=None):
+        self.plain, self.indexed, self.session = plain, indexed, session
         self.stored = {document["_id"]: encode(document) for document in plain.find(hint=NATURAL)}
 
     def check(self, query):
@@ -302,7 +302,7 @@ class Checker:
 
     def problem(self, query):
         """None if the answer is right."""
-        got = answer(self.indexed, query)
+        got = answer(self.indexed, query, self.session)
         if "count" in query.kind:
             count = min(max(len(self.ranks(query)) - query.skip, 0), query.limit or len(self.stored))
             got, expected = (got, count) if query.kind == "count" else ([each["n"] for each in got], [count] * (count > 0))

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 package import BSON
+internal import Bytes
 internal import Model
 
 /// The terms from `lower` up to but not including `upper`, whatever `_id` follows their keys.
@@ -62,6 +63,12 @@ package struct IndexScan: Sendable {
 
     /// Whether every document with an admitted term in the ranges matches the filter.
     package var provesFilter: Bool { provingFields == 0 }
+
+    /// Whether a term lies in one of the ranges.
+    func covers(_ term: [UInt8]) -> Bool {
+        let place: Int = ranges.prefixCount { !term.lexicographicallyPrecedes($0.upper) }
+        return place < ranges.count && !term.lexicographicallyPrecedes(ranges[place].lower)
+    }
 }
 
 /// How to find the documents of a query.
@@ -89,6 +96,8 @@ package final class QueryPlan: @unchecked Sendable {  // Owner: its query; nothi
     package internal(set) var givesOnlyMatches: Bool = false
     /// Whether the query prescribes it, so that no collection scan may take its place.
     var isForced: Bool = false
+    /// Whether `min` and `max` prescribe its range.
+    var hasKeyLimits: Bool = false
     /// The index and the alternatives of bounds behind `access`, for `explain`.
     var origin: (index: PlannerIndex, bounds: [IndexBounds], isReversed: Bool)?
     /// Set if the documents must come by distance.
@@ -117,13 +126,21 @@ package final class QueryPlan: @unchecked Sendable {  // Owner: its query; nothi
         }
     }
 
-    /// Whether its scan of an index would come to a document. A plan of another kind comes to every match.
+    /// Whether its scans of an index would come to a match, if that were stored. A plan of another kind comes to every match.
     package func reaches(_ document: Document) throws(DocumentError) -> Bool {
-        guard let scan = indexScan, nearest == nil else { return true }
-        return try scan.index.terms(of: document).map(\.bytes).contains { term in
-            let place: Int = scan.ranges.prefixCount { !term.lexicographicallyPrecedes($0.upper) }
-            return place < scan.ranges.count && !term.lexicographicallyPrecedes(scan.ranges[place].lower)
+        if case .union = access {
+            for scan in scans where try scan.reaches(document) { return true }
+            return false
         }
+        guard let scan = indexScan, nearest == nil else { return true }
+        var (isIndexed, isInRange): (Bool, Bool) = (false, false)
+        let multikeyFields: UInt32 = scan.index.extractTerms(from: document) { term in
+            isIndexed = true
+            isInRange = isInRange || scan.covers(term.array)
+        }
+        try charge(0)
+        // An array that the plan has ruled out would make it give way to one with wider bounds.
+        return isInRange || isIndexed && !hasKeyLimits && multikeyFields & scan.singleValuedFields != 0
     }
 
     package var indexScan: IndexScan? { if case .index(let scan) = access { scan } else { nil } }
@@ -189,10 +206,7 @@ package final class QueryPlan: @unchecked Sendable {  // Owner: its query; nothi
         }
         if case .ids = access { return Document(document["_id"].map { [("_id", $0)] } ?? []) }
         guard case .index(let scan) = access, origin != nil else { return Document() }
-        let terms = try scan.index.terms(of: document).map(\.bytes).filter { term in
-            let place: Int = scan.ranges.prefixCount { !term.lexicographicallyPrecedes($0.upper) }
-            return place < scan.ranges.count && !term.lexicographicallyPrecedes(scan.ranges[place].lower)
-        }
+        let terms = try scan.index.terms(of: document).map(\.bytes).filter(scan.covers)
         return (scan.isReversed ? terms.last : terms.first).map { scan.index.keyValue(of: document, term: $0) } ?? Document()
     }
 }

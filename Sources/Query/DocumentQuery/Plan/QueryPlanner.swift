@@ -119,6 +119,7 @@ package struct QueryPlanner {
             var candidate = IndexCandidate(usable[0], filter: nil, sort: sort)
             try candidate.limit(min: min, max: max)
             plans = [QueryPlan(candidate, filter: filter, sort: sort)]
+            plans[0].hasKeyLimits = true
         } else {
             plans = try hintedPlans(on: usable[0])
         }

@@ -21,6 +21,8 @@ final class Overlay {
         var terms: [[UInt8]: [[UInt8]]] = [:]
         /// The documents that have too many terms, or that the index cannot hold. Every query gets them.
         var others: Set<[UInt8]> = []
+        /// For each document with arrays in the index's fields, a bit for each such field.
+        var multikeyFields: [[UInt8]: UInt32] = [:]
         var logCount: Int = 0
 
         func position(of term: [UInt8], _ id: [UInt8] = []) -> Int {
@@ -48,7 +50,7 @@ final class Overlay {
         log.append(id)
     }
 
-    /// The partition keys of at least those documents that a plan would find, in ascending order.
+    /// The partition keys of at least those documents that a plan's query matches, in ascending order.
     ///
     /// It charges `Work`, and may be repeated.
     func candidates(for plan: QueryPlan, in collection: Collection) throws(DocumentError) -> [[UInt8]] {
@@ -69,6 +71,11 @@ final class Overlay {
             }
             let postings: Postings = try postings(of: index)
             ids.formUnion(postings.others)
+            if scan.singleValuedFields != 0 {
+                // Storage verifies only that stored documents have no arrays there. One that has may match outside the ranges.
+                try charge(4 * postings.multikeyFields.count)
+                ids.formUnion(postings.multikeyFields.lazy.filter { $0.value & scan.singleValuedFields != 0 }.map(\.key))
+            }
             for range in scan.ranges {
                 let start: Int = postings.position(of: range.lower)
                 let end: Int = max(postings.position(of: range.upper), start)
@@ -86,8 +93,13 @@ final class Overlay {
         while found.logCount < log.count {
             let id: [UInt8] = log[found.logCount]
             var terms: [IndexTerm]? = []
-            if let document = entries[id]?.document { terms = try? index.definition.terms(of: document) }
+            var multikeyFields: UInt32 = 0
+            if let document = entries[id]?.document {
+                terms = try? index.definition.terms(of: document)
+                multikeyFields = index.definition.extractTerms(from: document) { _ in }
+            }
             try charge(64 + found.sorted.count / 64)
+            found.multikeyFields[id] = multikeyFields == 0 ? nil : multikeyFields
             found.others.remove(id)
             for term in found.terms.removeValue(forKey: id) ?? [] {
                 found.sorted.remove(at: found.position(of: term, id))
