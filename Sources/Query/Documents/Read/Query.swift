@@ -17,6 +17,8 @@ struct Query: Sendable {
     var limit: Int?
     /// False if order cannot show in the result, so that an unsorted read may take the cheapest.
     var needsOrder = true
+    /// Whether a union may give a document once for each branch, which saves remembering them all.
+    var allowsRepeats: Bool = false
     /// Whether the result has the keys by which the documents were found.
     var showsIndexKey: Bool = false
     /// Set if only the first document for each value of a path matters.

@@ -95,8 +95,11 @@ final class QueryStream: FoldableStream {
         operation.service.slowQueries.note(self, of: operation, duration: last - min(start, last))
     }
 
-    /// Whether a document that is updated meanwhile can come again.
-    var mayRevisit: Bool { plan?.scans.contains { $0.indexScan?.index.isID == false } ?? false }
+    /// Whether a document can come again: because it is updated meanwhile, or because the query allows repeats.
+    var mayRevisit: Bool {
+        guard let scans = plan?.scans else { return false }
+        return scans.count > 1 || scans.contains { $0.indexScan?.index.isID == false }
+    }
 
     func next(wanted: Int) async throws(DocumentError) -> [Document]? {
         let left = (query.end ?? .max) - position

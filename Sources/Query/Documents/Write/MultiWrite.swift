@@ -9,6 +9,20 @@ internal import Storage
 
 /// Applies a statement to all its matches, a page at a time.
 struct MultiWrite {
+    /// Passes documents on, and keeps the first small one.
+    private final class SampledStream: DocumentStream {
+        private let input: any DocumentStream
+        private(set) var sample: Document?
+
+        init(_ input: any DocumentStream) { self.input = input }
+
+        func next(wanted: Int) async throws(DocumentError) -> [Document]? {
+            let documents: [Document]? = try await input.next(wanted: wanted)
+            sample = sample ?? documents?.first { $0.size <= StorageProxy.smallRowSizeMax }
+            return documents
+        }
+    }
+
     /// The stale postings of fewer documents are left to the next reader.
     private static let sweptCountMin: Int = 1024
 
@@ -21,32 +35,27 @@ struct MultiWrite {
     }
 
     func run() async throws(DocumentError) -> WriteResult {
-        let namespace: Namespace = writer.collection.namespace
-        let matches: QueryStream = QueryStream(statement.selection, on: .collection(writer.collection), operation)
-        // An update may move a document ahead of the scan of an index.
-        var seen: Set<[UInt8]> = []
-        let memory: MemoryReservation = MemoryReservation(operation.pool.memory, .stages)
-        var (total, seenSize): (WriteResult, Int) = (WriteResult(), 0)
-        var sample: Document?
-        while let documents = try await matches.next(wanted: .max) {
+        let (namespace, tableID): (Namespace, UUID) = (writer.collection.namespace, writer.collection.table.id)
+        var query: Query = statement.selection
+        query.allowsRepeats = true
+        let matches: QueryStream = QueryStream(query, on: .collection(writer.collection), operation)
+        try await matches.open(wanted: .max)
+        let sampled: SampledStream = SampledStream(matches)
+        // An update may move a document ahead of the scan of an index, and a search by distance may run out of room in any ring.
+        // So these find all their documents before they write one. A second delete of a document just finds nothing.
+        let findsAllFirst: Bool = matches.mayRevisit && !statement.isDeletion || matches.plan?.nearest != nil
+        let pages: any DocumentStream = findsAllFirst ? sampled.distinctIDs("the list of matches", in: operation.context) : sampled
+        var total: WriteResult = WriteResult()
+        while let documents = try await pages.next(wanted: .max) {
             // Others get their turn for large documents between two pages.
             defer { if operation.hasTurn { operation.releaseMemory() } }
-            sample = sample ?? documents.first { $0.size <= StorageProxy.smallRowSizeMax }
-            var ids: [[UInt8]] = documents.map(DocumentRow.id)
-            if matches.mayRevisit, !statement.isDeletion {
-                seenSize += ids.reduce(0) { $0 + $1.count + 64 }
-                // Part of the statement may be applied, so the error is not one on which drivers retry.
-                guard seenSize < 1 << 20 || memory.resize(to: seenSize) else {
-                    let shortage: MemoryShortage = memory.budget.shortage(of: seenSize, for: .stages)
-                    throw DocumentError(.exceededMemoryLimit, "after \(total.count) documents, \(shortage); hint the index _id_")
-                }
-                ids = ids.filter { seen.insert($0).inserted }
+            guard writer.collection.table.id == tableID else {
+                throw DocumentError(.queryPlanKilled, "\(namespace) was dropped or renamed during the write")
             }
-            for outcome in try await writer.apply(ids.map { statement.change($0, in: namespace) }, isOrdered: true) {
-                total.add(try outcome.checkedResult().get())
-            }
+            let changes: [DocumentChange] = documents.map { statement.change(DocumentRow.id(of: $0), in: namespace) }
+            for outcome in try await writer.apply(changes, isOrdered: true) { total.add(try outcome.checkedResult().get()) }
         }
-        if let sample, (statement.isDeletion ? total.count : total.modified) >= Self.sweptCountMin {
+        if let sample = sampled.sample, (statement.isDeletion ? total.count : total.modified) >= Self.sweptCountMin {
             // The statement is applied, whatever happens to this.
             try? await sweep(around: sample)
         }

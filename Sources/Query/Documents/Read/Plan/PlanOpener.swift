@@ -75,6 +75,7 @@ struct PlanOpener {
         let union: UnionStream =
             UnionStream(streams, order: plan.isSorted ? query.sort : nil, isReversed: isReversed, scan, query.context)
         union.appliesFilter = !plan.givesOnlyMatches
+        union.allowsRepeats = query.allowsRepeats
         return union
     }
 

@@ -36,6 +36,8 @@ final class UnionStream: PlanStream {
 
     /// False if the scans prove the filter.
     var appliesFilter: Bool = true
+    /// True if the caller copes with a document that several scans give.
+    var allowsRepeats: Bool = false
     /// Those that must read a page before the next document is known, the first one last.
     private var empty: [Branch]
     /// The others, the one with the next document last.
@@ -136,7 +138,7 @@ final class UnionStream: PlanStream {
                 continue
             }
             guard let branch = ready.popLast(), let match = branch.matches.popFirst() else { break }
-            if isNew(match) { documents.append(match.document) }
+            if allowsRepeats || isNew(match) { documents.append(match.document) }
             if branch.matches.isEmpty { release(branch) } else { enlist(branch) }
         }
         try scan.note(documents: 0, matches: documents.count)
