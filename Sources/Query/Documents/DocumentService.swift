@@ -59,6 +59,7 @@ package final class DocumentService: Sendable {
     let admission: CommandAdmission
     let temporaries: TemporaryCollections
     let reservations: Reservations = Reservations()
+    private let recentWrites: RecentWrites = RecentWrites()
     package let indexMaintenance = IndexMaintenance()
     /// Differs after each start.
     let processID: ObjectID
@@ -116,7 +117,12 @@ package final class DocumentService: Sendable {
             if let retry = started.operation.retry { try transactions.supersede(by: retry) }
             if started.clientTime > 0 { await started.operation.proxy.advanceClock(toClientTime: started.clientTime) }
             let isPlain: Bool = started.step == nil && started.operation.snapshot == nil
-            let result = isPlain ? try await admission.run(started) : try await started.runIsolated()
+            let result: Document =
+                if isPlain, let retry = started.operation.retry, node.proxy.isAlone {
+                    try await recentWrites.run(started, as: retry)
+                } else {
+                    isPlain ? try await admission.run(started) : try await started.runIsolated()
+                }
             let hasOK: Bool = result.field("ok") != nil
             let concernError: DocumentError? = started.writeConcern.unsatisfiable ?? started.operation.writeConcernError
             if hasOK, concernError == nil { return result }

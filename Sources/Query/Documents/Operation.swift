@@ -68,6 +68,7 @@ final class Operation: MeteredRequest {
     private let latestTime: Atomic<Int64> = Atomic(0)
     private let unconfirmed = Mutex<DocumentError?>(nil)
     private let keptImages: Mutex<[Document]> = Mutex([])
+    private let recordTables: Mutex<[RecentWrites.Table]> = Mutex([])
 
     /// - Parameter timeLimit: in nanoseconds.
     init(
@@ -136,6 +137,18 @@ final class Operation: MeteredRequest {
     var hasWritten: Bool { written.load(ordering: .relaxed) }
 
     func noteWrite() { written.store(true, ordering: .relaxed) }
+
+    /// Notes a table in which a retryable write records its attempt.
+    func noteRetryRecords(in table: TableSchema) {
+        guard retry != nil else { return }
+        let noted = RecentWrites.Table(id: table.id, keyspace: table.keyspace, name: table.name)
+        recordTables.withLock { if !$0.contains(noted) { $0.append(noted) } }
+    }
+
+    /// The tables that were noted, and some others.
+    func retryRecords(adding others: [RecentWrites.Table]) -> [RecentWrites.Table] {
+        recordTables.withLock { own in others.isEmpty ? own : own + others.filter { !own.contains($0) } }
+    }
 
     /// The results of the writes that its `findAndModify` has proposed.
     var images: [Document] { keptImages.withLock { $0 } }

@@ -231,3 +231,76 @@ def test_a_frozen_node_does_not_undo_a_later_insert(cluster):
     assert deployment.late.receive()["n"] == 0
     assert deployment.db.c.find_one() == {"_id": "cart"}
     deployment.close()
+
+
+def replace_collection(db, way):
+    """Makes the name `c` stand for another collection, or for none."""
+    if way == "rename":
+        db.c.rename("settled", dropTarget=True)
+    elif way == "move":
+        db.client.admin.command("renameCollection", f"{db.name}.c", to=f"{db.name}_moved.c")
+        db.client.drop_database(f"{db.name}_moved")
+    elif way == "$out":
+        db.missing.aggregate([{"$out": "c"}])
+    elif way == "convertToCapped":
+        db.command("convertToCapped", "c", size=1 << 20)
+        db.c.delete_many({})
+    elif way.startswith("dropDatabase"):
+        db.client.drop_database(db.name)
+    else:
+        db.c.drop()
+    if way.endswith("create"):
+        db.create_collection("c")
+
+
+@pytest.mark.parametrize(
+    "way", ["rename", "move", "drop", "drop, create", "$out", "convertToCapped", "dropDatabase", "dropDatabase, create"]
+)
+def test_a_write_is_not_applied_again_when_its_collection_is_gone(deployment, way):
+    db = deployment.db
+    for command in [
+        insert({"_id": 1}),
+        insert(*[{"n": key} for key in range(10)]),
+        update({"k": 1}, upsert=True),
+    ]:
+        command = deployment.retryable(command)
+        answer = deployment.retry.run(command)
+        assert answer["n"] > 0
+        replace_collection(db, way)
+        names = db.list_collection_names()
+        assert deployment.late.run(command) == answer
+        assert db.c.count_documents({}) == 0
+        assert db.list_collection_names() == names or "update" in command
+        db.c.drop()
+
+
+def test_a_late_insert_has_no_effect_when_its_session_has_moved_on(deployment):
+    command = deployment.retryable(insert({"_id": 1}))
+    assert deployment.retry.run(command)["n"] == 1
+    assert deployment.retry.run(deployment.retryable(insert({"_id": 2})))["n"] == 1
+    deployment.db.c.rename("settled")
+    assert deployment.late.run(command).get("code", 225) == 225
+    assert deployment.db.list_collection_names() == ["settled"]
+
+
+def test_a_lone_node_refuses_a_retry_whose_large_answer_went_with_its_database(node):
+    deployment = Deployment([node])
+    change = {"findAndModify": "c", "query": {"_id": 1}, "update": {"$set": {"text": "x" * 5000}}, "upsert": True, "new": True}
+    command = deployment.retryable(change)
+    answer = deployment.retry.run(command)
+    deployment.db.c.drop()
+    assert deployment.late.run(command) == answer
+    deployment.client.drop_database(deployment.db.name)
+    assert deployment.late.run(command)["codeName"] == "IncompleteTransactionHistory"
+    assert deployment.db.list_collection_names() == []
+    deployment.close()
+
+
+def test_cql_can_take_the_name_of_a_dropped_database(cluster, tmp_path):
+    tools = Tools(tmp_path, "system", cluster[0])
+    with cluster[0].connect() as client:
+        client.reused.c.insert_one({})
+        client.drop_database("reused")
+    tools.shell("-e", "CREATE KEYSPACE reused WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1}")
+    assert "SimpleStrategy" in tools.shell("-e", "DESCRIBE KEYSPACE reused").stdout
+    tools.shell("-e", "DROP KEYSPACE reused")

@@ -274,7 +274,9 @@ final class Catalog: Sendable {
         guard schema.table(database, namespace.collection) == nil else {
             throw DocumentError(.namespaceExists, "\(namespace) exists, or a collection whose name is equivalent in Unicode")
         }
-        if schema.table(database, CollectionTables.receiptsName) == nil {
+        if let receipts = schema.table(database, CollectionTables.receiptsName) {
+            if schema.keyspaces[database]?.dropTime != nil { edits.append(.putTable(Self.marking(receipts, dropTime: nil))) }
+        } else {
             edits.append(.putTable(CollectionTables.receipts(of: database, id: newID())))
         }
         let table = CollectionTables.collection(namespace, id: newID(), options: options)
@@ -317,7 +319,7 @@ final class Catalog: Sendable {
     func newID() -> UUID { UUID(random: node.environment.random.next(), node.environment.random.next()) }
 
     /// Up to `replicasMax` replicas in each data center.
-    private var newReplication: [String: String] {
+    var newReplication: [String: String] {
         var nodes: [String: Int] = [:]
         for record in node.proxy.members where record.state.ownsTokens {
             nodes[record.location.dataCenter, default: 0] += 1

@@ -89,7 +89,7 @@ struct CatalogEvents: Sendable {
     }
 
     /// What `dropKeyspace` does, but to the hidden tables that outlast a database.
-    private static func emptying(_ database: String, in schema: Schema) -> [SchemaEdit] {
+    static func emptying(_ database: String, in schema: Schema) -> [SchemaEdit] {
         let tables: [TableSchema] = schema.keyspaces[database]?.tables.values.filter { !CollectionTables.isHidden($0) } ?? []
         let roles: [SchemaEdit] = schema.roles.all.compactMap { role in
             var changed: RoleSchema = role

@@ -225,6 +225,10 @@ final class BulkInsert: LargeRowGate {
                 prefetch(documents[positions[next]].bytes.base, lines: 8)
             }
             withKey(at: position) { mutation.put(documents[position], origin: attempt(at: position), at: $0, in: collection.table) }
+            guard !isAlone, operation.retry != nil, let attempt = attempt(at: position) else { continue }
+            let receipt: Document = Receipt(number: attempt.id.number, result: .success(WriteResult(count: 1))).document
+            let key: [UInt8] = attempt.receiptKey(besides: withKey(at: position) { $0.array }, isInsert: true)
+            mutation.put(receipt, at: key, in: collection.receipts, lifetime: Attempt.lifetime)
         }
         return mutation.bytes
     }

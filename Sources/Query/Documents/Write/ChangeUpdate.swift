@@ -234,7 +234,7 @@ struct ChangeUpdate: Sendable {
             }
             target.operation.noteTime(timestamp)
         }
-        if let attempt, !isInsert || evictionIndex != nil {
+        if let attempt, !isInsert || evictionIndex != nil || target.operation.leavesInsertReceipts {
             let receipt: Document =
                 Receipt(number: attempt.id.number, result: .success(plan.result)).document(for: target.operation)
             mutation.put(receipt, at: target.rows[1].key, in: collection.receipts, lifetime: Attempt.lifetime)

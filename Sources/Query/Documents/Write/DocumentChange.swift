@@ -31,7 +31,7 @@ struct DocumentChange: Sendable {
     let id: [UInt8]
     /// Nil if the change is never sent twice.
     var attempt: Attempt?
-    /// An insert records its attempt in its own row, other changes in a receipt.
+    /// An insert records its attempt in its own row, and needs a receipt only to outlast its collection.
     var isInsert = false
     /// Whether it never stores a document, so that a full disk accepts it.
     var isDeletion: Bool = false

@@ -3,6 +3,7 @@
 internal import BSON
 internal import Bytes
 internal import Model
+internal import Node
 
 /// Identifies one statement of a write that may be sent again, so that it is applied once.
 struct Attempt: Sendable {
@@ -75,6 +76,11 @@ struct Attempt: Sendable {
         }
         return number == id.number
     }
+}
+
+extension Operation {
+    /// Whether its inserts leave receipts, which outlast a drop or rename. A lone node has `RecentWrites` instead.
+    var leavesInsertReceipts: Bool { retry != nil && !service.node.proxy.isAlone }
 }
 
 /// The record, in a document's partition, of how a statement ended, or that an attempt must not be applied any more.

@@ -3,6 +3,7 @@
 internal import BSON
 internal import DocumentQuery
 internal import Model
+internal import Node
 
 /// Runs the statements of one write command on one collection.
 ///
@@ -23,8 +24,10 @@ struct StatementRunner {
         if let transaction = operation.transaction {
             return try await insert(documents, now: keepsEmptyTimestamps ? nil : operation.now, in: transaction)
         }
-        let collection: Collection
-        do { collection = try await catalog.ensure(namespace, for: operation) } catch {
+        var collection: Collection
+        do throws(DocumentError) {
+            collection = if let placeholder = try formerReceipts() { placeholder } else { try await ensure() }
+        } catch {
             return try refusing(documents.count, statementsWith: error)
         }
         var first = operation.service.newObjectID(count: documents.count)
@@ -46,6 +49,13 @@ struct StatementRunner {
                 attempt: retry.map { Attempt($0, statement: firstPosition + position) }
             )
         }
+        if collection.isPlaceholder {
+            if let outcomes = try await answers(to: documents.indices.lazy.map { try? change($0) }, in: collection.receipts) {
+                return outcomes
+            }
+            collection = try await ensure()
+        }
+        operation.noteRetryRecords(in: collection.table)
         let writer: DocumentWriter = DocumentWriter(collection, operation)
         if documents.count == 1, let change = try? change(0) { return [try await writer.apply(change).checkedResult()] }
         var outcomes: [Outcome] = []
@@ -82,6 +92,35 @@ struct StatementRunner {
         return batch.isEmpty ? outcomes : try await outcomes + batch.run()
     }
 
+    private func ensure() async throws(DocumentError) -> Collection { try await catalog.ensure(namespace, for: operation) }
+
+    /// A placeholder, if the collection is missing and another attempt of this insert may have left receipts before it went.
+    private func formerReceipts() throws(DocumentError) -> Collection? {
+        guard operation.leavesInsertReceipts, try catalog.collection(namespace) == nil else { return nil }
+        let schema: Schema = operation.service.node.schema
+        guard let receipts = schema.table(namespace.database, CollectionTables.receiptsName) else { return nil }
+        return try Collection(receipts, in: schema)
+    }
+
+    /// The outcomes of inserts, if their receipts have them all. A late attempt then need not create the collection again.
+    private func answers(
+        to inserts: some Sequence<DocumentChange?>,
+        in receipts: TableSchema
+    ) async throws(DocumentError) -> [Outcome]? {
+        var outcomes: [Outcome] = []
+        for insert in inserts {
+            try operation.checkDeadline()
+            guard let insert, let attempt = insert.attempt, insert.id.count <= DocumentRow.idSizeMax else { return nil }
+            let key: [UInt8] = attempt.receiptKey(besides: DocumentRow.key(insert.id), isInsert: true)
+            guard let stored = try await DocumentRow(operation.read(leading: [key], of: receipts, at: .quorum)[0]).document,
+                try attempt.isSame(as: Receipt.number(in: stored)), let outcome = Receipt(stored).result
+            else { return nil }
+            outcomes.append(outcome)
+            if isOrdered, outcome.isFailure { break }
+        }
+        return outcomes
+    }
+
     /// - Parameter statements: each with its error if it could not be parsed.
     func run(_ statements: [Result<WriteStatement, DocumentError>]) async throws(DocumentError) -> [Outcome] {
         if let transaction = operation.transaction { return try await run(statements, in: transaction) }
@@ -89,6 +128,7 @@ struct StatementRunner {
             let collection = try? catalog.collection(namespace)
         {
             change.attempt = attempt(0)
+            operation.noteRetryRecords(in: collection.receipts)
             return [withholdingValues(try await DocumentWriter(collection, operation).apply(change).checkedResult())]
         }
         var outcomes: [Outcome] = []
@@ -115,7 +155,7 @@ struct StatementRunner {
         }
         let found: Collection?
         do {
-            found = first.upsert == nil ? try catalog.collection(namespace) : try await catalog.ensure(namespace, for: operation)
+            found = first.upsert == nil ? try catalog.collection(namespace) : try await ensure()
         } catch {
             return try refusing(1, statementsWith: error)
         }
@@ -134,6 +174,7 @@ struct StatementRunner {
         _ statements: ArraySlice<Result<WriteStatement, DocumentError>>,
         on collection: Collection
     ) async throws(DocumentError) -> [Outcome] {
+        operation.noteRetryRecords(in: collection.receipts)
         var batch = Batch(runner: self, collection: collection)
         for (position, parsed) in zip(statements.indices, statements) {
             guard let statement = try? parsed.get(), var change = direct(statement) else { break }

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-package import BSON
+internal import BSON
 internal import Environment
 
 extension DocumentStream {

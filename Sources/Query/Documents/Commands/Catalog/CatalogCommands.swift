@@ -151,7 +151,7 @@ enum CatalogCommands {
                 let advice = "drop its collections one by one, or use DROP KEYSPACE"
                 throw DocumentError(.commandNotSupportedOnView, "database '\(name)' has CQL tables or types; \(advice)")
             }
-            return [.dropKeyspace(name: name)]
+            return invocation.service.catalog.dropping(database: keyspace, in: schema)
         }
         return Document()
     }
