@@ -51,7 +51,8 @@ struct IndexChange: Sendable {
     func apply(to collection: Collection, checkedClaims: UUID?, newID: () -> UUID) throws(DocumentError) -> Result {
         let index = try selector.find(in: collection)
         guard !index.isPending else {
-            throw DocumentError(.conflictingOperationInProgress, "the index \(index.definition.name) is being built; run collMod again")
+            let name: String = index.definition.name
+            throw DocumentError(.conflictingOperationInProgress, "the index \(name) is being built; run collMod again")
         }
         let old = index.definition
         var new = old
