@@ -101,7 +101,13 @@ package final class DatabaseProcess: ClientService, @unchecked Sendable {  // Ow
         let shard = node.shards[random.pick(0...node.shards.count - 1)]
         if let command = request.command {
             Task(executorPreference: shard.executor) { [documents = database.documents] in
-                let reply = await documents.run(CommandRequest(body: command), connection: ConnectionState())
+                let connection = ConnectionState()
+                var reply = await documents.run(CommandRequest(body: command), connection: connection)
+                // A server's connection adds it as it encodes the reply.
+                if let time = connection.takeReplyTime() {
+                    let timestamp = Value.timestamp(seconds: UInt32(time >> 32), increment: UInt32(truncatingIfNeeded: time))
+                    reply = reply.appending(["operationTime": timestamp])
+                }
                 completion(request.acceptsErrors ? .answer(Answer(reply: reply)) : RequestOutcome(reply: reply))
             }
             return

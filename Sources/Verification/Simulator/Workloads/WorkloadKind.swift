@@ -19,6 +19,7 @@ package enum WorkloadKind: String, Sendable, CaseIterable {
     case lateAttempt = "late-attempt"
     case query
     case bulk
+    case catalog
     case bank
     case append
     case stream
@@ -26,20 +27,23 @@ package enum WorkloadKind: String, Sendable, CaseIterable {
     case rename
     case capped
     case cqlAppend = "cql-append"
+    case cdc
+    case session
 
     /// The workloads that turn on the history of the keyspace, which changes how every document in it is written.
-    package static let transactional: [WorkloadKind] = [.bank, .append, .stream, .commitRetry, .rename, .capped, .cqlAppend]
+    package static let transactional: [WorkloadKind] = [.bank, .append, .stream, .commitRetry, .rename, .capped, .cqlAppend, .cdc, .session]
 
     /// The work that it must finish again after the faults.
     var goals: [Goal] {
         switch self {
         case .batch, .hints, .retry, .lateAttempt, .bulk: [.write]
-        case .conditional, .list, .register, .set, .counter, .view, .document, .unique, .query, .capped: [.read, .write]
-        case .schema, .indexBuild: [.write, .schemaChange]
+        case .conditional, .list, .register, .set, .counter, .view, .document, .unique, .query, .capped, .cdc: [.read, .write]
+        case .schema, .indexBuild, .catalog: [.write, .schemaChange]
         case .truncate: [.read, .write, .schemaChange]
         case .commitRetry: [.transaction]
         case .append: [.write, .transaction]
         case .bank, .cqlAppend: [.read, .write, .transaction]
+        case .session: [.write, .event]
         case .stream: [.write, .transaction, .event]
         case .rename: [.write, .transaction, .event, .schemaChange]
         }
@@ -64,6 +68,7 @@ package enum WorkloadKind: String, Sendable, CaseIterable {
         case .lateAttempt: LateAttemptWorkload(context)
         case .query: QueryWorkload(context)
         case .bulk: BulkWorkload(context)
+        case .catalog: CatalogWorkload(context)
         case .bank: BankWorkload(context)
         case .append: AppendWorkload(context)
         case .stream: StreamWorkload(context)
@@ -71,6 +76,8 @@ package enum WorkloadKind: String, Sendable, CaseIterable {
         case .rename: RenameWorkload(context)
         case .capped: CappedWorkload(context)
         case .cqlAppend: CQLAppendWorkload(context)
+        case .cdc: CDCWorkload(context)
+        case .session: SessionWorkload(context)
         }
     }
 }

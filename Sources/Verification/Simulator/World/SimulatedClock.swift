@@ -15,6 +15,8 @@ package final class SimulatedClock: Clock, @unchecked Sendable {  // Owner: the 
     package private(set) var drift: Int64 = 0
     /// Microseconds by which the wall clock is ahead of the monotonic one.
     private var offset: Int64 = SimulatedClock.epoch
+    /// When it was last set, or changed its rate.
+    private var changedAt: UInt64 = 0
     /// The share of the looks at the clock before which the job has lost its CPU for longer than a time slice.
     var preemptionShare: Double = 0
     /// The world's time stands still within a job, so a preempted job sees this later time instead.
@@ -44,14 +46,26 @@ package final class SimulatedClock: Clock, @unchecked Sendable {  // Owner: the 
         let now = monotonicNanoseconds()
         anchor = world.now + lead
         shown = now
+        if millionths != drift { changedAt = world.now }
         drift = max(-100_000, min(millionths, 100_000))
     }
 
     /// Sets the wall clock forward, or back.
-    package func jump(microseconds: Int64) { offset += microseconds }
+    package func jump(microseconds: Int64) {
+        offset += microseconds
+        if microseconds != 0 { changedAt = world.now }
+    }
 
     /// Sets the wall clock to the world's time.
-    func setRight() { jump(microseconds: Self.epoch + Int64((world.now + lead) / 1000) - microsecondsSinceEpoch()) }
+    func setRight() { jump(microseconds: -error) }
+
+    /// Whether the wall clock has been less than `tolerance` nanoseconds off since a time of the world.
+    func isRight(within tolerance: UInt64, since start: UInt64) -> Bool {
+        drift == 0 && changedAt < start && error.magnitude * 1000 < tolerance
+    }
+
+    /// The microseconds by which the wall clock is ahead.
+    private var error: Int64 { microsecondsSinceEpoch() - Self.epoch - Int64((world.now + lead) / 1000) }
 
     /// How long the world takes until this clock has gone on by `nanoseconds`.
     func worldNanoseconds(_ nanoseconds: UInt64) -> UInt64 {
