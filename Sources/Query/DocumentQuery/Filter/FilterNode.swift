@@ -70,7 +70,7 @@ final class FieldTest: Sendable {
     /// The component at `step` may name a field of each element, and also an element by its position.
     private func match(elements: Document, step: Int) throws(DocumentError) -> FilterMatch? {
         for (index, element) in elements.enumerated() {
-            if let subdocument = element.subdocument, try match(subdocument, step: step) != nil {
+            if let subdocument = element.subdocument, try matches(subdocument, from: step, offsets: 1) {
                 return FilterMatch(position: index)
             }
             guard path.names(element, at: step) else { continue }
@@ -85,6 +85,54 @@ final class FieldTest: Sendable {
             if let found { return found }
         }
         return nil
+    }
+
+    /// Whether a document matches the rest of the path from any of several steps: `step + n` for each bit `n` of `offsets`.
+    ///
+    /// An element that a number names is entered both with and without that number. To follow one way after the other would take
+    /// exponential time.
+    private func matches(_ document: Document, from step: Int, offsets: UInt128) throws(DocumentError) -> Bool {
+        var rest = offsets
+        while rest != 0 {
+            try charge(4 + rest.nonzeroBitCount * document.size / 16)
+            let offset = rest.trailingZeroBitCount
+            guard step + offset < path.components.count - 1 else { return try match(document, step: step + offset) != nil }
+            guard let field = path.field(step + offset, of: document), field.container != nil else {
+                if condition.matchesMissing { return true }
+                rest &= rest - 1
+                continue
+            }
+            let named = rest.nonzeroBitCount == 1 ? rest : self.offsets(naming: field, from: step, among: rest) & continuing(step)
+            if try matches(within: field, from: step + 1, offsets: named) { return true }
+            rest &= ~named
+        }
+        return false
+    }
+
+    /// The same for a field, which has nothing to match unless it is a document or an array.
+    private func matches(within field: Field, from step: Int, offsets: UInt128) throws(DocumentError) -> Bool {
+        guard offsets != 0, let container = field.container else { return false }
+        guard field.type == .array else { return try matches(container, from: step, offsets: offsets) }
+        for element in container {
+            let named = self.offsets(naming: element, from: step, among: offsets)
+            let further = named & continuing(step)
+            if named != further, try condition.matches(element) { return true }
+            let (start, next) = element.type == .document ? (step, offsets | further << 1) : (step + 1, further)
+            if try matches(within: element, from: start, offsets: next) { return true }
+        }
+        return false
+    }
+
+    /// The offsets from `step` that lie before the last component.
+    private func continuing(_ step: Int) -> UInt128 { ~(UInt128.max << (path.components.count - 1 - step)) }
+
+    private func offsets(naming field: Field, from step: Int, among offsets: UInt128) -> UInt128 {
+        var (rest, named) = (offsets, UInt128.zero)
+        while rest != 0 {
+            if path.names(field, at: step + rest.trailingZeroBitCount) { named |= 1 << rest.trailingZeroBitCount }
+            rest &= rest - 1
+        }
+        return named
     }
 }
 

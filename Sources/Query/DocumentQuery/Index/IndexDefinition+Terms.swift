@@ -91,9 +91,7 @@ extension IndexDefinition {
         _ body: ([UInt8], [KeyPattern.Place]) -> Void
     ) -> KeyPattern.Summary {
         guard Work.charge(document.size / 64), includes(document) else { return KeyPattern.Summary() }
-        return pattern.forEachKey(of: document, key: &scratch, from: KeyPattern.Summary(isMetered: true, shapes: shapes)) {
-            term,
-            places in
+        return pattern.forEachKey(of: document, key: &scratch, from: KeyPattern.Summary(shapes: shapes)) { term, places in
             if !isSparse || places.contains(where: { if case .missing = $0 { false } else { true } }) { body(term, places) }
         }
     }

@@ -64,8 +64,6 @@ struct KeyPattern: Sendable {
         var fault: Fault?
         /// Of all keys so far.
         var bytes = 0
-        /// Whether `Work` is charged for each key, and may end them.
-        var isMetered: Bool = false
         /// Set if the size of shapes is limited.
         var shapes: ShapeLimits?
     }
@@ -78,7 +76,7 @@ struct KeyPattern: Sendable {
         (self.parts, self.collator, hasDerivedParts) = (parts, collator, parts.contains { $0.derivation != nil })
     }
 
-    /// Calls `body` for each key, perhaps repeatedly, with the values that it was made of.
+    /// Calls `body` for each key, perhaps repeatedly, with the values that it was made of. `Work` may end the keys.
     ///
     /// - Parameter key: scratch memory, which holds the key during each call.
     func forEachKey(
@@ -170,7 +168,7 @@ struct KeyPattern: Sendable {
             }
         }
         guard let array = shared?.array else {
-            guard !summary.isMetered || Work.charge(places.reduce(0) { $0 + work(on: $1) }) else {
+            guard Work.charge(places.reduce(0) { $0 + work(on: $1) }) else {
                 return (summary.bytes, summary.fault) = (Self.bytesMax + 1, .tooLarge)
             }
             key.removeAll(keepingCapacity: true)

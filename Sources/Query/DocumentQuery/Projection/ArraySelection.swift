@@ -16,6 +16,7 @@ struct ArraySelection: Sendable {
     let kind: Kind
 
     func apply(to document: Document, original: Document, from index: Int = 0) throws -> Document {
+        try charge(4 + document.size / 8)
         let (name, isLast) = (path.parts[index], index == path.parts.count - 1)
         func descend(_ value: Value) throws -> Value {
             try value.asDocument.map { .document(try apply(to: $0, original: original, from: index + 1)) } ?? value

@@ -53,19 +53,23 @@ package final class StoredFilter: Sendable {
 
     private let root: FilterNode
     private let comparisons: [Comparison]
-    /// Whether the filter has nothing but a few such comparisons, so that it takes little time for a small document.
+    /// Whether the filter has nothing but a few such comparisons.
+    private let isComplete: Bool
+    /// Whether it takes little time for a small document.
     package let isSimple: Bool
 
     package init(_ filter: Filter) {
         let conjuncts: [FilterNode] = filter.root.conjuncts
         root = filter.root
         comparisons = conjuncts.prefix(16).compactMap { Comparison($0, hasCollation: filter.collator != nil) }
-        isSimple = comparisons.count == conjuncts.count
+        isComplete = comparisons.count == conjuncts.count
+        // A long path can reach each value in nested arrays in many ways.
+        isSimple = isComplete && comparisons.allSatisfy { $0.test.path.components.count <= 8 }
     }
 
     /// Whether a well-formed document matches.
     package func matches(_ document: ByteView) throws(DocumentError) -> Bool {
-        var isDecided: Bool = isSimple
+        var isDecided: Bool = isComplete
         for comparison in comparisons {
             switch comparison.holds(in: document) {
             case false?: return false

@@ -115,8 +115,8 @@ enum ArrayOperators {
             guard let input = try call[0].nonNull else { return .null }
             let sorted = try call.array(input, else: 2_942_504).meteredSorted { element, bytes in
                 for key in keys {
-                    try charge(key.path.count * (1 + ValueLimits.shallowSize(of: element) / 16))
-                    let value = key.path.reduce(Optional(element)) { child($1, of: $0) } ?? .null
+                    try charge(key.path.count)
+                    let value = try key.path.reduce(Optional(element)) { try child($1, of: $0) } ?? .null
                     try OrderedKey.meteredAppend(value, descending: key.isDescending, collator: call.collator, to: &bytes)
                 }
             }
@@ -124,8 +124,12 @@ enum ArrayOperators {
         }
     }
 
-    private static func child(_ name: String, of value: Value?) -> Value? {
-        guard let elements = value?.asArray else { return value?.asDocument?[name] }
+    private static func child(_ name: String, of value: Value?) throws -> Value? {
+        if let document = value?.asDocument {
+            try charge(1 + document.size / 16)
+            return document[name]
+        }
+        guard let elements = value?.asArray else { return nil }
         return Int(name).flatMap { elements.indices.contains($0) ? elements[$0] : nil }
     }
 
