@@ -110,6 +110,9 @@ package final class RegularExpression: @unchecked Sendable {  // PCRE2 only read
         return number
     }
 
+    /// The bytes of the pattern.
+    var size: Int { pattern.utf8.count }
+
     /// Whether the pattern occurs in `text`, which must be valid UTF-8.
     package func matches(_ text: ByteView) throws(DocumentError) -> Bool {
         let matcher = PatternMatcher.current

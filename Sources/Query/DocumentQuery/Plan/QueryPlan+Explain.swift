@@ -7,12 +7,15 @@ extension QueryPlan {
     package var parsedQuery: Document { filter.root.normalized.asDocument ?? Document() }
 
     /// The stages of the plan as `explain` shows them, without limit, skip and projection.
-    package var winningPlan: Document {
-        let filterField: [(String, Value)] = filter.isEmpty ? [] : [("filter", .document(parsedQuery))]
+    package var winningPlan: Document { stages(isOutline: false) }
+
+    /// - Parameter isOutline: leaves out the filter and the bounds, which can take seconds to print, and repeated scans of a union.
+    package func stages(isOutline: Bool) -> Document {
+        let filterField: [(String, Value)] = filter.isEmpty || isOutline ? [] : [("filter", .document(parsedQuery))]
         var stage: Document
         if case .ids(let ids) = access, ids.isEmpty {
             stage = ["stage": "EOF"]
-        } else if let scan = scanStage {
+        } else if let scan = scanStage(isOutline: isOutline) {
             stage = Document([("stage", "FETCH")] + filterField + [("inputStage", .document(scan))])
         } else if case .ids = access {
             stage = ["stage": "EXPRESS_IXSCAN", "keyPattern": "{ _id: 1 }", "indexName": "_id_"]
@@ -27,14 +30,18 @@ extension QueryPlan {
     }
 
     /// The stage that reads keys; nil if the plan reads none.
-    private var scanStage: Document? {
+    private func scanStage(isOutline: Bool) -> Document? {
         if case .union = access {
-            let inputs: Value = .array(scans.compactMap { $0.scanStage.map(Value.document) })
+            var indexes: Set<ObjectIdentifier?> = []
+            let shown = scans.enumerated().filter { number, scan in
+                !isOutline || indexes.insert(scan.origin.map { ObjectIdentifier($0.index.definition) }).inserted || number < 16
+            }
+            let inputs: Value = .array(shown.compactMap { $0.element.scanStage(isOutline: isOutline).map(Value.document) })
             guard let sort, isSorted else { return ["stage": "OR", "inputStages": inputs] }
             return ["stage": "SORT_MERGE", "sortPattern": .document(sort.source), "inputStages": inputs]
         }
         guard let origin else { return nil }
-        let stage: Document = Self.indexStage(origin.index, origin.bounds, isReversed: origin.isReversed)
+        let stage: Document = Self.indexStage(origin.index, isOutline ? [] : origin.bounds, isReversed: origin.isReversed)
         guard case .index(let scan) = access else { return stage }
         if scan.groups != nil { return stage.settingField("stage", to: "DISTINCT_SCAN") }
         return scan.keyFilter == nil ? stage : stage.settingField("filtersKeys", to: true)

@@ -3,8 +3,11 @@
 package import BSON
 
 extension Filter {
-    /// The filter's fields and operators, with `"?"` for every value.
-    package var shape: Value { root.shape }
+    /// The filter's fields and operators, with `"?"` for every value; of a large filter, the first 200 conditions.
+    package var shape: Value {
+        var room = 200
+        return root.shape(&room)
+    }
 
     /// The key patterns of the indexes that would serve the filter and a sort: one, or one for each branch of an `$or`.
     package func suggestedIndexes(sort: SortOrder?) -> [Document] {
@@ -46,12 +49,16 @@ extension Filter {
 }
 
 extension FilterNode {
-    fileprivate var shape: Value {
-        switch self {
+    fileprivate func shape(_ room: inout Int) -> Value {
+        room -= 1
+        func shapes(_ children: [FilterNode]) -> Value {
+            .array(children.prefix(200).compactMap { room > 0 ? $0.shape(&room) : nil })
+        }
+        return switch self {
         case .field(let test): [test.path.text: [test.operatorName: "?"]]
-        case .and(let children): children.isEmpty ? [:] : ["$and": .array(children.map(\.shape))]
-        case .or(let children): ["$or": .array(children.map(\.shape))]
-        case .not(let child): ["$nor": [child.shape]]
+        case .and(let children): children.isEmpty ? [:] : ["$and": shapes(children)]
+        case .or(let children): ["$or": shapes(children)]
+        case .not(let child): ["$nor": shapes([child])]
         case .document(let test): [test.source.name: "?"]
         }
     }

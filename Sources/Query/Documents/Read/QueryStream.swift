@@ -58,18 +58,23 @@ final class QueryStream: FoldableStream {
 
     /// A collection scan examines no keys, even if it takes its order from `_id_`.
     var keysExamined: Int {
-        var leaf = scanPlan
+        firstStage["stage"] == "COLLSCAN" ? 0 : scan?.keysExamined.load(ordering: .relaxed) ?? 0
+    }
+
+    /// The outline of the stage that reads, or of the union of those that do.
+    var firstStage: Document {
+        var leaf = scanPlan(isOutline: true)
         while let input = leaf["inputStage"]?.asDocument { leaf = input }
-        return leaf["stage"] == "COLLSCAN" ? 0 : scan?.keysExamined.load(ordering: .relaxed) ?? 0
+        return leaf
     }
 
     /// The stages that read and sort, as `explain` shows them.
-    var scanPlan: Document {
-        if input is IndexCount, let keys = plan?.winningPlan["inputStage"]?.asDocument {
+    func scanPlan(isOutline: Bool) -> Document {
+        if input is IndexCount, let keys = plan?.stages(isOutline: isOutline)["inputStage"]?.asDocument {
             return Document(keys.map { ($0.name, $0.name == "stage" ? "COUNT_SCAN" : $0.value) })
         }
         if input is SampleScan { return ["stage": "MULTI_ITERATOR"] }
-        if let plan, !isFallback { return plan.winningPlan }
+        if let plan, !isFallback { return plan.stages(isOutline: isOutline) }
         let name: Value = scan == nil ? "EOF" : isTableLookup ? "CLUSTERED_IXSCAN" : "COLLSCAN"
         guard input is SortStream else { return ["stage": name] }
         return ["stage": "SORT", "sortPattern": .document(query.sort?.source ?? ["_id": 1]), "inputStage": ["stage": name]]

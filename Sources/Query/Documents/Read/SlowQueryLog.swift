@@ -41,7 +41,7 @@ final class SlowQueryLog: Sendable {
         let (keys, documents): (Int, Int) = (stream.keysExamined, scan.documentsExamined.load(ordering: .relaxed))
         var line: String =
             "Slow query on \(ExtendedJSON.quoted("\(scan.table.keyspace).\(scan.table.name)")): \(duration / 1_000_000) ms, "
-            + "\(Self.summary(of: stream.scanPlan)), examined \(keys) keys and \(documents) documents, "
+            + "\(Self.summary(of: stream.scanPlan(isOutline: true))), examined \(keys) keys and \(documents) documents, "
             + "matched \(scan.matchCount.load(ordering: .relaxed)); filter \(Self.text(stream.query.filter.shape))"
         if let sort = stream.query.sort { line += "; sort \(Self.text(.document(sort.source)))" }
         for index in Self.missingIndexes(of: stream) { line += "; suggested index \(Self.text(.document(index)))" }
@@ -50,7 +50,7 @@ final class SlowQueryLog: Sendable {
     }
 
     private static func list(_ stream: QueryStream, _ scan: ScanContext, _ operation: Operation, _ duration: UInt64) {
-        var statement: String = "\(summary(of: stream.scanPlan)); filter \(text(stream.query.filter.shape))"
+        var statement: String = "\(summary(of: stream.scanPlan(isOutline: true))); filter \(text(stream.query.filter.shape))"
         if let sort = stream.query.sort { statement += "; sort \(text(.document(sort.source)))" }
         let requester: Requester = operation.connection?.requester ?? Requester(role: nil, client: "background")
         var query: SlowQuery = SlowQuery(.documents, requester, statement: statement, duration: duration)
@@ -85,7 +85,9 @@ final class SlowQueryLog: Sendable {
 
     private static func missingIndexes(of stream: QueryStream) -> [Document] {
         guard case .collection(let collection) = stream.source else { return [] }
-        let suggested: [Document] = stream.query.filter.suggestedIndexes(sort: stream.query.sort)
+        // This runs on the shard, so a filter that takes long to analyze gets no advice.
+        let suggested: [Document] =
+            Work.unmetered { Work.limit(to: 1 << 18) { stream.query.filter.suggestedIndexes(sort: stream.query.sort) } } ?? []
         // One branch without an index spoils the order of the whole plan, which then says nothing about the others.
         let ignoresDirections: Bool = stream.query.sort == nil || stream.plan?.isSorted == true || suggested.count > 1
         return suggested.filter { wanted in

@@ -53,6 +53,7 @@ final class RegexCondition: FieldCondition {
 
     /// A prefix says nothing about collation keys.
     func intervals(usingPrefix: Bool) -> [ValueInterval] {
+        guard spend(256 + 4 * expression.size) else { return [] }
         let prefix = usingPrefix ? expression.literalPrefix.bytes : []
         return [
             prefix.isEmpty ? ValueInterval(bracket: .string) : ValueInterval(stringPrefix: prefix), ValueInterval(point: literal),

@@ -64,22 +64,27 @@ enum Explain {
         var reply = DocumentBuilder()
         reply.append("explainVersion", "1")
         let namespace = if let aggregate { aggregate.namespace } else { try invocation.namespace() }
-        let planner: Document = [
-            "namespace": .string(namespace.description),
-            "parsedQuery": .document(stream.plan?.parsedQuery ?? stream.query.filter.source),
-            "indexFilterSet": false, "winningPlan": plan(hasCounts: false),
-            "rejectedPlans": .array(stream.rejected.map { .document($0.explanation) }),
-        ]
-        var cursor: Document = ["queryPlanner": .document(planner)]
-        if executes {
-            let statistics: Document = [
-                "executionSuccess": true, "nReturned": counts["nReturned"] ?? 0, "executionTimeMillis": .integer(time),
-                "totalKeysExamined": .integer(stream.keysExamined),
-                "totalDocsExamined": .integer(stream.scan?.documentsExamined.load(ordering: .relaxed) ?? 0),
-                "executionStages": plan(hasCounts: true),
+        let cursor: Document = try await invocation.operation.run { () throws(DocumentError) in
+            // Printing the bounds of a long filter takes longer than planning it.
+            try charge(4 * (invocation.arguments.body.size + stream.query.filter.source.size))
+            let planner: Document = [
+                "namespace": .string(namespace.description),
+                "parsedQuery": .document(stream.plan?.parsedQuery ?? stream.query.filter.source),
+                "indexFilterSet": false, "winningPlan": plan(hasCounts: false),
+                "rejectedPlans": .array(stream.rejected.map { .document($0.explanation) }),
             ]
-            let others: Document = verbosity == "allPlansExecution" ? ["allPlansExecution": []] : Document()
-            cursor = PlanReport.joined(cursor, ["executionStats": .document(PlanReport.joined(statistics, others))])
+            var cursor: Document = ["queryPlanner": .document(planner)]
+            if executes {
+                let statistics: Document = [
+                    "executionSuccess": true, "nReturned": counts["nReturned"] ?? 0, "executionTimeMillis": .integer(time),
+                    "totalKeysExamined": .integer(stream.keysExamined),
+                    "totalDocsExamined": .integer(stream.scan?.documentsExamined.load(ordering: .relaxed) ?? 0),
+                    "executionStages": plan(hasCounts: true),
+                ]
+                let others: Document = verbosity == "allPlansExecution" ? ["allPlansExecution": []] : Document()
+                cursor = PlanReport.joined(cursor, ["executionStats": .document(PlanReport.joined(statistics, others))])
+            }
+            return cursor
         }
         reply.append(contentsOf: cursor)
         if !later.isEmpty {

@@ -12,7 +12,7 @@ struct PlanReport {
 
     /// The scan and its sort, then skip and limit.
     var query: Document {
-        var top: Document = annotated(stream.scanPlan)
+        var top: Document = scan
         guard stream.source != nil, stream.query.filter.idKey == nil else { return top }
         if stream.query.skip > 0 { top = stage("SKIP", ["skipAmount": .integer(stream.query.skip)], over: top) }
         if let limit = stream.query.limit { top = stage("LIMIT", ["limitAmount": .integer(limit)], over: top) }
@@ -20,7 +20,7 @@ struct PlanReport {
     }
 
     /// The scan and its sort.
-    var scan: Document { annotated(stream.scanPlan) }
+    var scan: Document { annotated(stream.scanPlan(isOutline: false)) }
 
     /// A stage that takes the documents of another.
     func stage(_ name: Value, _ fields: Document = Document(), counts: Document? = nil, over input: Document) -> Document {
@@ -70,8 +70,7 @@ final class StageQueries: Sendable {
     private let totals: Mutex<(count: Int, keys: Int, documents: Int, scans: Int, indexes: Set<String>)> = Mutex((0, 0, 0, 0, []))
 
     func add(_ stream: QueryStream) {
-        var leaf: Document = stream.scanPlan
-        while let input = leaf["inputStage"]?.asDocument { leaf = input }
+        let leaf: Document = stream.firstStage
         let (keys, documents): (Int, Int) = (stream.keysExamined, stream.scan?.documentsExamined.load(ordering: .relaxed) ?? 0)
         totals.withLock { totals in
             (totals.count, totals.keys, totals.documents) = (totals.count + 1, totals.keys + keys, totals.documents + documents)
