@@ -109,8 +109,8 @@ final class ShardUpdates<Update: PartitionUpdate>: Sendable {
         } done: { [self] result in
             switch result {
             case .success(.decided(let chunk)):
-                // Queued before the log's own turn, so that the next chunk shares the sync.
-                runLater(indices.dropFirst(chunk.results.count))
+                // Queued before the log's own turn, so that the next chunk shares the sync. A large one lets other clients in first.
+                runLater(indices.dropFirst(chunk.results.count), yields: chunk.mutation.count > Self.bytesPerTurn)
                 write(chunk, indices.prefix(chunk.results.count))
             case .failure(let failure):
                 runLater(indices.dropFirst())
@@ -134,8 +134,9 @@ final class ShardUpdates<Update: PartitionUpdate>: Sendable {
         }
     }
 
-    private func runLater(_ indices: ArraySlice<Int>) {
-        if !indices.isEmpty { shard.executor.execute { [self] in run(indices) } }
+    private func runLater(_ indices: ArraySlice<Int>, yields: Bool = false) {
+        guard !indices.isEmpty else { return }
+        if yields { shard.executor.yield { [self] in run(indices) } } else { shard.executor.execute { [self] in run(indices) } }
     }
 
     /// Decides updates until one fails, waits for the disk, or depends on an earlier one.

@@ -142,7 +142,14 @@ struct ChangeCapture {
             wallTime: node.wallTime,
             group: group
         )
-        return try recorder.historyRows(of: change, in: tracked.history)
+        let sizeMax = node.options.store.mutationSizeMax
+        guard let rows = try recorder.historyRows(of: change, in: tracked.history, sizeMax: sizeMax) else {
+            throw refusal(
+                "its events take more than the limit of \(sizeMax) bytes, since each has the old and the new row with the static "
+                    + "columns; change fewer rows at once, or keep static columns small"
+            )
+        }
+        return rows
     }
 
     /// The runs of keys that a mutation writes or deletes, each once.

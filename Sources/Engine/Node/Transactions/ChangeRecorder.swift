@@ -26,8 +26,8 @@ package struct PartitionChange {
 
 /// Puts the changes of tables with `cdc` into their keyspace's history. The document layer, which owns its format, provides it.
 package protocol ChangeRecorder: Sendable {
-    /// The mutation that adds a history row for each changed row.
-    func historyRows(of change: PartitionChange, in history: TableSchema) throws(MalformedBytes) -> [UInt8]
+    /// The mutation that adds a history row for each changed row; nil if their documents take more than `sizeMax` bytes.
+    func historyRows(of change: PartitionChange, in history: TableSchema, sizeMax: Int) throws(MalformedBytes) -> [UInt8]?
 
     /// Whether the table's writes must wait for the event of a schema change. If so, it sees to it that the event is written.
     func delaysWrites(to table: TableSchema, in schema: Schema, of node: Node) -> Bool
