@@ -38,9 +38,13 @@ package final class PostingBuilder {
     private var lastPartition = ByteWriter(capacity: 64)
     private var hasLastPartition = false
 
+    /// The terms of the last fragment's postings.
     private var bytes = ByteWriter(capacity: 256)
+    /// Its key, which every place is a prefix of. It is kept once, since a long key may have a million postings.
+    private var rowKey = ByteWriter(capacity: 64)
+    private var posting = ByteWriter(capacity: 256)
     private var scratch = ByteWriter(capacity: 64)
-    private var marks: [(start: Int, place: Int)] = []
+    private var marks: [(start: Int, placeLength: Int)] = []
 
     /// A builder for the indexes that `table` has, or for others.
     package init(_ table: TableSchema, indexes: [IndexSchema]? = nil, extractors: TermExtractorFactory? = nil) {
@@ -89,8 +93,7 @@ package final class PostingBuilder {
 
     /// Makes one of the postings that were left out, from what `TermExtractor.forEachKey` gave for the row `key`.
     package func build(_ indexKey: ByteView, of index: UInt32, key: ByteView) throws(MalformedBytes) {
-        bytes.removeAll()
-        marks.removeAll(keepingCapacity: true)
+        begin(row: key)
         PostingKey.appendIndex(index, to: &bytes)
         bytes.append(indexKey)
         var reader: ByteReader = ByteReader(key)
@@ -101,14 +104,22 @@ package final class PostingBuilder {
     /// How many postings the last fragment has.
     package var count: Int { marks.count }
 
-    /// The key of a posting, valid until the next `build`.
+    /// The key of a posting, valid until the next call.
     package func key(_ number: Int) -> ByteView {
+        posting.removeAll()
+        posting.append(term(number))
+        posting.append(rowKey.view.prefix(marks[number].placeLength))
+        return posting.view
+    }
+
+    /// A posting's key without its place, valid until the next `build`.
+    package func term(_ number: Int) -> ByteView {
         let end = number + 1 < marks.count ? marks[number + 1].start : bytes.count
         return bytes.view[marks[number].start..<end]
     }
 
     /// Where in its key a posting's place begins.
-    package func placeOffset(_ number: Int) -> Int { marks[number].place - marks[number].start }
+    package func placeOffset(_ number: Int) -> Int { term(number).count }
 
     /// Makes the postings of one entry of a table: of a row or static row; anything else has none.
     ///
@@ -119,8 +130,7 @@ package final class PostingBuilder {
         value: ByteView,
         now: Int64? = nil
     ) throws(MalformedBytes) {
-        bytes.removeAll()
-        marks.removeAll(keepingCapacity: true)
+        begin(row: key)
         if !omitted.isEmpty { omitted = [] }
         guard key.count > partitionLength, value.count > 0,
             value[0] & (EntryHeader.marker | EntryHeader.partitionDeletion) == 0
@@ -214,6 +224,13 @@ package final class PostingBuilder {
 
     // MARK: Postings
 
+    private func begin(row key: ByteView) {
+        bytes.removeAll(keepingAtMost: 1 << 20)
+        marks.removeAll(keepingCapacity: true)
+        rowKey.removeAll()
+        rowKey.append(key)
+    }
+
     private func begin(_ index: IndexSchema) -> Int {
         let start = bytes.count
         PostingKey.appendIndex(index.id, to: &bytes)
@@ -268,8 +285,7 @@ package final class PostingBuilder {
     private func end(_ start: Int, _ place: ByteView) {
         PostingKey.cut(&bytes, from: start)
         bytes.append(PostingKey.endTerm)
-        marks.append((start, bytes.count))
-        bytes.append(place)
+        marks.append((start, place.count))
     }
 }
 

@@ -63,10 +63,9 @@ final class ConditionTest {
             try builder.build(key: key, partitionLength: partitionLength, value: value, now: now)
         }
         for posting in 0..<builder.count {
-            let key = builder.key(posting)
-            let term = key.prefix(builder.placeOffset(posting))
+            let term = builder.term(posting)
             for number in isMet.indices where !isMet[number] {
-                isMet[number] = conditions[number].isMet(by: key, term: term)
+                isMet[number] = conditions[number].isMet(by: term)
             }
         }
         return isMet.allSatisfy(\.self)
@@ -77,11 +76,11 @@ extension IndexCondition {
     /// Whether a posting satisfies it, whose terms are in order.
     ///
     /// - Parameter term: the posting's key without its place.
-    fileprivate func isMet(by posting: ByteView, term: ByteView) -> Bool {
+    fileprivate func isMet(by term: ByteView) -> Bool {
         let place = terms.prefixCount { known in known.withView { $0.compare(term) < 0 } }
         if place < terms.count, terms[place].withView({ term.equals($0) }) { return true }
         return ranges.contains { range in
-            range.lower.withView { posting.compare($0) >= 0 } && range.upper.withView { posting.compare($0) < 0 }
+            range.lower.withView { term.compare($0) >= 0 } && range.upper.withView { term.compare($0) < 0 }
         }
     }
 }

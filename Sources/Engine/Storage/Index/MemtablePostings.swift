@@ -9,7 +9,7 @@ package import Model
 /// is taken in arenas, a new one when one is full, so that adding never fails. Used by its shard only.
 package final class MemtablePostings {
     /// The indexes whose postings are all there, but for `deferred`.
-    package let covered: Set<UInt32>
+    package private(set) var covered: Set<UInt32>
     private let indexes: [IndexSchema]
     private var builder: PostingBuilder
     private let arenaCapacity: Int
@@ -70,6 +70,7 @@ package final class MemtablePostings {
     /// Adds the postings of an entry of a mutation.
     func add(key: ByteView, value: ByteView) throws(MalformedBytes) {
         firstTerms?.forget(key)
+        guard !covered.isEmpty else { return }
         let credit: Int = backlog?.shard.rowCredit ?? .max
         builder.credit = credit
         try builder.build(
@@ -78,6 +79,9 @@ package final class MemtablePostings {
             value: value
         )
         for number in 0..<builder.count {
+            // One write can have far more postings than fit, since each repeats its row's key. Queries then read the table
+            // without these indexes until the flush, which is due, has made the postings.
+            guard hasExtractedTerms || arenaBytes < max(arenaCapacity / 2, 32 << 20) else { return covered = [] }
             add(builder.key(number), placeOffset: builder.placeOffset(number))
         }
         guard builder.credit < credit || !builder.omitted.isEmpty, let (shard, table) = backlog else { return }
