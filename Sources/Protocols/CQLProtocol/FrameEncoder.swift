@@ -14,6 +14,8 @@ package struct FrameEncoder: ~Copyable {
     private static let usualCapacity = 16 << 10
     /// The longest body that drivers take of a server: at 256 MB they end the connection, with all that is under way on it.
     package static let answerMax = 250_000_000
+    /// A result of more bytes is in memory at most twice at a time, also where a third copy would be faster.
+    package static let hugeSize = 20 << 20
 
     private let answerMax: Int
     /// The version of all frames.
@@ -89,15 +91,40 @@ package struct FrameEncoder: ~Copyable {
     /// more than the rows.
     package mutating func addRows(_ rows: RowsResult, stream: Int16) {
         let header = FrameHeader(version: version, isResponse: true, stream: stream, opcode: .result)
-        if isSegmented {
+        if isSegmented, rows.byteCount > Segment.payloadMax {
+            addInSegments(rows, header)
+        } else if isSegmented {
             let start = envelopes.count
             Self.append(rows, header, answerMax, to: &envelopes)
             if envelopes.count > Segment.payloadMax { spill(from: start) }
-        } else if case .none = codec {
+        } else if codec == .none || rows.byteCount > Self.hugeSize {
             Self.append(rows, header, answerMax, to: &output)
         } else {
             add(header) { rows.appendResult(to: &$0, version: header.version) }
         }
+    }
+
+    /// Copies rows that fill several segments straight into them.
+    private mutating func addInSegments(_ rows: RowsResult, _ header: FrameHeader) {
+        if envelopes.count > 0 { seal(envelopes.view, isSelfContained: true) }
+        envelopes.removeAll()
+        header.append(to: &envelopes, bodyCount: 0)
+        rows.appendHead(to: &envelopes, version: header.version)
+        let count = envelopes.count - FrameHeader.length + rows.byteCount
+        guard count <= answerMax else {
+            envelopes.removeAll()
+            return Self.appendRefusal(of: header, answerMax, to: &envelopes)
+        }
+        envelopes.putBigEndian(Int32(count), at: 5)
+        rows.withCellBytes { cells in
+            // The head and the first cells fill whole segments.
+            let first = min(Segment.payloadMax - envelopes.count % Segment.payloadMax, cells.count)
+            envelopes.append(cells.prefix(first))
+            reserveSegments(for: count)
+            sealParts(of: envelopes.view)
+            sealParts(of: cells.dropFirst(first))
+        }
+        envelopes.removeAll(keepingAtMost: Self.keptCapacity)
     }
 
     /// Adds the error for a connection's first frame, in a frame that a client of `version` can read.
@@ -117,7 +144,8 @@ package struct FrameEncoder: ~Copyable {
 
     /// Takes over everything that was added to another encoder, which has agreed on the same.
     package mutating func add(contentOf other: inout FrameEncoder) {
-        if output.count == 0, other.output.count > Self.keptCapacity { swap(&output, &other.output) }
+        // Responses may go out in any order.
+        if other.output.count > (output.count == 0 ? Self.keptCapacity : max(output.count, Self.hugeSize)) { swap(&output, &other.output) }
         other.withOutput { output.append($0) }
     }
 
@@ -232,15 +260,22 @@ package struct FrameEncoder: ~Copyable {
             envelopes.removeFirst(start)
             return
         }
-        // Room for all segments at once, since growing would copy them.
-        output.reserve(rest.count + (rest.count / Segment.payloadMax + 1) * 16)
+        reserveSegments(for: rest.count)
+        sealParts(of: rest)
+        envelopes.removeAll(keepingAtMost: Self.keptCapacity)
+    }
+
+    /// Makes room for all segments at once, since growing would copy them.
+    private mutating func reserveSegments(for count: Int) { output.reserve(count + (count / Segment.payloadMax + 2) * 16) }
+
+    /// Seals a part of one envelope in as many segments as it takes.
+    private mutating func sealParts(of rest: ByteView) {
         var offset = 0
         while offset < rest.count {
             let end = min(offset + Segment.payloadMax, rest.count)
             seal(rest[offset..<end], isSelfContained: false)
             offset = end
         }
-        envelopes.removeAll(keepingAtMost: Self.keptCapacity)
     }
 
     private mutating func seal(_ payload: ByteView, isSelfContained: Bool) {

@@ -85,11 +85,18 @@ package struct RowsResult: Sendable {
 
     /// Appends the body of a RESULT that is these rows.
     func appendResult(to writer: inout ByteWriter, version: ProtocolVersion) {
+        appendHead(to: &writer, version: version)
+        withCellBytes { writer.append($0) }
+    }
+
+    /// Appends what comes before the cells.
+    func appendHead(to writer: inout ByteWriter, version: ProtocolVersion) {
         writer.appendBigEndian(StatementResult.rowsKind)
         storage.metadata.append(to: &writer, version: version)
         writer.appendBigEndian(Int32(truncatingIfNeeded: rowCount))
-        storage.cells.withView { writer.append($0.dropFirst(storage.start)) }
     }
+
+    func withCellBytes(_ body: (ByteView) -> Void) { storage.cells.withView { body($0.dropFirst(storage.start)) } }
 
     /// Reads rows; the cells stay in `storage`, the body being read. All are checked.
     init(
