@@ -86,7 +86,14 @@ package final class Node: Sendable {
         clock = parts.clock
         memory = MemoryBudget(size: (parts.options.memory ?? 8 << 30) / 4)
         computePool = ComputePool(parts.environment, memory: memory, parallelism: parts.shards.count)
-        answerSpace = AnswerSpace(sizeMax: parts.options.answerSpaceMax, budget: memory)
+        let answerShare = max(memory.limit(of: .responses) / 2, parts.options.answerSpaceMax)
+        answerSpace = AnswerSpace(
+            sizeMax: parts.options.answerSpaceMax,
+            budget: memory,
+            // A full page must have room for any row that one write can store.
+            ordinaryMax: max(answerShare, min(answerShare / 8, 16 << 20) + parts.options.store.mutationSizeMax),
+            overflow: MemoryBudget(size: memory.size, hasShares: false)
+        )
         audit = AuditLog(parts.environment, parts.options.security.audit)
         loginMemory = LoginMemory(hashing: parts.options.security.hashing ?? parts.environment.background)
         files = parts.files

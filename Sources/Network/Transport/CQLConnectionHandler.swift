@@ -541,10 +541,12 @@ final class CQLConnectionHandler: ChannelDuplexHandler, ServedConnection, @unche
     func complete(
         _ responder: CQLResponder,
         isLarge: Bool = false,
+        isHuge: Bool = false,
         isOfLog: Bool = false,
         _ add: (inout FrameEncoder) -> Void
     ) {
-        if eventLoop.inEventLoop {
+        // A huge one is sent in a later turn, when its caller has freed the rows.
+        if eventLoop.inEventLoop, !isHuge {
             requestCount -= 1
             requestByteCount -= responder.requestByteCount
             requestSpace.giveBack(responder.requestByteCount)
@@ -565,7 +567,7 @@ final class CQLConnectionHandler: ChannelDuplexHandler, ServedConnection, @unche
             add(&inbox.encoder)
         }
         if case let grown = inbox.encoder.pendingCount - inbox.countedByteCount, grown >= AnswerSpace.step {
-            server.settings.answerSpace.take(grown)
+            server.settings.answerSpace.resize(from: inbox.countedByteCount, to: inbox.countedByteCount + grown)
             inbox.countedByteCount += grown
         }
         inbox.requestCount += 1

@@ -85,7 +85,7 @@ package struct CQLResponder: Sendable {
     /// Says that the statement is done and gives rows, from any thread.
     package func done(_ rows: RowsResult) {
         let isLarge = rows.byteCount > CQLConnectionHandler.inboxThreshold
-        handler.complete(self, isLarge: isLarge) { $0.addRows(rows, stream: stream) }
+        handler.complete(self, isLarge: isLarge, isHuge: rows.byteCount > FrameEncoder.hugeSize) { $0.addRows(rows, stream: stream) }
     }
 
     /// Sends the response, from any thread.

@@ -1,11 +1,17 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import BSON
+internal import DocumentQuery
+internal import Environment
 internal import Node
 
 extension DocumentError {
     /// Timeouts and missing replicas get codes on which drivers retry.
     init(_ error: ProxyError) {
+        if case .caller(let shortage as MemoryShortage) = error {
+            self.init(shortage)
+            return
+        }
         let code: ErrorCode =
             switch error.kind {
             case .overloaded, .staleSchema: .temporarilyUnavailable

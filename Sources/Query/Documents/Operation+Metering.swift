@@ -89,7 +89,7 @@ extension Invocation {
             return (try body(), Work.held)
         }
         guard held <= reservation.size || reservation.resize(to: held) else {
-            throw DocumentError(reservation.budget.shortage(of: held, for: .plans))
+            throw DocumentError(reservation.shortage(of: held))
         }
         return output
     }

@@ -54,6 +54,7 @@ final class Operation: MeteredRequest {
     /// How many nanoseconds its cursor has waited for the client.
     private let idleTime = Atomic<UInt64>(0)
     private let shardTime: Atomic<Int> = Atomic(0)
+    private let ownBudget: Mutex<MemoryBudget?> = Mutex(nil)
     private let planReservation: Mutex<MemoryReservation?> = Mutex(nil)
     /// The operation of the command that runs this one, as `explain` and `$merge` do; its limits apply too.
     let outer: Operation?
@@ -119,12 +120,22 @@ final class Operation: MeteredRequest {
 
     var pool: ComputePool { service.pool }
 
+    /// The commands of a transaction count as one request, and so does a command with those that it runs.
+    var budget: MemoryBudget {
+        transaction?.budget ?? outer?.budget
+            ?? ownBudget.withLock { known in
+                let budget: MemoryBudget = known ?? pool.memory.forRequest()
+                known = budget
+                return budget
+            }
+    }
+
     func addShardTime(_ nanoseconds: Int) -> Int { max(shardTime.wrappingAdd(nanoseconds, ordering: .relaxed).newValue, 0) }
 
     /// The memory of what the command has parsed.
     var planMemory: MemoryReservation {
         planReservation.withLock { known in
-            let reservation: MemoryReservation = known ?? MemoryReservation(pool.memory, .plans)
+            let reservation: MemoryReservation = known ?? MemoryReservation(budget, .plans)
             known = reservation
             return reservation
         }

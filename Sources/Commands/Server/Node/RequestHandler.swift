@@ -92,7 +92,7 @@ final class RequestHandler: CQLRequestHandler {
         } else {
             complete = { pending.end($0) }
         }
-        processor.waitingForMemory(on: shard, complete) { self.run(message.request, origin, $0) }
+        processor.waitingForMemory(on: shard, origin, complete) { self.run(message.request, $0, $1) }
     }
 
     private func run(_ request: Request, _ origin: StatementOrigin, _ complete: @escaping QueryProcessor.Completion) {

@@ -52,18 +52,39 @@ package final class MemoryBudget: Sendable {
 
     /// The most bytes of all kinds together.
     package let size: Int
-    private let total: Atomic<Int> = Atomic(0)
-    private let counters: [Counter] = Kind.allCases.map { _ in Counter() }
+    private let hasShares: Bool
+    private let total: Counter
+    private let counters: [Counter]
+    /// What one request holds, by kind; empty unless this is the result of `forRequest`.
+    private let own: [Counter]
 
-    package init(size: Int) { self.size = size }
+    /// - Parameter hasShares: if false, any kind may take all of it.
+    package init(size: Int, hasShares: Bool = true) {
+        self.size = size
+        self.hasShares = hasShares
+        total = Counter()
+        counters = Kind.allCases.map { _ in Counter() }
+        own = []
+    }
 
-    package func limit(of kind: Kind) -> Int { size / 8 * kind.eighths }
+    private init(sharing budget: MemoryBudget) {
+        size = budget.size
+        hasShares = budget.hasShares
+        total = budget.total
+        counters = budget.counters
+        own = Kind.allCases.map { _ in Counter() }
+    }
+
+    /// The same budget for one request. It also counts what that request holds, so its shortages tell whether waiting can help.
+    package func forRequest() -> MemoryBudget { MemoryBudget(sharing: self) }
+
+    package func limit(of kind: Kind) -> Int { hasShares ? size / 8 * kind.eighths : size }
 
     package func used(by kind: Kind) -> Int { counters[kind.rawValue].bytes.load(ordering: .relaxed) }
 
     /// How many more bytes of a kind could be reserved now.
     package func available(for kind: Kind) -> Int {
-        max(min(limit(of: kind) - used(by: kind), size - total.load(ordering: .relaxed)), 0)
+        max(min(limit(of: kind) - used(by: kind), size - total.bytes.load(ordering: .relaxed)), 0)
     }
 
     /// Takes `count` bytes, unless too few are left.
@@ -71,7 +92,7 @@ package final class MemoryBudget: Sendable {
         guard count <= available(for: kind) else { return false }
         take(count, for: kind)
         // Another thread may have taken the same bytes.
-        if used(by: kind) <= limit(of: kind), total.load(ordering: .relaxed) <= size { return true }
+        if used(by: kind) <= limit(of: kind), total.bytes.load(ordering: .relaxed) <= size { return true }
         release(count, for: kind)
         return false
     }
@@ -79,14 +100,25 @@ package final class MemoryBudget: Sendable {
     /// Counts bytes that exist already, even beyond the limit.
     package func take(_ count: Int, for kind: Kind) {
         counters[kind.rawValue].bytes.add(count, ordering: .relaxed)
-        total.add(count, ordering: .relaxed)
+        total.bytes.add(count, ordering: .relaxed)
+        if !own.isEmpty { own[kind.rawValue].bytes.add(count, ordering: .relaxed) }
     }
 
     package func release(_ count: Int, for kind: Kind) { take(-count, for: kind) }
 
     /// The error for a request that did not get `count` bytes.
-    package func shortage(of count: Int, for kind: Kind) -> MemoryShortage {
-        MemoryShortage(kind: kind, needed: count, limit: limit(of: kind))
+    ///
+    /// - Parameter held: how many of them it has already.
+    package func shortage(of count: Int, for kind: Kind, held: Int = 0) -> MemoryShortage {
+        guard !own.isEmpty else { return MemoryShortage(kind: kind, needed: count, limit: limit(of: kind)) }
+        let sizes: [Int] = own.map { $0.bytes.load(ordering: .relaxed) }
+        // Waiting frees neither the request's other kinds nor the prepared statements.
+        let lasting: Int = sizes.reduce(used(by: .preparedStatements), +) - sizes[kind.rawValue]
+        return MemoryShortage(
+            kind: kind,
+            needed: max(sizes[kind.rawValue] - held, 0) + count,
+            limit: max(min(limit(of: kind), size - lasting), 0)
+        )
     }
 }
 
@@ -125,6 +157,9 @@ package final class MemoryReservation: @unchecked Sendable {  // Owner: one task
         size = newSize
         return true
     }
+
+    /// The error for a `resize` that has failed.
+    package func shortage(of newSize: Int) -> MemoryShortage { budget.shortage(of: newSize, for: kind, held: size) }
 
     /// Sets the size for bytes that exist already, even beyond the limit.
     package func force(to newSize: Int) {

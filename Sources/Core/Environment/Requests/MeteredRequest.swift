@@ -43,6 +43,8 @@ package final class ComputePool: Sendable {
 /// It computes on a shard for one time slice. The step at which that ends is abandoned, and runs again on the `ComputePool`.
 package protocol MeteredRequest: AnyObject, Sendable {
     var pool: ComputePool { get }
+    /// What its reservations draw on: the pool's memory, or `MemoryBudget.forRequest` of that if it holds several at once.
+    var budget: MemoryBudget { get }
     /// Throws if the request's time is up, it was cancelled, or its client has left. Any thread may call it.
     func checkDeadline() throws
     /// Adds nanoseconds to an atomic counter that starts at 0, and returns the sum, but at least 0.
@@ -54,6 +56,8 @@ extension MeteredRequest {
     private static var tripCredit: Int { 500_000 }
     /// How many nanoseconds a request waits for memory before it is refused.
     private static var memoryWaitMax: UInt64 { 5_000_000_000 }
+
+    package var budget: MemoryBudget { pool.memory }
 
     /// Runs a short computation in the midst of a shard's work; nil if it was abandoned, so that `compute` must repeat it.
     package func attempt<Output, Failure>(_ body: () throws(Failure) -> Output) throws(Failure) -> Output? {
@@ -99,6 +103,7 @@ extension MeteredRequest {
     ///
     /// - Parameter isRepeatable: whether `body` may be called again after a wait for memory. If not, a shortage is thrown at once.
     package func computeOffShard<Output>(isRepeatable: Bool = true, _ body: () throws -> Output) async throws -> Output {
+        // It does not count as the request's own, since the request's computations on other shards may wait for it.
         let reservation: MemoryReservation = MemoryReservation(pool.memory, .values)
         var waitStart: UInt64?
         while true {
@@ -107,7 +112,7 @@ extension MeteredRequest {
             try await onPool { Work.run(&scope) { result = Result { try body() } } }
             switch scope.stop {
             case .memory(let needed):
-                guard isRepeatable else { throw pool.memory.shortage(of: needed, for: .values) }
+                guard isRepeatable else { throw budget.shortage(of: needed, for: .values) }
                 // Asking for more than it lacked spares further attempts.
                 let obtainable: Int = pool.memory.available(for: .values) + reservation.size
                 waitStart = waitStart ?? pool.clock.monotonicNanoseconds()
@@ -125,7 +130,7 @@ extension MeteredRequest {
         var start: UInt64? = start
         while !reservation.resize(to: size) {
             reservation.resize(to: 0)
-            let (now, shortage) = (pool.clock.monotonicNanoseconds(), pool.memory.shortage(of: size, for: reservation.kind))
+            let (now, shortage) = (pool.clock.monotonicNanoseconds(), budget.shortage(of: size, for: reservation.kind))
             start = start ?? now
             guard shortage.isTemporary, now - (start ?? now) < Self.memoryWaitMax else { throw shortage }
             await pool.pause()

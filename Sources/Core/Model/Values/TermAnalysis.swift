@@ -67,6 +67,17 @@ package struct TermAnalysis: Hashable, Sendable {
         }
     }
 
+    /// How many terms a whole value has, repeated ones too.
+    package func termCount(of text: ByteView) -> Int {
+        guard delimiter != nil || indexesSuffixes else { return 1 }
+        var count = 0
+        forEachToken(of: text) { token in
+            count += 1
+            if indexesSuffixes { SuffixTerms.forEachSuffix(of: token) { _ in count += 1 } }
+        }
+        return count
+    }
+
     /// Letters decomposed (NFD), and what is a mark over an ASCII letter left out.
     private static func withoutMarks(_ text: String) -> String {
         var scalars = String.UnicodeScalarView()

@@ -2,7 +2,7 @@
 
 internal import Bytes
 internal import Cluster
-internal import Environment
+package import Environment
 package import Model
 internal import Storage
 
@@ -17,8 +17,9 @@ package struct VersionedPartition: Sendable {
         package let version: Int64
         /// For the cells of a transaction: the same in all states of one call, and later than that of every earlier transaction.
         package fileprivate(set) var timestamp: Int64
-        /// The rows of `keys`.
-        package let fragments: [[UInt8]: [UInt8]]
+        /// The rows of `keys`, if they were asked for.
+        package var fragments: [[UInt8]: [UInt8]] = [:]
+        fileprivate var memory: [MemoryReservation] = []
     }
 
     package enum IntentChange: Sendable { case keep, announce, withdraw }
@@ -153,6 +154,28 @@ private struct VersionedUpdate<Value: Sendable>: PartitionUpdate {
     }
 }
 
+extension VersionedPartition.State {
+    fileprivate mutating func readRows(
+        of target: VersionedPartition,
+        from lookup: RowLookup,
+        _ reserve: (Int) throws -> MemoryReservation?
+    ) throws(ProxyError) {
+        var unreserved = 0
+        for key in target.keys {
+            let fragment = try lookup.fragment(of: RowKey(target.table, key))
+            fragments[key] = fragment
+            unreserved += fragment?.count ?? 0
+            do {
+                guard let reservation = try reserve(unreserved) else { continue }
+                memory.append(reservation)
+                unreserved = 0
+            } catch {
+                throw .caller(error)
+            }
+        }
+    }
+}
+
 extension RowLookup {
     fileprivate func fragment(of row: RowKey) throws(ProxyError) -> [UInt8]? {
         do throws(StorageError) {
@@ -201,12 +224,16 @@ extension StorageProxy {
 
     /// Reads the states of some partitions, each once it has no lock. Reads at `QUORUM` then find all writes up to those versions.
     ///
-    /// - Parameter yields: whether it also waits for the intents of older requests.
+    /// - Parameters:
+    ///   - yields: whether it also waits for the intents of older requests.
+    ///   - reserve: reserves so many bytes for rows, or returns nil if they are too few to count. Without it no row is returned.
+    ///     What it throws comes back as `ProxyError.caller`.
     package func states(
         of partitions: [VersionedPartition],
         for seniority: Seniority,
         yields: Bool,
-        intent change: VersionedPartition.IntentChange = .keep
+        intent change: VersionedPartition.IntentChange = .keep,
+        reserve: (@Sendable (Int) throws -> MemoryReservation?)? = nil
     ) async throws(ProxyError) -> [VersionedPartition.State] {
         var states: [VersionedPartition.State?] = partitions.map { _ in nil }
         let byKeyspace: [String: [Int]] = Dictionary(grouping: partitions.indices) { partitions[$0].table.keyspace }
@@ -215,9 +242,8 @@ extension StorageProxy {
                 let target: VersionedPartition = partitions[index]
                 return VersionedUpdate(target: target, seniority: seniority, clock: yields ? node.environment.clock : nil) {
                     (lookup, version, hasIntent, next) throws(ProxyError) in
-                    var fragments: [[UInt8]: [UInt8]] = [:]
-                    for key in target.keys { fragments[key] = try lookup.fragment(of: RowKey(target.table, key)) }
-                    let state: VersionedPartition.State = .init(version: version, timestamp: next.cellTime, fragments: fragments)
+                    var state = VersionedPartition.State(version: version, timestamp: next.cellTime)
+                    if let reserve { try state.readRows(of: target, from: lookup, reserve) }
                     guard change == .announce || change == .withdraw && hasIntent else { return .keep(state) }
                     let value: [UInt8]? = change == .announce ? seniority.bytes : nil
                     return .write(VersionedPartition.mutation(of: target.intentRow, value: value, at: next.time), state)

@@ -57,6 +57,8 @@ final class MeteredStatement: MeteredRequest {
             let result: Result<Output, CQLError>
             do {
                 result = .success(try await self.computeOffShard { try body() })
+            } catch let shortage as MemoryShortage where !shortage.isTemporary {
+                result = .failure(CQLError(shortage))
             } catch {
                 result = .failure(error as? CQLError ?? CQLError(.overloaded, "\(error)"))
             }

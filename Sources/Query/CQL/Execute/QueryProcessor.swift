@@ -117,7 +117,7 @@ package final class QueryProcessor: Sendable {
                 // It reads on one shard at most, and once.
                 try gate.auditing("QUERY", origin) { () throws(CQLError) in try plan(text, keyspace, schema(origin), readerCount: 1) }
             } then: { [self] (statement) throws(CQLError) in
-                let completion = try memory.holding(unprepared: statement, completion)
+                let completion = try memory(for: origin).holding(unprepared: statement, completion)
                 try execute(statement, parameters, origin, SlowStatements(self).timing([statement], origin, completion))
             }
         } catch {
@@ -248,11 +248,11 @@ package final class QueryProcessor: Sendable {
                 let writes = planned.writes
                 let masking = writes.first { $0.0.isConditional }.flatMap { gate.masking($0.0, origin) }
                 let timed: Completion = SlowStatements(self).timing(writes.map(\.0), isBatch: true, origin, completion)
-                let held: Completion = try memory.holding(writes, StatementMemory.holding(planned.plans, timed))
+                let held: Completion = try memory(for: origin).holding(writes, StatementMemory.holding(planned.plans, timed))
                 let completion = masking?.maskingConditionalResult(held) ?? held
                 defer { if let shard = origin.shard { builder(shard).trim() } }
                 try planned.admitted.start(writes.first?.0, request.consistency, completion) { (origin, completion) throws(CQLError) in
-                    try BatchExecution(processor: self, consistency: request.consistency, completion: completion)
+                    try BatchExecution(processor: self, consistency: request.consistency, memory: origin.memory, completion: completion)
                         .start(writes, request, origin)
                 }
             }
@@ -276,9 +276,11 @@ package final class QueryProcessor: Sendable {
             switch entry.statement {
             case .prepared(let id): statement = try find(id, origin)
             case .text(let text):
-                statement = try gate.auditing("BATCH", origin) { () throws(CQLError) in try plan(text, keyspace, schema(origin)) }
+                statement = try gate.auditing("BATCH", origin) { () throws(CQLError) in
+                    try plan(text, keyspace, schema(origin), drawingOn: origin.memory)
+                }
                 plansSize += memory.footprint(ofUnprepared: statement)
-                try memory.resize(&plans, to: plansSize, for: .plans)
+                try memory(for: origin).resize(&plans, to: plansSize, for: .plans)
             }
             try gate.authorize(statement, origin)
             writes.append((statement, entry.values))
@@ -293,9 +295,10 @@ package final class QueryProcessor: Sendable {
 
     func statement(of id: StatementID) -> PreparedStatement? { prepared.statement(of: id) }
 
-    /// The scratch memory of the shard that a statement comes from; new one if it comes from none.
+    /// The scratch memory of the shard that a statement comes from, for one request; new one if it comes from none.
     func builder(_ shard: Shard?) -> WriteBuilder {
         guard let shard else { return WriteBuilder(node) }
+        builders[shard.index].beginRequest()
         return builders[shard.index]
     }
 
@@ -336,13 +339,14 @@ package final class QueryProcessor: Sendable {
         _ text: String,
         _ keyspace: String?,
         _ schema: Schema,
-        readerCount: Int? = nil
+        readerCount: Int? = nil,
+        drawingOn requestMemory: StatementMemory? = nil
     ) throws(CQLError) -> PreparedStatement {
-        var planning: MemoryReservation? = try memory.reserve(parsing: text)
+        var planning: MemoryReservation? = try (requestMemory ?? memory).reserve(parsing: text)
         defer { withExtendedLifetime(planning) {} }
         let parsed = try parse(text)
         if case let size = Footprint.ofJSONColumns(in: parsed.statement, schema, keyspace: keyspace), size > 0 {
-            try memory.resize(&planning, to: (planning?.size ?? 0) + size, for: .plans)
+            try (requestMemory ?? memory).resize(&planning, to: (planning?.size ?? 0) + size, for: .plans)
         }
         func prepared(_ parsed: ParsedStatement, _ planned: Planner.Output, explained: PreparedStatement? = nil) -> PreparedStatement {
             PreparedStatement(
@@ -424,7 +428,7 @@ package final class QueryProcessor: Sendable {
         }
         // EXPLAIN ANALYZE holds the memory of its statement's values already.
         let isSmall: Bool = parameters.values.byteCount < StatementMemory.countedMin || origin.meter != nil
-        let completion = isSmall ? completion : try memory.holding([(statement, parameters.values)], completion)
+        let completion = isSmall ? completion : try memory(for: origin).holding([(statement, parameters.values)], completion)
         defer { if let shard = origin.shard { builder(shard).trim() } }
         guard statement.plan.hasTimeoutOrPartitionLimit else {
             return try start(statement, StatementAdmission(self, origin), parameters, completion)
@@ -475,6 +479,7 @@ package final class QueryProcessor: Sendable {
             try BatchExecution(
                 processor: self,
                 consistency: parameters.consistency,
+                memory: origin.memory,
                 completion: completion
             ).start(plan, statement, parameters, origin)
         case .transaction(let plan): try transact(plan, statement, parameters, origin, completion)

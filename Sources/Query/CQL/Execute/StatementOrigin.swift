@@ -23,6 +23,8 @@ package struct StatementOrigin: Sendable {
     var running: RunningStatement?
     /// Set by `EXPLAIN ANALYZE`, for the figures of all pages.
     var meter: ReadMeter?
+    /// Set when the request is repeated for lack of memory.
+    var memory: StatementMemory?
 
     package init(
         keyspace: String? = nil,

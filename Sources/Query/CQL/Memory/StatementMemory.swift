@@ -17,7 +17,7 @@ final class StatementMemory: Sendable {
 
     let budget: MemoryBudget
     let answerSpace: AnswerSpace
-    /// Results may exceed `answer_space` by this many bytes, which is the size of the largest one.
+    /// Results may exceed `answer_space` by this many bytes, which is the most that one of them counts for.
     private let answerMax: Int
     /// `QueryLimits.memoryWaitMax` as it is now.
     let waitTime: Atomic<UInt64>
@@ -26,8 +26,17 @@ final class StatementMemory: Sendable {
 
     init(_ node: Node, _ limits: QueryLimits) {
         (budget, answerSpace, clock) = (node.memory, node.answerSpace, node.environment.clock)
-        answerMax = limits.answerBytesMax
+        answerMax = min(limits.answerBytesMax, answerSpace.ordinaryMax)
         waitTime = Atomic(limits.memoryWaitMax)
+    }
+
+    /// The same memory for one request, whose error is final if all that it holds cannot fit together.
+    init(forRequest memory: StatementMemory) {
+        budget = memory.budget.forRequest()
+        answerSpace = memory.answerSpace.forRequest(budget)
+        clock = memory.clock
+        answerMax = memory.answerMax
+        waitTime = Atomic(memory.waitMax)
     }
 
     // MARK: Reservations
@@ -45,10 +54,20 @@ final class StatementMemory: Sendable {
         reservation = own
         if own.resize(to: size) { return }
         guard size <= Self.overdraftMax, budget.used(by: kind) < budget.limit(of: kind) / 8 * 9 else {
-            let shortage: MemoryShortage = budget.shortage(of: size, for: kind)
-            throw shortage.isTemporary ? .outOfMemory(shortage.description) : .invalid(shortage.description)
+            throw CQLError(own.shortage(of: size))
         }
         own.force(to: size)
+    }
+
+    /// Reserves `size` bytes of rows that a transaction reads or writes. When their share is full, they take from the overflow.
+    func reserve(rows size: Int) throws(CQLError) -> MemoryReservation? {
+        do throws(CQLError) {
+            return try reserve(size, for: .documents)
+        } catch {
+            let reservation: MemoryReservation = MemoryReservation(answerSpace.overflow, .documents)
+            guard reservation.resize(to: size) else { throw error.isOutOfMemory ? error : CQLError(reservation.shortage(of: size)) }
+            return reservation
+        }
     }
 
     // MARK: Results
@@ -64,6 +83,7 @@ final class StatementMemory: Sendable {
     /// Whether there is room for a result of `size` bytes, of which `counted` are in the answer space already.
     func hasRoom(forResult size: Int, counted: Int = 0) -> Bool {
         guard size >= Self.countedMin else { return true }
+        let size: Int = min(size, answerMax)
         // Short results have some more room, which long ones cannot take.
         let reserve: Int = size < AnswerSpace.step ? answerMax + answerMax / 4 : answerMax
         return !answerSpace.isFull(reserve: reserve - (size - counted)) && (size < 1 << 20 || !isExhausted)
@@ -71,6 +91,12 @@ final class StatementMemory: Sendable {
 
     func requireRoom(forResult size: Int, counted: Int = 0) throws(CQLError) {
         guard !hasRoom(forResult: size, counted: counted) else { return }
+        // The request's own plans and sorts may have exhausted the budget.
+        if case let limit = budget.shortage(of: size, for: .responses).limit, limit < budget.limit(of: .responses),
+            limit <= counted
+        {
+            throw CQLError(budget.shortage(of: size, for: .responses, held: counted))
+        }
         throw .outOfMemory(
             "the request needs \(size) bytes for its result, and results that are being built or that clients have not read take "
                 + "\(budget.used(by: .responses)); try again with fewer or smaller pages at once, or raise the setting memory or "
@@ -78,10 +104,20 @@ final class StatementMemory: Sendable {
         )
     }
 
+    /// Reserves the part of a result of `size` bytes that the answer space does not count.
+    func resize(overflow reservation: inout MemoryReservation?, forResult size: Int) throws(CQLError) {
+        guard case let excess = size - answerSpace.ordinaryMax, excess > 0 else { return }
+        let own: MemoryReservation = reservation ?? MemoryReservation(answerSpace.overflow, .responses)
+        reservation = own
+        guard excess <= own.size || own.resize(to: excess) else { throw CQLError(own.shortage(of: excess)) }
+    }
+
     /// The outcome of a read for one more client, who needs a copy of its rows.
     func sharing(_ outcome: StatementOutcome) -> StatementOutcome {
         guard case .success(.rows(let rows)) = outcome.result else { return outcome }
         do throws(CQLError) {
+            var overflow: MemoryReservation?
+            try resize(overflow: &overflow, forResult: rows.byteCount)
             try requireRoom(forResult: rows.byteCount)
             return outcome
         } catch {
@@ -129,6 +165,11 @@ extension CQLError {
     /// A refusal of a request that has changed nothing, and may succeed later.
     fileprivate static func outOfMemory(_ text: String) -> CQLError { CQLError(.overloaded, outOfMemoryPrefix + text) }
 
+    /// Drivers do not repeat a request that can never fit.
+    init(_ shortage: MemoryShortage) {
+        self = shortage.isTemporary ? .outOfMemory(shortage.description) : .invalid(shortage.description)
+    }
+
     var isOutOfMemory: Bool { kind == .overloaded && message.hasPrefix(Self.outOfMemoryPrefix) }
 }
 
@@ -138,8 +179,7 @@ extension QueryLimits {
         var limits: QueryLimits = self
         let responses: Int = max(node.memory.limit(of: .responses), 2 * node.options.answerSpaceMax)
         limits.pageBytesMax = min(pageBytesMax, responses / 16)
-        // A page must have room for any row that one write can store.
-        limits.answerBytesMax = min(answerBytesMax, max(responses / 2, limits.pageBytesMax + node.options.store.mutationSizeMax))
+        limits.answerBytesMax = min(answerBytesMax, node.answerSpace.ordinaryMax + node.answerSpace.overflow.size)
         limits.preparedSizeMax = min(preparedSizeMax, node.memory.limit(of: .preparedStatements))
         limits.keyBytesMax = min(keyBytesMax, node.memory.limit(of: .plans) / 8)
         limits.namedBytesMax = min(namedBytesMax, max(node.memory.limit(of: .plans) / 2, node.options.store.mutationSizeMax))

@@ -19,8 +19,9 @@ struct LetReference: Sendable {
     var steps: [Step] = []
     var type: CQLType = .boolean
 
-    func value(in rows: [[[UInt8]?]?], _ bindings: borrowing Bindings) throws(CQLError) -> [UInt8]? {
-        guard let values = rows[row] else { return nil }
+    /// - Parameter values: those of its row; nil if that does not exist.
+    func value(in values: [[UInt8]?]?, _ bindings: borrowing Bindings) throws(CQLError) -> [UInt8]? {
+        guard let values else { return nil }
         guard let column else { return ValueCoding.boolean(true) }
         let bindings: Bindings = copy bindings
         var value: [UInt8]? = values[column]

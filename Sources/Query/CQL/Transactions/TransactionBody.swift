@@ -2,6 +2,7 @@
 
 internal import Bytes
 internal import CQLProtocol
+internal import Environment
 internal import Model
 internal import Node
 internal import Storage
@@ -14,6 +15,17 @@ struct TransactionBody: Sendable {
         /// The indices of its writes, and the keys of the rows that those read.
         var writes: [Int] = []
         var rows: Set<[UInt8]> = []
+    }
+
+    /// What an attempt keeps of its queries.
+    struct Reads: Sendable {
+        /// One value for each of `plan.references`.
+        var references: [[UInt8]?]
+        /// That of `plan.select`.
+        var answer: StatementOutcome = StatementOutcome(.success(.void))
+        var memory: [MemoryReservation?] = []
+        /// That of a reference, which `evaluate` throws like its own.
+        var failure: CQLError?
     }
 
     struct Evaluated: Sendable {
@@ -112,17 +124,20 @@ struct TransactionBody: Sendable {
         return partitions
     }
 
-    /// - Parameter answers: one for each of `plan.selects`.
     func evaluate(
-        _ answers: [StatementOutcome],
+        _ reads: Reads,
         _ partitions: [Partition],
         _ states: [VersionedPartition.State],
         now: Int32
     ) throws(CQLError) -> Evaluated {
-        var outcome: StatementOutcome = plan.select == nil ? StatementOutcome(.success(.void)) : answers[answers.count - 1]
+        if let failure = reads.failure { throw failure }
+        var outcome: StatementOutcome = reads.answer
         var writes: [SpreadWrites.Part] = writes
         if let request, !plan.references.isEmpty || !plan.conditions.isEmpty {
-            let values: CopiedValues = try values(with: answers, request.statement, request.parameters)
+            let values: CopiedValues = try processor.bind(request.statement, request.parameters) { (bindings) throws(CQLError) in
+                try charge(reads.references.reduce(0) { $0 + 4 + ($1?.count ?? 0) / 32 })
+                return CopiedValues(bindings.values, appending: reads.references)
+            }
             for index in writes.indices { writes[index].copied = values }
             let holds: Bool = try processor.bind(values, timestamp: nil, nowInSeconds: now) { (bindings) throws(CQLError) in
                 if !plan.returned.isEmpty {
@@ -157,19 +172,17 @@ struct TransactionBody: Sendable {
         return Evaluated(outcome: outcome, mutations: mutations)
     }
 
-    /// The values of the bind markers, and then those of the references.
-    private func values(
-        with answers: [StatementOutcome],
-        _ statement: PreparedStatement,
-        _ parameters: QueryParameters
-    ) throws(CQLError) -> CopiedValues {
-        let rows: [[[UInt8]?]?] = answers.prefix(plan.rows.count).map { answer in
-            if case .success(.rows(let rows)) = answer.result { rows.arrays.first } else { nil }
-        }
-        return try processor.bind(statement, parameters) { (bindings) throws(CQLError) in
-            var (values, size): ([[UInt8]?], Int) = ([], 0)
-            for reference in plan.references {
-                let value: [UInt8]? = try reference.value(in: rows, bindings)
+    /// The values of `plan.referencesByRow[index]` in the answer to that `LET`.
+    ///
+    /// - Parameter earlierSize: the bytes of the references to the rows before it.
+    func references(toRow index: Int, in answer: StatementOutcome, after earlierSize: Int) throws(CQLError) -> [[UInt8]?] {
+        guard let request, case .success(.rows(let rows)) = answer.result else { return [] }
+        try charge(rows.byteCount / 32)
+        let row: [[UInt8]?]? = rows.arrays.first
+        return try processor.bind(request.statement, request.parameters) { (bindings) throws(CQLError) in
+            var (values, size): ([[UInt8]?], Int) = ([], earlierSize)
+            for number in plan.referencesByRow[index] ?? [] {
+                let value: [UInt8]? = try plan.references[number].value(in: row, bindings)
                 size += value?.count ?? 0
                 guard size <= processor.limits.namedBytesMax else {
                     throw .invalid(
@@ -179,7 +192,7 @@ struct TransactionBody: Sendable {
                 try charge(16 + (value?.count ?? 0) / 32)
                 values.append(value)
             }
-            return CopiedValues(bindings.values, appending: values)
+            return values
         }
     }
 

@@ -42,6 +42,7 @@ struct TransactionExecution: Sendable {
     }
 
     private var processor: QueryProcessor { body.processor }
+    private var memory: StatementMemory { processor.memory(for: origin) }
     private var isOver: Bool {
         processor.node.environment.clock.monotonicNanoseconds() >= proxy.deadline || origin.running?.isOver() == true
     }
@@ -59,9 +60,9 @@ struct TransactionExecution: Sendable {
     private func run(_ partitions: [TransactionBody.Partition]) async throws(CQLError) {
         let keys: [PartitionQueue.Key] = partitions.map(\.key)
         let size: Int = partitions.reduce(0) { $1.rows.reduce($0 + 1024 + 4 * $1.key.partition.count) { $0 + 2 * $1.count + 64 } }
-        let memory: MemoryReservation? = try processor.memory.reserve(size, for: .plans)
+        let reservation: MemoryReservation? = try memory.reserve(size, for: .plans)
         await processor.transactionQueue.enter(keys)
-        defer { withExtendedLifetime(memory) { processor.transactionQueue.leave(keys) } }
+        defer { withExtendedLifetime(reservation) { processor.transactionQueue.leave(keys) } }
         var (outcome, attempts): (StatementOutcome?, Int) = (nil, 0)
         do throws(CQLError) {
             while outcome == nil {
@@ -97,7 +98,9 @@ struct TransactionExecution: Sendable {
         let (targets, states): ([VersionedPartition], [VersionedPartition.State])
         do throws(ProxyError) {
             targets = try self.targets(partitions)
-            states = try await proxy.states(of: targets, for: seniority, yields: true, intent: announces ? .announce : .keep)
+            states = try await proxy.states(of: targets, for: seniority, yields: true, intent: announces ? .announce : .keep) {
+                [memory] in try memory.reserve(rows: $0)
+            }
         } catch {
             return try retry(after: error)
         }
@@ -108,13 +111,11 @@ struct TransactionExecution: Sendable {
             )
         }
         let now: Int32 = body.nowInSeconds ?? Int32(truncatingIfNeeded: processor.clock.now() / 1_000_000)
-        var answers: [StatementOutcome] = []
-        for select in body.plan.selects { answers.append(try await read(select, now: now)) }
+        let reads: TransactionBody.Reads = try await read(now: now)
+        defer { withExtendedLifetime(reads) {} }
         let evaluated: TransactionBody.Evaluated
         do throws(CQLError) {
-            evaluated = try await compute { [answers] () throws(CQLError) in
-                try body.evaluate(answers, partitions, states, now: now)
-            }
+            evaluated = try await compute { () throws(CQLError) in try body.evaluate(reads, partitions, states, now: now) }
         } catch {
             // Rows from different times can cause errors that no serial order would.
             guard await isUnchanged(targets, since: states) else { return nil }
@@ -123,11 +124,8 @@ struct TransactionExecution: Sendable {
         guard evaluated.mutations.contains(where: { !$0.isEmpty }) else {
             return await isUnchanged(targets, since: states) ? evaluated.outcome : nil
         }
-        let memory: MemoryReservation? = try processor.memory.reserve(
-            evaluated.mutations.reduce(0) { $0 + 3 * $1.count },
-            for: .documents
-        )
-        defer { withExtendedLifetime(memory) {} }
+        let reservation: MemoryReservation? = try memory.reserve(rows: evaluated.mutations.reduce(0) { $0 + 3 * $1.count })
+        defer { withExtendedLifetime(reservation) {} }
         guard !isOver else { return nil }
         let parts: [GroupPart] = targets.indices.map { targets[$0].part(after: states[$0], writing: evaluated.mutations[$0]) }
         return try await commit(parts, home: targets[0].table.keyspace, evaluated.outcome)
@@ -158,6 +156,7 @@ struct TransactionExecution: Sendable {
     private func retry(after error: ProxyError) throws(CQLError) -> StatementOutcome? {
         if case .locked = error { return nil }
         if case .caller(let refusal as UnrecordableWrite) = error { throw .invalid(refusal.description) }
+        if case .caller(let refusal as CQLError) = error { throw refusal }
         switch error.kind {
         case .timeout, .staleSchema: return nil
         case .unavailable: throw CQLError(error, .serial, proxy)
@@ -175,6 +174,39 @@ struct TransactionExecution: Sendable {
         let answers: CQLError.Answers = CQLError.Answers(.serial, 0, 1)
         guard !body.writes.isEmpty else { return CQLError(.readTimeout(answers, dataPresent: false), text) }
         return CQLError(.writeTimeout(answers, .cas, contentions: UInt16(clamping: attempts)), text)
+    }
+
+    /// Runs the queries. Of the row of a `LET` it keeps only what references name.
+    private func read(now: Int32) async throws(CQLError) -> TransactionBody.Reads {
+        var reads = TransactionBody.Reads(references: Array(repeating: nil, count: body.plan.references.count))
+        var (size, reservedSize) = (0, 0)
+        for (index, select) in body.plan.rows.enumerated() {
+            let answer = try await read(select, now: now)
+            guard let numbers = body.plan.referencesByRow[index] else { continue }
+            let values: [[UInt8]?]
+            do throws(CQLError) {
+                values = try await compute { [size] () throws(CQLError) in
+                    try body.references(toRow: index, in: answer, after: size)
+                }
+            } catch {
+                reads.failure = error
+                return reads
+            }
+            for (number, value) in zip(numbers, values) {
+                reads.references[number] = value
+                size += value?.count ?? 0
+            }
+            // Evaluating copies them.
+            guard let reservation = try memory.reserve(rows: 2 * (size - reservedSize)) else { continue }
+            reads.memory.append(reservation)
+            reservedSize = size
+        }
+        guard let select = body.plan.select else { return reads }
+        reads.answer = try await read(select, now: now)
+        if case .success(.rows(let rows)) = reads.answer.result {
+            reads.memory.append(try memory.reserve(rows: min(rows.byteCount, memory.answerSpace.ordinaryMax)))
+        }
+        return reads
     }
 
     private func read(_ select: SelectPlan, now: Int32) async throws(CQLError) -> StatementOutcome {

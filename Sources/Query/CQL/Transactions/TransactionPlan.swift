@@ -43,6 +43,8 @@ struct TransactionPlan: Sendable {
     var rows: [SelectPlan] = []
     /// Their values follow those of the bind markers.
     var references: [LetReference] = []
+    /// The indices in `references`, by the index of their row.
+    var referencesByRow: [Int: [Int]] = [:]
     /// What is returned: a query, references or nothing.
     var select: SelectPlan?
     var returned: [Expression] = []
@@ -110,6 +112,7 @@ struct TransactionPlanner {
         for condition in statement.conditions { plan.conditions.append(try self.plan(condition)) }
         for write in statement.writes { plan.writes.append(try self.plan(write)) }
         (plan.rows, plan.references) = (references.selects, references.all)
+        plan.referencesByRow = Dictionary(grouping: references.all.indices) { references.all[$0].row }
         return Planner.Output(
             plan: .transaction(plan),
             bind: try Planner.bind(markers, first?.receivers ?? [:], markerCount, first?.table),

@@ -131,8 +131,13 @@ final class NearestSelect: @unchecked Sendable {  // Immutable; the request has 
     private func rows(of matches: [VectorMatch]) throws(CQLError) -> RowsResult {
         let plan: SelectPlan = request.plan
         let decoder: RowDecoder = RowDecoder(table: plan.table, slots: plan.slots, keepsTimes: plan.needsTimes)
-        var evaluator: SelectorEvaluator =
-            SelectorEvaluator(decoder: decoder, functions: request.functions, now: request.now, answerMax: limits.answerBytesMax)
+        var evaluator = SelectorEvaluator(
+            decoder: decoder,
+            functions: request.functions,
+            now: request.now,
+            answerMax: limits.answerBytesMax,
+            memory: memory
+        )
         var cells: ByteWriter = ByteWriter(capacity: 256)
         for match in matches {
             try charge(64 + match.fragment.count / 8)

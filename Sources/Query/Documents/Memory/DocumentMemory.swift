@@ -14,6 +14,9 @@ final class DocumentMemory: Sendable {
         fileprivate var readAheadSize: Int = 0
         fileprivate var isInLine: Bool = false
         fileprivate var isWaiting: Bool = false
+        fileprivate let budget: MemoryBudget
+
+        init(_ budget: MemoryBudget) { self.budget = budget }
     }
 
     private struct State {
@@ -29,12 +32,10 @@ final class DocumentMemory: Sendable {
 
     /// So many bytes may be read at once without a reservation.
     let freeSize: Int
-    private let budget: MemoryBudget
     private let quarter: Int
     private let state: Mutex<State> = Mutex(State())
 
     init(_ budget: MemoryBudget) {
-        self.budget = budget
         quarter = budget.limit(of: .documents) / 4
         freeSize = min(max(budget.size / 1024, 128 << 10), 4 << 20)
     }
@@ -63,11 +64,11 @@ final class DocumentMemory: Sendable {
             // Small turns pass the line. So do those that grow, since the line may wait for what they have.
             guard needed <= quarter / 2 || share.turnSize > 0 || state.line.first(where: { $0.isWaiting || $0 === share }) === share
             else { return false }
-            if !budget.reserve(more, for: .documents) {
+            if !share.budget.reserve(more, for: .documents) {
                 // Other kinds of memory must not starve it, and of those that grow one must not wait for the others.
                 let isOldest: Bool = share.turnSize > 0 && state.line.first { $0.turnSize > 0 } === share
                 guard isOldest || state.turnsSize - share.turnSize <= quarter / 2 else { return false }
-                budget.take(more, for: .documents)
+                share.budget.take(more, for: .documents)
             }
             state.turnsSize += more
             (share.turnSize, share.isWaiting) = (needed, false)
@@ -84,7 +85,7 @@ final class DocumentMemory: Sendable {
             guard size > share.readAheadSize else { return true }
             // Half of what is left stays for others.
             let more: Int = size - share.readAheadSize
-            guard 2 * more <= quarter - state.readAheadSize, budget.reserve(more, for: .documents) else { return false }
+            guard 2 * more <= quarter - state.readAheadSize, share.budget.reserve(more, for: .documents) else { return false }
             state.readAheadSize += more
             share.readAheadSize = size
             return true
@@ -94,7 +95,7 @@ final class DocumentMemory: Sendable {
     /// Takes back all that a command has, and its place in the line.
     func release(_ share: Share) {
         state.withLock { state in
-            budget.release(share.turnSize + share.readAheadSize, for: .documents)
+            share.budget.release(share.turnSize + share.readAheadSize, for: .documents)
             state.turnsSize -= share.turnSize
             state.readAheadSize -= share.readAheadSize
             if share.turnSize > 0 { state.endedCount += 1 }

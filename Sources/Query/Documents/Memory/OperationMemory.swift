@@ -51,7 +51,7 @@ extension Operation: LargeRowGate {
     private var share: DocumentMemory.Share {
         outer?.share
             ?? memory.reserved.withLock { reserved in
-                let share: DocumentMemory.Share = reserved.share ?? DocumentMemory.Share()
+                let share: DocumentMemory.Share = reserved.share ?? DocumentMemory.Share(budget)
                 reserved.share = share
                 return share
             }
@@ -167,7 +167,7 @@ extension Operation {
 
     private var replyMemory: MemoryReservation {
         memory.reserved.withLock { reserved in
-            let reply: MemoryReservation = reserved.reply ?? MemoryReservation(pool.memory, .responses)
+            let reply: MemoryReservation = reserved.reply ?? MemoryReservation(budget, .responses)
             reserved.reply = reply
             return reply
         }

@@ -22,11 +22,14 @@ final class CollectionSnapshot {
     let writes: Overlay = Overlay()
     /// The time up to which `changes` is complete.
     private var knownTime: Int64
-    private let memory: MemoryReservation
+    /// It does not count as the request's own, since a new snapshot would not need it.
+    private let changesMemory: MemoryReservation
+    private let writesMemory: MemoryReservation
 
     init(_ collection: Collection, at time: Int64, _ operation: Operation) {
         (namespace, table, knownTime) = (collection.namespace, collection.table, time)
-        memory = MemoryReservation(operation.pool.memory, .stages)
+        changesMemory = MemoryReservation(operation.pool.memory, .stages)
+        writesMemory = MemoryReservation(operation.budget, .stages)
     }
 
     /// Reads leading documents by partition key, one at least.
@@ -75,14 +78,17 @@ final class CollectionSnapshot {
     }
 
     /// Draws on the budget for what the overlays hold now.
-    func reserve() throws(DocumentError) { try memory.hold(changes.size + writes.size + 1024) }
+    func reserve() throws(DocumentError) {
+        try changesMemory.hold(changes.size)
+        try writesMemory.hold(writes.size + 1024)
+    }
 }
 
 extension MemoryReservation {
     /// Resizes it at once, since a transaction that waited would keep what it has from the others.
     func hold(_ size: Int) throws(DocumentError) {
         guard !resize(to: size) else { return }
-        let error: DocumentError = DocumentError(budget.shortage(of: size, for: kind))
+        let error: DocumentError = DocumentError(shortage(of: size))
         throw DocumentError(error.code, "a snapshot or transaction is out of memory: \(error.message)")
     }
 }

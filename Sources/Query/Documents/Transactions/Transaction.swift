@@ -21,6 +21,8 @@ final class Transaction: @unchecked Sendable {  // Owner: the command that has i
     /// In microseconds since 1970.
     let startTime: Int64
     let snapshot: Snapshot
+    /// What it and its commands draw on.
+    let budget: MemoryBudget
     /// Set when a statement fails whose command still succeeds, with `writeErrors`.
     var failure: DocumentError?
     var cursors: Set<Int64> = []
@@ -47,7 +49,8 @@ final class Transaction: @unchecked Sendable {  // Owner: the command that has i
         summary = RequestSummary(.documents, invocation.connection.requester, table: table, shape: "transaction \(id.number)")
         startTime = invocation.service.clock.microsecondsSinceEpoch()
         snapshot = Snapshot(at: invocation.operation.snapshot?.time, isOfTransaction: true)
-        memory = MemoryReservation(invocation.service.pool.memory, .stages)
+        budget = invocation.service.pool.memory.forRequest()
+        memory = MemoryReservation(budget, .stages)
     }
 
     /// The database in which its outcome is decided; nil until it writes.
@@ -66,9 +69,7 @@ final class Transaction: @unchecked Sendable {  // Owner: the command that has i
     }
 
     /// Checks the limits, and draws on the budget.
-    ///
-    /// - Parameter extra: the bytes of a commit's mutations.
-    func reserve(extra: Int = 0) throws(DocumentError) {
+    func reserve() throws(DocumentError) {
         guard size <= Self.sizeMax else {
             throw DocumentError(
                 .transactionTooLarge,
@@ -82,7 +83,7 @@ final class Transaction: @unchecked Sendable {  // Owner: the command that has i
                     + "\(Self.partitionCountMax) partitions, one for each of them; split it into several"
             )
         }
-        try memory.hold(4096 + lsid.size + heldSize + 512 * (written.count + claimCount) + extra)
+        try memory.hold(4096 + lsid.size + heldSize + 512 * (written.count + claimCount))
     }
 }
 

@@ -20,7 +20,9 @@ struct TransactionCommit {
     /// Throws only if nothing was or will be written.
     func run(in home: String) async throws(DocumentError) -> GroupOutcome {
         // A mutation has the new document, and the history row with the old and the new.
-        try transaction.reserve(extra: 3 * transaction.size)
+        let memory: MemoryReservation = MemoryReservation(transaction.budget, .documents)
+        defer { withExtendedLifetime(memory) {} }
+        try memory.hold(3 * transaction.size)
         var parts: [GroupPart] = []
         for buffer in transaction.buffers where !buffer.stored.isEmpty {
             try buffer.update(to: try? operation.service.catalog.collection(buffer.view.namespace))

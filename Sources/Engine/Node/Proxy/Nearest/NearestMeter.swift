@@ -27,6 +27,8 @@ final class NearestMeter: MeteredRequest {
             let result: Result<Output, ProxyError>
             do {
                 result = .success(try await self.computeOffShard { try body() })
+            } catch let shortage as MemoryShortage where !shortage.isTemporary {
+                result = .failure(.caller(shortage))
             } catch {
                 result = .failure(error as? ProxyError ?? .overloaded("\(error)"))
             }

@@ -14,6 +14,8 @@ internal import Storage
 struct BatchExecution: Sendable {
     let processor: QueryProcessor
     let consistency: Consistency
+    /// As `StatementOrigin` has it.
+    let memory: StatementMemory?
     let completion: QueryProcessor.Completion
 
     /// Executes the statements of a BATCH message.
@@ -115,7 +117,7 @@ struct BatchExecution: Sendable {
             processor: processor,
             consistency: consistency,
             type: isCounter ? .counter : isOne ? .simple : kind == .logged ? .batch : .unloggedBatch,
-            completion: try processor.memory.holding(mutations, notices.isEmpty ? completion : warning(of: notices))
+            completion: try (memory ?? processor.memory).holding(mutations, notices.isEmpty ? completion : warning(of: notices))
         )
         guard kind == .logged, !isOne else { return execution.write(mutations) }
         processor.batchLog.write(mutations, execution)
@@ -316,7 +318,7 @@ struct BatchExecution: Sendable {
             meter: meter,
             deadline: processor.meter(origin)
         ).start(origin) { (merged) throws(CQLError) in
-            try BatchExecution(processor: processor, consistency: consistency, completion: meter.reporting(to: completion))
+            try BatchExecution(processor: processor, consistency: consistency, memory: memory, completion: meter.reporting(to: completion))
                 .write(merged, kind, parts.map(\.plan.table))
         }
     }

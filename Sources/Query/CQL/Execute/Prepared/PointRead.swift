@@ -217,7 +217,8 @@ final class PointReader: @unchecked Sendable {  // Owner: the shard's executor.
             decoder: decoder,
             functions: request.functions,
             now: request.now,
-            answerMax: answerMax
+            answerMax: answerMax,
+            memory: memory
         )
         try projection.append(&evaluator, to: &cells)
     }

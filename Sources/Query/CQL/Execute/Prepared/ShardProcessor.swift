@@ -73,8 +73,8 @@ package final class ShardProcessor: @unchecked Sendable {  // Owner: the shard's
                     endsAtEmptyPage: endsAtEmptyPage,
                     caller: caller
                 )
-                processor.waitingForMemory(on: home, completion) { [self] in
-                    processor.execute(id, resultMetadataID: metadataID, parameters, origin, $0)
+                processor.waitingForMemory(on: home, origin, completion) { [self] in
+                    processor.execute(id, resultMetadataID: metadataID, parameters, $0, $1)
                 }
             }
         }
@@ -119,6 +119,7 @@ package final class ShardProcessor: @unchecked Sendable {  // Owner: the shard's
         default: break
         }
         builder.mutation.removeAll()
+        builder.beginRequest()
         let added = try builder.addPlain(
             plan,
             markerCount: statement.markerNames.count,

@@ -24,7 +24,7 @@ struct Projection {
         guard !slots.isEmpty else { return try appendComputed(&evaluator, to: &cells) }
         for index in slots.indices {
             evaluator.decoder.appendValue(ofSlot: slots[index], to: &cells)
-            guard cells.count <= evaluator.answerMax else { throw .tooLongAnswer(max: evaluator.answerMax) }
+            try evaluator.checkSize(cells.count)
         }
     }
 

@@ -66,7 +66,7 @@ extension QueryProcessor {
         }
         try compute(origin, completion) { [self] (_) throws(CQLError) in
             try bind(statement, parameters) { (bindings) throws(CQLError) in
-                try SelectRequest(plan, bindings, parameters, node.shardMap, remote?.map, memory)
+                try SelectRequest(plan, bindings, parameters, node.shardMap, remote?.map, memory(for: origin))
             }
         } then: { [self] (request) throws(CQLError) in
             try read(request, statement, parameters, origin, remote, completion)

@@ -10,10 +10,12 @@ extension SelectExecution {
     /// Counts the rows that are there, if they have become many bytes more. When the node has too many of them, a page ends; a
     /// read that has to give all its rows at once goes on until there is no room for the longest answer either.
     func countSpace() throws(CQLError) {
-        let size = cells.count + aggregateBytes + firstRowBytes
+        let whole = cells.count + aggregateBytes + firstRowBytes
+        if whole > AnswerSpace.step { try evaluator.reserveOverflow(for: whole) }
+        let size = min(whole, memory.answerSpace.ordinaryMax)
         guard size - countedBytes >= AnswerSpace.step else { return }
         if countedBytes == 0 || !hasPages { try requireRoom(for: size) }
-        memory.answerSpace.take(size - countedBytes)
+        memory.answerSpace.resize(from: countedBytes, to: size)
         countedBytes = size
         isShortOfSpace = memory.isShortOfAnswerSpace
     }
@@ -27,7 +29,7 @@ extension SelectExecution {
     /// Refuses a read when it wasn't enough that pages end early.
     func requireRoom(for size: Int) throws(CQLError) {
         // The system's tables tell what is wrong, and drivers ask them first.
-        if kind != nil { try memory.requireRoom(forResult: min(size, limits.answerBytesMax), counted: countedBytes) }
+        if kind != nil { try memory.requireRoom(forResult: size, counted: countedBytes) }
     }
 
     /// Notes where ORDER BY puts the row whose cells begin at `start`.

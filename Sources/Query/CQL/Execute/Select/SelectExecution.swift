@@ -182,7 +182,7 @@ final class SelectExecution: @unchecked Sendable {  // Handed from one executor 
         self.question = question
         node = processor.node
         limits = processor.pageLimits
-        memory = processor.memory
+        memory = processor.memory(for: origin)
         keysReservation = request.reservation
         sharedReads = processor.sharedReads
         slices = processor.slices
@@ -218,7 +218,8 @@ final class SelectExecution: @unchecked Sendable {  // Handed from one executor 
             decoder: decoder,
             functions: request.functions,
             now: request.now,
-            answerMax: limits.answerBytesMax
+            answerMax: limits.answerBytesMax,
+            memory: memory
         )
         aggregates = request.aggregates.map { AggregateState($0) }
         remaining = plan.isAggregate || plan.isMerged ? Int.max : request.limit

@@ -2,6 +2,7 @@
 
 internal import Bytes
 internal import CQLProtocol
+internal import Environment
 internal import Model
 
 /// Computes selectors over the row that a decoder holds.
@@ -12,6 +13,10 @@ struct SelectorEvaluator {
     let now: Int64
     /// The most bytes that an answer may have, and those of one row that may be copied or walked through.
     let answerMax: Int
+    /// The caller keeps it; shards that counted references to it for each row would contend for its cache line.
+    unowned(unsafe) var memory: StatementMemory?
+    /// What an answer has beyond `AnswerSpace.ordinaryMax`.
+    var overflow: MemoryReservation?
     /// The aggregates' results, when they are known.
     var aggregates: [[UInt8]?] = []
     /// How many bytes of the row that has been: a statement can call functions of the same long value by the thousand.
@@ -32,8 +37,15 @@ struct SelectorEvaluator {
     }
 
     /// Refuses to keep more bytes than an answer may have.
-    func checkSize(_ size: Int) throws(CQLError) {
+    @inline(__always)
+    mutating func checkSize(_ size: Int) throws(CQLError) {
         guard size <= answerMax else { throw .tooLongAnswer(max: answerMax) }
+        if size > 1 << 20 { try reserveOverflow(for: size) }
+    }
+
+    @inline(never)
+    mutating func reserveOverflow(for size: Int) throws(CQLError) {
+        try memory?.resize(overflow: &overflow, forResult: min(size, answerMax))
     }
 
     /// The selector's value, copied.

@@ -35,12 +35,18 @@ final class WriteBuilder: @unchecked Sendable {  // Owner: a shard's executor, o
     private var sequence: UInt32
     /// The most bytes of a mutation that a shard takes.
     private let mutationSizeMax: Int
+    /// The bytes that the primary keys take in the request's index entries, and the most that they may.
+    private var indexedKeySize = 0
+    private let indexedKeySizeMax: Int
 
     init(_ node: Node) {
         random = node.environment.random
         sequence = UInt32(truncatingIfNeeded: node.environment.random.next())
         mutationSizeMax = node.options.store.mutationSizeMax
+        indexedKeySizeMax = node.options.memory ?? 8 << 30
     }
+
+    func beginRequest() { indexedKeySize = 0 }
 
     deinit { places.deallocate() }
 
@@ -304,7 +310,7 @@ final class WriteBuilder: @unchecked Sendable {  // Owner: a shard's executor, o
     /// Refuses a value of an indexed column that is too large or too costly to be a term, and a vector that has no distance.
     private func checkIndexed(_ table: TableSchema) throws(CQLError) {
         try VectorIndexOptions.check(row: value.view, of: table)
-        guard value.count > 512, var fragment = try? RowFragment(value.view) else { return }
+        guard max(value.count, key.count) > 512, var fragment = try? RowFragment(value.view) else { return }
         while let cell = try? fragment.nextCell() {
             for index in table.indexes where index.column == cell.column {
                 if cell.value.count + cell.path.count > 512, !index.options.isEmpty, let column = table.column(of: index) {
@@ -312,6 +318,7 @@ final class WriteBuilder: @unchecked Sendable {  // Owner: a shard's executor, o
                     let isInPath = index.part == .keys || column.type.element != nil && column.type.pathType != nil
                     try TermAnalysis(index, column.type)?.checkMarks(in: isInPath && cell.flags.contains(.path) ? cell.path : cell.value)
                 }
+                try countEntries(of: cell, in: index, of: table)
                 let size = index.termSize(of: cell)
                 guard size > PostingKey.termSizeMax, let column = table.column(of: index) else {
                     continue
@@ -323,6 +330,22 @@ final class WriteBuilder: @unchecked Sendable {  // Owner: a shard's executor, o
                 )
             }
         }
+    }
+
+    /// Refuses a write whose index entries would keep a flush busy for long.
+    private func countEntries(of cell: Cell, in index: IndexSchema, of table: TableSchema) throws(CQLError) {
+        guard cell.flags.hasValue else { return }
+        var count = 1
+        if !index.options.isEmpty, !cell.flags.contains(.path), let column = table.column(of: index) {
+            try charge(cell.value.count)
+            count = TermAnalysis(index, column.type)?.termCount(of: cell.value) ?? 1
+        }
+        indexedKeySize += count * key.count
+        guard indexedKeySize > indexedKeySizeMax else { return }
+        throw .invalid(
+            "the index entries of this write take more than \(indexedKeySizeMax) bytes (the setting memory), since each entry of"
+                + " \(index.name) repeats the primary key of \(key.count) bytes; write fewer elements at once, or use a shorter key"
+        )
     }
 
     /// The key endings of the rows that a write names one by one.

@@ -46,7 +46,7 @@ struct WriteExecution: Sendable {
         }
         try processor.compute(listing: (statement, consistency), origin, completion, encoder(plan, statement, parameters)) {
             (mutations) throws(CQLError) in
-            try completing(with: processor.memory.holding(mutations, completion)).write(mutations)
+            try completing(with: processor.memory(for: origin).holding(mutations, completion)).write(mutations)
         }
     }
 

@@ -65,7 +65,7 @@ package final class MemoryLease {
     /// Takes `size` bytes, even beyond the stage's limit, and waits a while if other requests hold them.
     package func wait(for size: Int) async throws(DocumentError) {
         guard !takes(size), let request, let reservation else { return }
-        let shortage: MemoryShortage = reservation.budget.shortage(of: size, for: .stages)
+        let shortage: MemoryShortage = reservation.shortage(of: size - freeSize)
         guard shortage.isTemporary else { throw DocumentError(.exceededMemoryLimit, "\(name): \(shortage)") }
         // What the stage has stays reserved meanwhile, since it stays allocated.
         let more: MemoryReservation = MemoryReservation(reservation.budget, .stages)
@@ -90,7 +90,7 @@ package final class MemoryLease {
     }
 
     private func grow(to size: Int, isEssential: Bool) -> Bool {
-        if let budget = request?.pool.memory {
+        if let budget = request?.budget {
             let reservation: MemoryReservation = reservation ?? MemoryReservation(budget, .stages)
             self.reservation = reservation
             guard isEssential || budget.available(for: .stages) - (size - granted) >= budget.limit(of: .stages) / 4,
