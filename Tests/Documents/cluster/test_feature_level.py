@@ -64,6 +64,6 @@ def test_a_tool_obeys_the_variable_and_raises_no_folder_without_it(node, monkeyp
 @pytest.mark.parametrize("value", ["2", "5", "0.2.0", ""])
 def test_a_tool_refuses_a_level_that_it_cannot_hold(tmp_path, monkeypatch, value):
     monkeypatch.setenv("THOLOS_FEATURE_LEVEL", value)
-    done = Tools(tmp_path, "test").shell("-e", "use test", code=1)
+    done = Tools(tmp_path, "test").shell("-e", "use test", code=2)
     assert f'THOLOS_FEATURE_LEVEL: expected a whole number from 3 to 4, or auto, got "{value}"' in done.stderr
     assert not (tmp_path / "data").exists()
