@@ -116,6 +116,7 @@ package final class DocumentService: Sendable {
             defer { started.operation.releaseMemory() }
             if let retry = started.operation.retry { try transactions.supersede(by: retry) }
             if started.clientTime > 0 { await started.operation.proxy.advanceClock(toClientTime: started.clientTime) }
+            if !node.proxy.isAlone { try await started.catchUpIfCollectionIsMissing() }
             let isPlain: Bool = started.step == nil && started.operation.snapshot == nil
             let result: Document =
                 if isPlain, let retry = started.operation.retry, node.proxy.isAlone {

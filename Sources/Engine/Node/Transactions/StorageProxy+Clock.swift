@@ -77,17 +77,21 @@ extension StorageProxy {
 
     /// Returns the latest clock of a majority of every range, once this node has caught up with their epochs; nil on a lone node.
     ///
-    /// - Parameter keyspace: nil for a majority of all nodes.
+    /// - Parameter keyspace: nil for a majority of all nodes. Then it throws unless the shards have the schema of those epochs.
     private func askMajorities(_ message: ClockMessage, in keyspace: String?) async throws(ProxyError) -> Int64? {
         let result: (answers: [NodeID: ClockAnswer], view: ClusterView)? =
             try await askMajorities(.clock, message.bytes, in: keyspace, timeout: Self.closeTimeout)
         guard let (answers, view) = result else { return nil }
-        if let (id, latest) = answers.max(by: { ($0.value.epoch, $0.key) < ($1.value.epoch, $1.key) }), latest.epoch > view.epoch,
-            let address = view.address(of: id), let coordinator = node.coordinator
+        if let (id, latest) = answers.max(by: { ($0.value.epoch, $0.key) < ($1.value.epoch, $1.key) }),
+            let address = view.address(of: id), let coordinator = node.coordinator,
+            keyspace == nil ? !coordinator.serves(latest.epoch) : latest.epoch > view.epoch
         {
             let news: InternodeMessage = InternodeMessage(.clockAnswer, epoch: latest.epoch, body: [])
             await withUnsafeContinuation { continuation in
                 coordinator.retry(news, from: address, owner: node.shards[0]) { continuation.resume() }
+            }
+            guard keyspace != nil || coordinator.serves(latest.epoch) else {
+                throw .overloaded("this node does not have the cluster's latest schema yet; try again, or use another node")
             }
         }
         return answers.values.lazy.map(\.clock).max()
