@@ -67,6 +67,8 @@ package final class Coordinator: Sendable {
         /// Those of `alive` that have failed since their last message: gossip takes 20 s to mark a node down.
         var suspects: [NodeID: Suspicion] = [:]
         var patience: [NodeID: Patience] = [:]
+        /// The nodes that have failed to adopt a schema in time and have not caught up since, as with a full disk.
+        var behind: Set<NodeID> = []
         /// The schema that this node's shards have.
         var schemaVersion: UUID?
         /// The schemas that the others have, as they say.
@@ -294,8 +296,11 @@ package final class Coordinator: Sendable {
 
     /// For how many nanoseconds a node's answer is worth waiting for, if the request can do without it.
     func patience(with id: NodeID) -> UInt64 {
-        state.withLock { ($0.patience[id] ?? Patience()).timeout(at: node.environment.clock.monotonicNanoseconds()) }
+        let now = node.environment.clock.monotonicNanoseconds()
+        return state.withLock { $0.behind.contains(id) ? 0 : ($0.patience[id] ?? Patience()).timeout(at: now) }
     }
+
+    func note(_ id: NodeID, isBehind: Bool) { state.withLock { _ = isBehind ? $0.behind.update(with: id) : $0.behind.remove(id) } }
 
     private func noteUnreachable(_ address: NodeAddress) {
         guard let id = view.node(at: address), id != local else { return }

@@ -99,7 +99,8 @@ extension Coordinator {
                 answers.change { $0[id] = found[id]?.message }
                 gate.finish()
             }
-            round.ask(kind, body, timeout: patience(with: id) + (silentNodes.contains(id) ? 0 : grace), epoch: epoch)
+            let timeout: UInt64 = patience(with: id)
+            round.ask(kind, body, timeout: timeout == 0 || silentNodes.contains(id) ? timeout : timeout + grace, epoch: epoch)
         }
     }
 

@@ -160,6 +160,7 @@ extension ClusterMember {
         if let version { coordinator.note(schemaOf: other, version) }
         guard epoch > known else { return }
         adoption.ofOthers[other] = epoch
+        if epoch >= adoption.missedEpoch { coordinator.note(other, isBehind: false) }
         let waiting = adoption.waitingForOthers
         adoption.waitingForOthers = waiting.filter { !lagging($0.others, behind: $0.epoch).isEmpty }
         for (epoch, others, body) in waiting where lagging(others, behind: epoch).isEmpty { body() }
@@ -167,14 +168,8 @@ extension ClusterMember {
     }
 
     /// Those of some nodes that are worth waiting for, and whose shards lack the schema of an epoch.
-    ///
-    /// A node that has not even caught up with `missedEpoch` is not: it may have a full disk, and would delay every statement.
     private func lagging(_ others: [NodeID], behind epoch: UInt64) -> [NodeID] {
-        others.filter { other in
-            let adopted = adoption.ofOthers[other] ?? 0
-            return adopted < epoch && adopted >= adoption.missedEpoch && coordinator.isReachable(other)
-                && coordinator.patience(with: other) > 0
-        }
+        others.filter { adoption.ofOthers[$0] ?? 0 < epoch && coordinator.isReachable($0) && coordinator.patience(with: $0) > 0 }
     }
 
     /// Calls `body` when the shards of all nodes that are up have the schema of an epoch, or when that takes too
@@ -196,6 +191,7 @@ extension ClusterMember {
         control.schedule(after: Self.agreementMax) { [self] in
             guard !once.isOver else { return }
             adoption.missedEpoch = max(adoption.missedEpoch, epoch)
+            for other in lagging(others, behind: epoch) { coordinator.note(other, isBehind: true) }
             once.call(())
         }
     }
