@@ -9,12 +9,11 @@ import Testing
         "Execute/Prepared/", "Execute/Batch/", "Execute/QueryProcessor+Schema.swift", "Describe/", "Explain/", "System/",
     ].map { "Sources/Query/CQL/" + $0 }
 
-    /// These ask whether the node is alone, to take a cheaper route or to poll less. Try `StorageProxy` before adding one.
+    /// These ask whether the node is alone, to take a cheaper route, poll less or keep fewer receipts. Try `StorageProxy` first.
     private static let mayAskIfAlone = [
-        "Capped/CappedCommitter", "Capped/TailScan", "ChangeStreams/ChangeFeed", "DocumentService", "Indexes/CollationRebuild",
-        "Read/Plan/GroupScan", "Read/Plan/PlanOpener", "Read/TokenScan", "Write/BulkInsert", "Write/DocumentWriter",
-        "Write/QueueHead",
-        "Write/RowUpdate",
+        "Capped/CappedCommitter", "Capped/TailScan", "Catalog/Catalog+DroppedDatabases", "ChangeStreams/ChangeFeed",
+        "DocumentService", "Indexes/CollationRebuild", "Read/Plan/GroupScan", "Read/Plan/PlanOpener", "Read/TokenScan",
+        "Write/BulkInsert", "Write/DocumentWriter", "Write/QueueHead", "Write/Receipt", "Write/RowUpdate",
     ].map { "Sources/Query/Documents/\($0).swift" }
 
     private static func violations(in file: SourceFile) -> [Violation] {
