@@ -2,14 +2,13 @@
 """The tags of a read preference choose the replica by data center and rack."""
 
 from nodes import wait_for
-from pymongo.read_preferences import Nearest
 
 QUERIES = {
-    "by id": lambda c: c.find_one({"_id": 1}) is not None,
-    "scan": lambda c: bool(list(c.find({"b": 1}))),
-    "index": lambda c: bool(list(c.find({"a": 1}, hint="a_1"))),
-    "group": lambda c: bool(list(c.aggregate([{"$group": {"_id": "$b", "n": {"$sum": 1}}}]))),
-    "count": lambda c: c.estimated_document_count() == 1,
+    "by id": {"find": "c", "filter": {"_id": 1}},
+    "scan": {"find": "c", "filter": {"b": 1}},
+    "index": {"find": "c", "filter": {"a": 1}, "hint": "a_1"},
+    "group": {"aggregate": "c", "pipeline": [{"$group": {"_id": "$b", "n": {"$sum": 1}}}], "cursor": {}},
+    "count": {"count": "c"},
 }
 
 
@@ -28,15 +27,17 @@ def test_tags_choose_a_replica_and_otherwise_fall_back(new_node):
     wait_for_members(far, 3)
     with far.connect(directConnection=True) as client:
         assert client.admin.command("hello")["tags"] == {"dc": "west", "rack": "a"}
-        client.db.c.create_index("a", commitQuorum="votingMembers")
+        client.db.command("createIndexes", "c", indexes=[{"key": {"a": 1}, "name": "a_1"}], commitQuorum="votingMembers")
         stale.kill()
         client.db.c.insert_one({"_id": 1, "a": 1, "b": 1})
     wait_for_members(stale.start(), 3)
     with stale.connect(directConnection=True) as client:
 
         def finds(*tags):
-            collection = client.db.c.with_options(read_preference=Nearest(list(tags)))
-            return {name: query(collection) for name, query in QUERIES.items()}
+            # On a direct connection, the driver would replace a collection's read preference.
+            preference = {"$readPreference": {"mode": "nearest", "tags": list(tags)}}
+            replies = {name: client.db.command(query | preference) for name, query in QUERIES.items()}
+            return {name: bool(reply["n"] if "n" in reply else reply["cursor"]["firstBatch"]) for name, reply in replies.items()}
 
         for tags, is_found in [
             ([{"dc": "west"}], True),
@@ -45,6 +46,6 @@ def test_tags_choose_a_replica_and_otherwise_fall_back(new_node):
             ([{"dc": "north"}], False),
         ]:
             assert finds(*tags) == dict.fromkeys(QUERIES, is_found), tags
-        far.kill()
+        assert far.terminate() == 0
         wait_for_members(stale, 2)
         assert finds({"dc": "west"}, {"rack": "b"}) == dict.fromkeys(QUERIES, True)

@@ -148,7 +148,7 @@ def test_options_without_effect_are_accepted_with_a_warning(node, client, db):
     assert db.c.aggregate([{"$collStats": statistics}]).next()["count"] == 1
     assert list(client.admin.aggregate([{"$currentOp": {"idleCursors": True, "backtrace": True}}]))
     for name, quorum in [("a", 9), ("b", "east")]:
-        db.c.create_index(name, commitQuorum=quorum)
+        db.command("createIndexes", "c", indexes=[{"key": {name: 1}, "name": name}], commitQuorum=quorum)
     assert len(db.command("listIndexes", "c", includeIndexBuildInfo=True, includeBuildUUIDs=True)["cursor"]["firstBatch"]) == 3
     for option in [
         "hedge",
