@@ -84,6 +84,8 @@ extension Coordinator {
             if rule.required > 1 { stretch.conditions = request.conditions.judgedByEach(of: table) }
             finish = settling(stretch, of: table, in: keyspace, level, owner: owner, finish)
         }
+        // A preferred replica may be far away, and would then be slower than the table's usual reads.
+        let patience = preference == nil ? 0 : request.timeout * 1000 / 2
         ReadDriver(
             operation: ReadOperation(rule, candidates: candidates, comparesDigests: stretch.conditions.isEmpty, needed: needed),
             request: stretch,
@@ -96,7 +98,7 @@ extension Coordinator {
             restart: restarts < Self.restartsMax ? restart : nil,
             isForClient: lost == nil,
             completion: finish
-        ).start()
+        ).start(patience: patience)
     }
 
     /// A read as it is begun anew, and its table: a client's is of what the table has now, if it was truncated meanwhile. On the

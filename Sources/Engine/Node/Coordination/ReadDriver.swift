@@ -61,14 +61,15 @@ final class ReadDriver: @unchecked Sendable {  // Owner: the shard's executor.
         self.completion = completion
     }
 
-    func start() {
+    /// - Parameter patience: the least time before another replica is asked because the first is slow, in nanoseconds.
+    func start(patience: UInt64 = 0) {
         let actions = operation.start()
         if !operation.isOver {
             startedAt = statistics.now
             let delay = statistics.begin(table)
             number = requests.add(
                 timeout: request.timeout * 1000,
-                slow: operation.canSpeculate ? delay : nil
+                slow: operation.canSpeculate ? delay.map { max($0, patience) } : nil
             ) { [self] in hear($0) }
         }
         perform(actions)
