@@ -18,13 +18,14 @@ from typing import Any, final
 import pymongo
 from cassandra import ConsistencyLevel
 from cassandra.cluster import EXEC_PROFILE_DEFAULT, Cluster, ExecutionProfile
-from cassandra.policies import ConstantReconnectionPolicy, RoundRobinPolicy
+from cassandra.policies import ConstantReconnectionPolicy, RoundRobinPolicy, WhiteListRoundRobinPolicy
 from nodes import LocalCluster, output_of
 from ports import free_port
 from processes import wait_for
 
 KEYSPACE = "load"
 NET = os.environ.get("THOLOS_CLUSTER_NET", "127.0.0")
+APART_NET = "10.79.0"
 PAGED_COUNT = 12
 # How many seconds to wait for a change of the cluster.
 PATIENCE = 300
@@ -34,20 +35,17 @@ def say(text: str) -> None:
     print(f"{time.strftime('%H:%M:%S')} {text}", flush=True)
 
 
-def address(number: int) -> str:
-    return f"{NET}.{number}"
-
-
 @final
 class Nodes(LocalCluster):
-    """Nodes on loopback addresses and free ports. Their folder is kept, with the logs, unless the run has passed."""
+    """Nodes on free ports, on loopback or apart. Their folder is kept, with the logs, unless the run has passed."""
 
-    def __init__(self, binary: str) -> None:
-        super().__init__(Path(tempfile.mkdtemp(prefix="tholos-load-")), NET, binary)
+    def __init__(self, binary: str, is_apart: bool = False) -> None:
+        super().__init__(Path(tempfile.mkdtemp(prefix="tholos-load-")), APART_NET if is_apart else NET, binary)
+        self.is_apart = is_apart
         self.members = [1, 2, 3]
         self.has_passed = False
         self.cql_port, self.document_port, self.admin_port, storage_port = (free_port() for _ in range(4))
-        settings = {
+        settings: dict[str, object] = {
             "native_transport_port": self.cql_port,
             "native_transport_port_shard_aware": 0,
             "document_port": self.document_port,
@@ -56,11 +54,13 @@ class Nodes(LocalCluster):
             "num_shards": 1,
             "memory": "512MiB",
         }
+        if is_apart:
+            settings |= {"admin_address": "0.0.0.0", "document_address": "0.0.0.0"}
         (self.folder / "tholos.yaml").write_text("".join(f"{name}: {value}\n" for name, value in settings.items()))
 
     def __enter__(self) -> "Nodes":
         try:
-            self.run("up", len(self.members), "--config", self.folder / "tholos.yaml")
+            self.run("up", len(self.members), *["--apart"] * self.is_apart, "--config", self.folder / "tholos.yaml")
             self.wait_until_up()
         except BaseException:
             self.__exit__()
@@ -69,14 +69,16 @@ class Nodes(LocalCluster):
 
     def __exit__(self, *_: object) -> None:
         self.kill_all()
-        if self.has_passed:
-            shutil.rmtree(self.folder)
-        else:
-            say(f"data and logs are kept in {self.folder}")
+        if not self.has_passed:
+            say(f"data and logs are kept in {shutil.copytree(self.folder, f'{self.folder}-failed')}")
+        self.run("clean")
+
+    def address(self, number: int) -> str:
+        return f"{self.net}.{number}"
 
     def admin(self, number: int, *arguments: str) -> Any:
         """The JSON output of `tholos admin`."""
-        place = ["--host", address(number), "--port", self.admin_port]
+        place = ["--host", self.address(number), "--port", self.admin_port]
         return json.loads(output_of(self.binary, "admin", *place, "--json", *arguments))
 
     def status(self, number: int) -> list[dict[str, Any]]:
@@ -116,10 +118,14 @@ class Writer:
         self.database.totals.insert_one({"_id": number, "total": 0})
         self.database.paged.insert_many({"writer": number, "key": 0} for _ in range(PAGED_COUNT))
 
+    def more_requests(self) -> list[Callable[[int], None]]:
+        """Those of a subclass, which drivers do not retry."""
+        return []
+
     def run(self, pause: float) -> None:
         retryable = [self.insert_row, self.insert_batch, self.read_row, self.insert_document, self.increment, self.read_index]
         for key in itertools.count(self.number * 10**9 + 2, 2):
-            for request in [*retryable, self.compare_and_set, self.read_cursor, self.update_many]:
+            for request in [*retryable, self.compare_and_set, self.read_cursor, self.update_many, *self.more_requests()]:
                 if self.load.stopping.wait(pause):
                     return
                 self.load.measure(request, key, is_retryable=request in retryable)
@@ -181,16 +187,19 @@ class Writer:
 class Load:
     """Threads that use both drivers with their default retries: CQL at QUORUM, conditional writes, and documents."""
 
-    def __init__(self, nodes: Nodes, threads: int, pause: float) -> None:
+    def __init__(self, nodes: Nodes, threads: int, pause: float, writer: type[Writer] = Writer, avoided: int | None = None) -> None:
+        """The drivers never use the node with the number `avoided`."""
         logging.getLogger("cassandra").setLevel(logging.CRITICAL)
         self.nodes = nodes
+        self.avoided = avoided
         self.phases = [Phase("start")]
         self.violations: list[str] = []
         self.stopping = threading.Event()
         self.lock = threading.Lock()
-        profile = ExecutionProfile(RoundRobinPolicy(), consistency_level=ConsistencyLevel.QUORUM, request_timeout=60)
+        policy = WhiteListRoundRobinPolicy(self.addresses()) if avoided else RoundRobinPolicy()
+        profile = ExecutionProfile(policy, consistency_level=ConsistencyLevel.QUORUM, request_timeout=60)
         self.cluster = Cluster(
-            [address(number) for number in nodes.members],
+            self.addresses(),
             port=nodes.cql_port,
             execution_profiles={EXEC_PROFILE_DEFAULT: profile},
             reconnection_policy=ConstantReconnectionPolicy(0.5, max_attempts=None),
@@ -204,15 +213,18 @@ class Load:
         self.batch = self.session.prepare("BEGIN BATCH " + "INSERT INTO keys (id) VALUES (?); " * 2 + "APPLY BATCH")
         self.select = self.session.prepare("SELECT id FROM keys WHERE id = ?")
         self.update = self.session.prepare("UPDATE registers SET value = ? WHERE id = ? IF value = ?")
-        hosts = [f"{address(number)}:{nodes.document_port}" for number in nodes.members]
+        hosts = [f"{address}:{nodes.document_port}" for address in self.addresses()]
         self.client: Any = pymongo.MongoClient(hosts, localThresholdMS=10_000)
         self.database = self.client[KEYSPACE]
         self.database.items.create_index("key")
         self.database.paged.create_index("writer")
-        self.writers = [Writer(self, number) for number in range(threads)]
-        self.threads = [threading.Thread(target=writer.run, args=[pause], daemon=True) for writer in self.writers]
+        self.writers = [writer(self, number) for number in range(threads)]
+        self.threads = [threading.Thread(target=each.run, args=[pause], daemon=True) for each in self.writers]
         for thread in self.threads:
             thread.start()
+
+    def addresses(self) -> list[str]:
+        return [self.nodes.address(number) for number in self.nodes.members if number != self.avoided]
 
     def measure(self, request: Callable[[int], None], key: int, is_retryable: bool) -> None:
         start, failure = time.monotonic(), None
@@ -249,7 +261,7 @@ class Load:
     def wait_until_connected(self) -> None:
         """Waits until all members are up, and both drivers know that."""
         self.nodes.wait_until_up()
-        members = set(map(address, self.nodes.members))
+        members = set(self.addresses())
 
         def is_connected() -> bool:
             servers = self.client.topology_description.server_descriptions().values()
