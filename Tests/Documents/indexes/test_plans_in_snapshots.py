@@ -25,7 +25,7 @@ def test_a_transaction_finds_the_first_arrays_of_an_index(db, count, hint):
         db.offers.insert_many(offers(count), session=session)
         assert list(db.offers.find(FITS, hint=hint, session=session)) == offers(count)
         assert len(list(db.offers.find({"sizes": {"$gt": 45, "$lt": 37}}, hint=hint, session=session))) == count
-        limits = {"min": [("sizes", 40)], "max": [("sizes", 42)], "hint": "sizes_1", "sort": {"sizes": 1}}
+        limits = {"min": {"sizes": 40}, "max": {"sizes": 42}, "hint": "sizes_1", "sort": {"sizes": 1}}
         assert list(db.offers.find(**limits, session=session)) == []
         assert db.offers.update_many(FITS, {"$inc": {"shop": 1}}, hint=hint, session=session).modified_count == count
         assert db.offers.delete_many(FITS, hint=hint, session=session).deleted_count == count

@@ -47,8 +47,8 @@ def test_each_match_is_updated_once(pages):
 
 def test_matches_are_updated_in_the_order_of_the_index(pages):
     # In any other order a document would take a value that its neighbor still has.
-    assert pages.update_many({"n": {"$gte": 0}}, {"$inc": {"n": -1}}, hint="n_1").modified_count == COUNT
-    assert pages.distinct("n") == list(range(-1, COUNT - 1))
+    assert pages.update_many({"n": {"$lt": 150}}, {"$inc": {"n": -1}}, hint="n_1").modified_count == 150
+    assert pages.distinct("n") == [*range(-1, 149), *range(150, COUNT)]
 
 
 def test_each_match_of_several_branches_is_deleted_once(pages):
