@@ -85,8 +85,9 @@ class Table:
                 [each.format(regular) for each in CHANGES.get(columns[regular], [])] + [f"{regular} = {value}"]
             )
             return f"UPDATE {self.name} {using} SET {change} {where}"
-        cells = key | {name: generator.choice(VALUES[kind]) for name, kind in columns.items() if name == regular and is_static}
-        cells |= {name: generator.choice(VALUES[kind]) for name, kind in columns.items() if generator.random() < 0.4}
+        required = regular if is_static or self.kind == "compact" else None
+        chosen = [name for name in columns if name == required or generator.random() < 0.4]
+        cells = key | {name: generator.choice(VALUES[columns[name]]) for name in chosen}
         return f"INSERT INTO {self.name} ({', '.join(cells)}) VALUES ({', '.join(cells.values())}) {using}"
 
 
