@@ -20,13 +20,13 @@ import Testing
         #expect(violations(seed: try #require(seed), planted: []) == [])
     }
 
-    /// The slow node's builds run out of time after the other nodes have acknowledged theirs.
+    /// With a slow disk, a build runs out of time while its rival is being acknowledged.
     @Test func anAcknowledgedIndexThatVanishesIsFound() throws {
         try expectFound(
             .dropAcknowledgedIndex,
             by: .catalog,
-            nodes: 3,
-            [Fault(time: 0, kind: .slowNode, node: 2, duration: 4000, amount: 2)]
+            nodes: 1,
+            [Fault(time: 0, kind: .slowDisk, duration: 4000, amount: 5)]
         )
     }
 

@@ -43,7 +43,8 @@ final class CDCWorkload: Workload {
         let isDeletion: Bool = random.chance(0.5)
         let statement: ClientStatement =
             isDeletion ? "DELETE FROM \(Self.table) WHERE k = \(key)" : "UPDATE \(Self.table) SET v = 2 WHERE k = \(key)"
-        context.send(ClientRequest(statement)) { [self] outcome in
+        // Drivers send their own clock's time by default.
+        context.send(ClientRequest(statement, timestamp: random.chance(0.8) ? context.timestamp() : nil)) { [self] outcome in
             guard outcome.answer != nil else { return done() }
             let isOrdered: Bool = context.members.allSatisfy { $0.clock.isRight(within: Self.gap / 4, since: start) }
             context.send(ClientRequest("SELECT v FROM \(Self.table) WHERE k = \(key)")) { [self] outcome in
