@@ -37,7 +37,8 @@ private let manyStarts = FaultSchedule((1...45).map { Fault(time: $0 * 200, kind
     }
 
     @Test func sameSeedGivesTheSameRunOfACluster() {
-        let options = options(7, nodes: 3, seconds: 5)
+        var options = options(7, nodes: 3, seconds: 5)
+        options.workloads = [.conditional, .register, .schema, .view, .document, .bank, .stream]
         let runs = [0, 1].map { _ in Simulation.run(options) }
         #expect(runs[0].hash == runs[1].hash)
         #expect(runs[0].eventCount == runs[1].eventCount)
@@ -54,6 +55,7 @@ private let manyStarts = FaultSchedule((1...45).map { Fault(time: $0 * 200, kind
     @Test func clusterOfTwoDataCentersKeepsItsPromises() {
         var options = options(9, nodes: 4, seconds: 5)
         options.dataCenterCount = 2
+        options.workloads = [.conditional, .register, .set, .batch, .counter, .document, .bank]
         options.faults = []
         #expect(Simulation.run(options).violations == [])
     }

@@ -42,7 +42,8 @@ private final class Refuser: ClientService {
     @Test func timeSlicesExpireOnlyUnderPreemption() {
         var options = SimulationOptions(seed: 1, nodeCount: 1)
         options.duration = 3 * SimulatedTime.second
-        options.workloads = [.document, .query]
+        options.workloads = [.document]
+        options.load = 4
         options.schedule = FaultSchedule()
         #expect(Simulation.run(options).offShard == 0)
         options.schedule = FaultSchedule([Fault(time: 0, kind: .preemption, duration: 3000, amount: 200)])

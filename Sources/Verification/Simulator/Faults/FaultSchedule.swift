@@ -110,7 +110,10 @@ package struct FaultSchedule: Hashable, Sendable {
             // The others have to be a majority, or nothing is decided that could be missed.
             if nodeCount < 5 { fault.amount = min(fault.amount, 1) }
         case .hang: break
-        case .preemption: fault.amount = [10, 50, 200][random.pick(0...2)]
+        case .preemption:
+            // Few requests look at the clock twice in one computation.
+            fault.duration = random.pick(2000...10_000)
+            fault.amount = [50, 200][random.pick(0...1)]
         case .slowNode: fault.amount = [1, 5, 20][random.pick(0...2)]
         case .slowDisk: fault.amount = [5, 50, 500][random.pick(0...2)]
         case .fullDisk: fault.amount = [0, 100, 4000, 40_000][random.pick(0...3)]

@@ -32,7 +32,10 @@ package final class SimulatedClock: Clock, @unchecked Sendable {  // Owner: the 
     var lead: UInt64 { max(preemptedUntil, world.now) - world.now }
 
     package func monotonicNanoseconds() -> UInt64 {
-        if world.current != nil, lead == 0, random.chance(preemptionShare) { preemptedUntil = world.now + Work.slice * 3 / 2 }
+        // A job is preempted three times at most, so that the clock stays close to the world's.
+        if random.chance(preemptionShare), world.current != nil, lead < 4 * Work.slice {
+            preemptedUntil = world.now + lead + Work.slice * 3 / 2
+        }
         let passed = Int64(world.now + lead - anchor)
         return shown + UInt64(passed + passed / 1000 * drift / 1000)
     }
