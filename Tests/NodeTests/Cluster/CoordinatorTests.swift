@@ -294,6 +294,13 @@ import Testing
         #expect(test.coordinator.speculationCount == 30)
     }
 
+    @Test func everyReadGetsPastReplicasThatSendNothing() throws {
+        let test = try TestCoordinator(replicas: 3, owners: [1, 2, 3, 4])
+        for _ in 0..<400 { _ = test.read(.quorum) }
+        for _ in 0..<10 { test.node.advance(milliseconds: 50) }
+        #expect(test.network.takeSent().count == 800)
+    }
+
     /// It costs a read more for each, which is what `speculative_retry = 'ALWAYS'` asks for.
     @Test func whoAlwaysWantsAnotherReplicaGetsIt() {
         let statistics = ReadStatistics(clock: ManualClock(), options: CoordinatorOptions(), seed: 1)

@@ -93,7 +93,7 @@ final class ReadDriver: @unchecked Sendable {  // Owner: the shard's executor.
         case .slow:
             guard operation.canSpeculate else { return }
             // Other reads may leave room for it soon: who asks a node that has just died would wait for it until the deadline.
-            guard statistics.maySpeculate(table) else { return requests.remind(number) }
+            guard statistics.maySpeculate(table) || waitsForHungReplica() else { return requests.remind(number) }
             perform(operation.speculate())
             // A future owner may be slow too.
             if merged != nil, operation.canSpeculate { requests.remind(number) }
@@ -115,6 +115,18 @@ final class ReadDriver: @unchecked Sendable {  // Owner: the shard's executor.
             }
             hear(message, from: id)
         }
+    }
+
+    /// Whether the read waits for a replica that sends nothing at all, so that asking another adds no load to a slow cluster.
+    ///
+    /// It notes an overdue replica as silent. Any message of that replica ends the suspicion before the next reminder.
+    private func waitsForHungReplica() -> Bool {
+        let silent = coordinator.silentNodes
+        if asked.contains(where: { silent.contains($0.id) }) { return true }
+        guard statistics.now - startedAt > 300_000_000 else { return false }
+        for (id, _) in asked { coordinator.noteSilent(id) }
+        // Repairs are not among `asked`, and are few.
+        return merged != nil
     }
 
     /// How to begin anew, if a failure asks for that: nothing more comes of this attempt.
