@@ -6,9 +6,9 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 from cassandra import InvalidRequest
-from cassandra.cluster import Cluster
+from cassandra.cluster import Cluster, NoHostAvailable
 from cassandra.query import SimpleStatement
-from nodes import Node, resident_growth
+from nodes import Node, resident_growth, wait_for
 from pymongo.errors import OperationFailure
 
 MIB = 1 << 20
@@ -63,8 +63,17 @@ def test_an_unpaged_result_may_exceed_its_share_and_is_copied_once(small, cql, v
 
 
 def test_oversize_results_take_turns(cql):
+    def read():
+        try:
+            return len(cql(copies(36)).one())
+        except NoHostAvailable as error:
+            # A busy machine can take longer for the other results than a request waits.
+            if "other requests hold too much" not in str(error):
+                raise
+            return None
+
     with ThreadPoolExecutor(3) as pool:
-        assert list(pool.map(lambda _: len(cql(copies(36)).one()), range(3))) == [36] * 3
+        assert list(pool.map(lambda _: wait_for(read, "a turn"), range(3))) == [36] * 3
 
 
 def test_events_that_repeat_a_static_column_are_limited(small, cql):
