@@ -68,13 +68,12 @@ struct Attempt: Sendable {
     ///
     /// Throws if the session has moved on.
     func isSame(as number: Int64) throws(DocumentError) -> Bool {
-        guard number <= id.number else {
-            throw DocumentError(
-                .transactionTooOld,
-                "txnNumber \(id.number) cannot be retried: the session has used \(number) since"
-            )
-        }
+        guard number <= id.number else { throw tooOld(latest: number) }
         return number == id.number
+    }
+
+    func tooOld(latest: Int64) -> DocumentError {
+        DocumentError(.transactionTooOld, "txnNumber \(id.number) cannot be retried: the session has used \(latest) since")
     }
 }
 

@@ -15,6 +15,8 @@ final class RecentWrites: Sendable {
         let id: UUID
         let keyspace: String
         let name: String
+
+        func isGone(from schema: Schema) -> Bool { schema.table(keyspace, name)?.id != id }
     }
 
     private struct Write {
@@ -23,8 +25,17 @@ final class RecentWrites: Sendable {
         var tables: [Table] = []
         /// Nil unless an attempt has ended with a small one.
         var reply: Document?
+        /// The latest tables of the session's earlier writes.
+        var earlierTables: [Table] = []
 
-        var size: Int { 192 + 64 * tables.count + (reply?.size ?? 0) }
+        var size: Int { 192 + 64 * (tables.count + earlierTables.count) + (reply?.size ?? 0) }
+
+        /// The session's next write.
+        func successor(number: Int64) -> Write {
+            let new: [Table] = tables.filter { !earlierTables.contains($0) }
+            let kept: [Table] = new.isEmpty ? earlierTables : Array((new + earlierTables).prefix(RecentWrites.earlierCountMax))
+            return Write(number: number, earlierTables: kept)
+        }
     }
 
     /// Two generations of sessions. The old one is forgotten when the new one is full.
@@ -49,6 +60,7 @@ final class RecentWrites: Sendable {
     }
 
     private static let generationSize: Int = 256 << 10
+    private static let earlierCountMax: Int = 16
     private static let replySizeMax: Int = 2 << 10
 
     private let stripes: [Stripe] = (0..<16).map { _ in Stripe() }
@@ -58,11 +70,20 @@ final class RecentWrites: Sendable {
         let operation: Operation = invocation.operation
         let stripe: Stripe = stripes[Int((id.session.high ^ id.session.low) % UInt64(stripes.count))]
         var write: Write = try await takeTurn(id, in: stripe, operation)
+        guard write.number == id.number else {
+            // The session has moved on, so only the records of this write can tell what became of it.
+            let isLost: Bool = (write.tables + write.earlierTables).contains {
+                ($0.keyspace == invocation.database || invocation.command.isAdminOnly)
+                    && $0.isGone(from: operation.service.node.schema)
+            }
+            if isLost { throw Attempt(id, statement: 0).tooOld(latest: write.number) }
+            return try await invocation.service.admission.run(invocation)
+        }
         defer {
             write.isRunning = false
             stripe.sessions.withLock { if $0.write(of: id.session)?.number == id.number { $0.put(write, of: id.session) } }
         }
-        if let lost = write.tables.first(where: { operation.service.node.schema.table($0.keyspace, $0.name)?.id != $0.id }) {
+        if let lost = write.tables.first(where: { $0.isGone(from: operation.service.node.schema) }) {
             if let reply = write.reply { return reply }
             throw DocumentError(
                 217,
@@ -78,15 +99,16 @@ final class RecentWrites: Sendable {
         return reply
     }
 
-    /// Marks the write as running, and returns what its earlier attempts have left.
+    /// Marks the write as running, and returns what its earlier attempts have left, or else the session's later write.
     private func takeTurn(_ id: RetryID, in stripe: Stripe, _ operation: Operation) async throws(DocumentError) -> Write {
         var waitCount: Int = 0
         while true {
-            let turn: Write? = try stripe.sessions.withLock { (sessions) throws(DocumentError) in
+            let turn: Write? = stripe.sessions.withLock { sessions in
                 var write: Write = Write(number: id.number)
-                if let last = sessions.write(of: id.session), try Attempt(id, statement: 0).isSame(as: last.number) {
-                    guard !last.isRunning else { return nil }
-                    write = last
+                if let last = sessions.write(of: id.session) {
+                    if last.number > id.number { return last }
+                    if last.number == id.number, last.isRunning { return nil }
+                    write = last.number == id.number ? last : last.successor(number: id.number)
                     write.isRunning = true
                 }
                 sessions.put(write, of: id.session)
