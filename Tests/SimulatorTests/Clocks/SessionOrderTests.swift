@@ -14,6 +14,11 @@ import Testing
 
     private func cluster(planted: PlantedBugs = []) throws -> (SmallCluster, CausalSession) {
         let cluster = try SmallCluster(seed: 3, nodeCount: 5, planted: planted)
+        // With three replicas, a write passes its time to so many nodes that the next one rarely misses it.
+        try cluster.ask("DROP KEYSPACE k")
+        for name in ["k", "other"] {
+            try cluster.ask("CREATE KEYSPACE \(name) WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1}")
+        }
         let session = CausalSession(cluster)
         for name in ["k", "other", "untracked"] { try session.run(["create": "c"], in: name, on: 0) }
         for name in ["k", "other"] { try session.events(in: name) }
@@ -34,19 +39,19 @@ import Testing
     private func orderOfWrites(planted: PlantedBugs, lead: Int64) throws -> [Int64] {
         let (cluster, session) = try cluster(planted: planted)
         let start = session.time + 1
-        for round in 0..<12 {
-            let id = 5 * round
+        for round in 0..<24 {
+            let id = 4 * round
             try cluster.database(Self.fast).node.clock.raise(to: cluster.present + Int64(round) * lead)
             if round % 2 == 0 {
-                try session.insert(id, id + 1, on: Self.fast)
+                try session.insert(id, on: Self.fast)
             } else {
                 let step: Document = ["txnNumber": .int64(Int64(round)), "autocommit": false]
-                try session.insert(id, id + 1, on: Self.fast, with: step.appending(["startTransaction": true]))
+                try session.insert(id, on: Self.fast, with: step.appending(["startTransaction": true]))
                 try session.run(commit(step), in: "admin", on: Self.fast)
             }
             try session.insert(id, in: "untracked", on: (round + 1) % 4)
-            try session.insert(id + 2, in: "other", on: round % 4)
-            try session.insert(id + 3, id + 4, on: (round + 2) % 4)
+            try session.insert(id + 1, in: "other", on: round % 4)
+            try session.insert(id + 2, id + 3, on: (round + 2) % 4)
         }
         return try order(since: start, session)
     }
@@ -56,11 +61,11 @@ import Testing
     /// A hybrid clock is further ahead than a client's time is trusted after a restart, or after an earlier release has run.
     @Test(arguments: [0, SmallCluster.hour])
     func writesKeepTheirOrder(lead: Int64) throws {
-        #expect(try orderOfWrites(planted: [], lead: lead) == Array(0..<60))
+        #expect(try orderOfWrites(planted: [], lead: lead) == Array(0..<96))
     }
 
     @Test func thePlantedBugReordersThem() throws {
-        #expect(try orderOfWrites(planted: [.reorderSession], lead: 0) != Array(0..<60))
+        #expect(try orderOfWrites(planted: [.reorderSession], lead: 0) != Array(0..<96))
     }
 
     @Test func aWriteFollowsWhatItsSessionHasRead() throws {
