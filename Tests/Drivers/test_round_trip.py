@@ -186,8 +186,9 @@ def test_any_table_reads_the_same_after_any_route(fresh_node, read_later, seed):
         assert read_later(session, "SELECT JSON * FROM t2", 25_000) != read_later(session, "SELECT JSON * FROM t2", 0)
         for route in routes:
             selectors = ["*"]
+            values = [*route.table.statics, *route.table.regulars]
             if "--writetime" in route.flags and route.table.kind != "static counter":
-                selectors.append(", ".join(f"writetime({name})" for name in [*route.table.statics, *route.table.regulars, ""]))
+                selectors.append(", ".join(f"writetime({name})" for name in values or [""]))
             for selected, seconds in itertools.product(selectors, [0, 15_000, 25_000] if "--ttl" in route.flags else [0]):
                 wanted, found = (
                     read_later(session, f"SELECT JSON {selected} FROM {name}", seconds) for name in (route.table.name, route.copy)
@@ -261,3 +262,21 @@ def test_the_times_of_a_row_are_its_last_fields_unless_there_is_no_header(run, s
     run("import", "--create", "--key", "k", "--ttl", "9000", f"{session.keyspace}.u", "t.csv")
     assert run("export", f"{session.keyspace}.u") == "k,v\n1,\n2,0\n"
     assert session.execute("SELECT ttl() FROM u WHERE k = 1").one()[0] == pytest.approx(8500, abs=500)
+
+
+@pytest.mark.parametrize(
+    ("writes", "has_own_times"),
+    [
+        (["INSERT INTO t (k, v, m) VALUES (1, 0, {1: 1}) USING TTL 9000", "UPDATE t SET v = 1 WHERE k = 2"], False),
+        (["INSERT INTO t (k) VALUES (1)"], False),
+        (["INSERT INTO t (k) VALUES (1) USING TTL 9000"], True),
+        (["INSERT INTO t (k) VALUES (1)", "UPDATE t USING TTL 9000 SET m[1] = 1, v = 1 WHERE k = 1"], True),
+        (["INSERT INTO t (k, m) VALUES (1, {2: 2})", "UPDATE t USING TTL 9000 SET m[1] = 1, v = 1 WHERE k = 1"], False),
+    ],
+)
+def test_the_header_has_the_times_of_rows_only_if_a_row_needs_them(run, session, writes, has_own_times):
+    session.execute("CREATE TABLE t (k int PRIMARY KEY, v int, m map<int, int>)")
+    for write in writes:
+        session.execute(write)
+    header = run("export", "--ttl", f"{session.keyspace}.t").splitlines()[0]
+    assert header == "k,m,v,ttl(m),ttl(v)" + ",ttl()" * has_own_times

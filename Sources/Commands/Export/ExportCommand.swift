@@ -79,10 +79,10 @@ package struct ExportCommand: AsyncParsableCommand {
     @Option(name: [.long, .customLong("compress")], help: "(default: gzip for .gz, zstd for .zst)")
     var compression: Compression?
 
-    @Flag(help: "Add ttl(COLUMN), the remaining seconds, for each column outside the key, and ttl() for the row.")
+    @Flag(help: "Add ttl(COLUMN), the remaining seconds, for each column outside the key, and ttl() if a row needs it.")
     var ttl: Bool = false
 
-    @Flag(help: "Add writetime(COLUMN), in microseconds, for each column outside the key, and writetime() for the row.")
+    @Flag(help: "Add writetime(COLUMN), in microseconds, for each column outside the key, and writetime() if a row needs it.")
     var writetime: Bool = false
 
     @Flag(help: "CSV: put an apostrophe before text that begins with =, +, - or @, so that spreadsheets keep it as text.")

@@ -57,15 +57,14 @@ package struct RowExport: Sendable {
 
     package func run(_ table: TableSelection, write: Write) async throws(ExportError) {
         let plan = try await TablePlan(table, fetch: fetch)
+        if plan.lacksLiveness { onMissingLiveness() }
         var export = self
         // During an upgrade, any page may go to an older node.
         export.fetch = { [fetch, onMissingLiveness] text, size, state throws(ExportError) in
             do throws(ExportError) {
                 return try await fetch(text, size, state)
             } catch {
-                guard plan.statement != plan.statementWithoutLiveness, "\(error)".contains("of something else than a column") else {
-                    throw error
-                }
+                guard plan.statement != plan.statementWithoutLiveness, error.isOfUnknownLiveness else { throw error }
                 onMissingLiveness()
                 return try await fetch(text.replacing(plan.statement, with: plan.statementWithoutLiveness), size, state)
             }

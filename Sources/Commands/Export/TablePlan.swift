@@ -12,7 +12,7 @@ package struct TableSelection: Sendable {
     package var columns: [String] = []
     package var includesTTL: Bool = false
     package var includesWriteTime: Bool = false
-    /// Whether the TTL and write time of each row's liveness follow those of its cells.
+    /// Whether the TTL and write time of each row's liveness follow those of its cells, if some row needs them.
     var includesLiveness: Bool = true
     package var tokens: ClosedRange<Int64> = .min ... .max
 
@@ -32,6 +32,8 @@ struct TablePlan: Sendable {
     /// The fields of the partition key, and those of static columns and their times.
     private(set) var keyFields: [Int] = []
     private(set) var staticFields: [Int] = []
+    /// Whether a node before 0.3.0 could not tell the times of the rows' liveness.
+    private(set) var lacksLiveness: Bool = false
 
     private struct Column {
         let name: String
@@ -63,7 +65,18 @@ struct TablePlan: Sendable {
             selectors += functions.map { "\($0)(\(CQLIdentifier.quoted(column.name)))" }
         }
         let cells = functions.isEmpty ? columns : try await fetch(select(selectors) + " LIMIT 1", 1, nil).metadata.columns.columns
-        let ofLiveness = selection.includesLiveness && !schema.contains(where: \.isCounter) ? functions : []
+        var ofLiveness = selection.includesLiveness && !schema.contains(where: \.isCounter) ? functions : []
+        if !ofLiveness.isEmpty {
+            let regulars = columns.map(\.name).filter { !keys.contains($0) && !statics.contains($0) }
+            let probe = LivenessProbe(selection: selection, columns: regulars.map(CQLIdentifier.quoted))
+            do throws(ExportError) {
+                if try await !probe.findsRow(fetch: fetch) { ofLiveness = [] }
+            } catch {
+                guard error.isOfUnknownLiveness else { throw error }
+                ofLiveness = []
+                lacksLiveness = true
+            }
+        }
         let livenessTypes: [CQLType] = ofLiveness.map { $0 == "ttl" ? .int : .bigint }
         statement = select(selectors + ofLiveness.map { "\($0)()" })
         statementWithoutLiveness = select(selectors + livenessTypes.map { "(\($0)) null" })
@@ -91,4 +104,9 @@ struct TablePlan: Sendable {
             )
         }
     }
+}
+
+extension ExportError {
+    /// Whether it is the refusal of `ttl()` by a node before 0.3.0.
+    var isOfUnknownLiveness: Bool { "\(self)".contains("of something else than a column") }
 }
