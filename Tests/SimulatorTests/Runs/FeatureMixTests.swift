@@ -35,8 +35,8 @@ import Testing
         try expectFound(
             .stampByWallClock,
             by: .cdc,
-            nodes: 1,
-            [Fault(time: 1500, kind: .clockJump, duration: 500, amount: 3_600_000)]
+            nodes: 3,
+            [Fault(time: 1500, kind: .clockJump, duration: 500, amount: 400)]
         )
     }
 

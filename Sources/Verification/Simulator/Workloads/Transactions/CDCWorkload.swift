@@ -4,7 +4,8 @@ internal import Environment
 
 /// In a table with `cdc`, a plain write follows a conditional one on a new row, and a read then shows the plain write.
 ///
-/// As in any table, that holds only while the wall clocks agree. But it holds whatever they have shown before.
+/// As in any table, that holds only while the wall clocks agree. In a cluster it holds whatever they have shown before.
+/// A lone node's `WriteClock` never goes back for conditional writes, so there only progress is checked.
 final class CDCWorkload: Workload {
     static let name: String = "cdc"
 
@@ -16,6 +17,7 @@ final class CDCWorkload: Workload {
     let pauseFactor: Int = 3
     let preparation: [String] = []
     private(set) var violations: [Violation] = []
+    var undecided: Int { context.isCluster ? 0 : 1 }
     private let context: WorkloadContext
     private var random: SplitMix64
     private var lastKey: Int = 0
@@ -46,7 +48,8 @@ final class CDCWorkload: Workload {
         // Drivers send their own clock's time by default.
         context.send(ClientRequest(statement, timestamp: random.chance(0.8) ? context.timestamp() : nil)) { [self] outcome in
             guard outcome.answer != nil else { return done() }
-            let isOrdered: Bool = context.members.allSatisfy { $0.clock.isRight(within: Self.gap / 4, since: start) }
+            let isOrdered: Bool =
+                context.isCluster && context.members.allSatisfy { $0.clock.isRight(within: Self.gap / 4, since: start) }
             context.send(ClientRequest("SELECT v FROM \(Self.table) WHERE k = \(key)")) { [self] outcome in
                 if isOrdered, let answer = outcome.answer, answer.integer(0, "v") != (isDeletion ? nil : 2) {
                     violations.append(violation("\(statement) was acknowledged, and is lost at \(SimulatedTime.text(context.now))"))
