@@ -43,7 +43,8 @@
 # Values: a whole number from 1 to 65535.
 # storage_port: 7000
 
-# Whether nodes connect with mutual TLS. optional also allows plain connections, to go between none and all.
+# Whether nodes connect with mutual TLS. optional also allows plain connections, to go between none
+# and all.
 # Values: one of none, optional, all.
 # internode_encryption: none
 

@@ -114,10 +114,10 @@ package final class ReplicaMap: Sendable {
 
     private static func readRanges(_ ranges: [ReplicatedRange]) -> [TokenRange] {
         var joined: [TokenRange] = []
-        var (owners, successors) = (Set<NodeID>(), [Set<NodeID>]())
+        var (owners, successors) = (Set<NodeID>(), Set<NodeID>())
         for part in ranges {
             // Those that will own it get what a read repairs.
-            let (own, pending) = (Set(part.replicas.natural), ([part.replicas.pending] + part.replicas.moved).map { Set($0) })
+            let (own, pending) = (Set(part.replicas.natural), Set(part.replicas.pending))
             if let last = joined.last, own == owners, pending == successors {
                 joined[joined.count - 1] = TokenRange(last.first, part.range.last)
             } else {

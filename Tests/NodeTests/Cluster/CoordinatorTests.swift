@@ -680,7 +680,7 @@ import Testing
         let without = begin(test)
         try agree(test, [2, 3])
         test.node.advance(seconds: 2)
-        guard case .timeout(received: _, required: 3, contended: 0) = without.value.first else {
+        guard case .timeout(received: 1, required: 2, contended: 0) = without.value.first else {
             Issue.record("\(without.value)")
             return
         }

@@ -419,7 +419,9 @@ package struct PaxosProposer: Sendable {
         case .proposing(_, .own): return .unknown(received: yes.count, required: majority)
         default:
             if !ambiguous.isEmpty { return .unknown(received: yes.count, required: majority) }
-            let received = promises.count
+            // While replicas change, enough promises in all may still be too few on one side.
+            let hasMajority = isMajority { id in promises.contains { $0.replica == id } }
+            let received = hasMajority ? promises.count : min(promises.count, majority - 1)
             return failure { _ in true }
                 ?? .timeout(received: received, required: majority, contended: contended)
         }
