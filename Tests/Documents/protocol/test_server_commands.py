@@ -99,19 +99,20 @@ def test_what_a_router_answers(node, client, db):
     assert split(force=True, min={"_id": 10}, max={"_id": 20}) == [15]
 
 
-def test_the_log_names_what_a_strict_client_uses_beyond_the_stable_api(node, db):
+def test_a_strict_client_gets_only_the_stable_api(node, db):
     with node.connect(server_api=ServerApi("1", strict=True)) as strict:
         c = strict[db.name].c
         c.insert_one({"a": 1})
         c.create_index("a")
         assert c.count_documents({"a": 1}) == 1
-        assert "apiStrict" not in node.read_log()
-        assert c.distinct("a") == c.distinct("a") == [1]
-        c.create_index([("a", "text")])
-        c.find_one(return_key=True)
-        c.aggregate([{"$unionWith": {"coll": "c", "pipeline": [{"$indexStats": {}}]}}])
-    for part in ["the command distinct", "a text index", "the option returnKey", "the stage $indexStats"]:
-        assert wait_for(lambda part=part: node.read_log().count(f"a client uses {part}"), "a warning") == 1
+        for refused in (
+            lambda: c.distinct("a"),
+            lambda: c.create_index([("a", "text")]),
+            lambda: c.find_one(return_key=True),
+            lambda: c.aggregate([{"$unionWith": {"coll": "c", "pipeline": [{"$indexStats": {}}]}}]),
+        ):
+            with pytest.raises(OperationFailure, match="APIStrictError"):
+                refused()
 
 
 def test_options_have_their_effect(db):

@@ -53,7 +53,7 @@ final class Invocation: Sendable {
         guard !command.isAdminOnly || database == "admin" else {
             throw DocumentError(.unauthorized, "\(name) may only be run against the admin database")
         }
-        try Self.checkAPIVersion(arguments, service)
+        try Self.checkAPIVersion(arguments)
         let seenTime: Int64 = try Self.seenTime(arguments)
         clientTime = command.needs.needsLogin ? seenTime : 0
         self.service = service
@@ -192,14 +192,14 @@ final class Invocation: Sendable {
         return max(seen, ofSession)
     }
 
-    private static func checkAPIVersion(_ arguments: Arguments, _ service: DocumentService) throws(DocumentError) {
+    private static func checkAPIVersion(_ arguments: Arguments) throws(DocumentError) {
         let isStrict = try arguments.bool("apiStrict") != nil || arguments.value("apiDeprecationErrors") != nil
         guard let version = try arguments.string("apiVersion") else {
             if isStrict { throw DocumentError(4_886_600, "apiStrict and apiDeprecationErrors need apiVersion") }
             return
         }
         guard version == "1" else { throw DocumentError(.apiVersionError, "apiVersion must be \"1\", got \"\(version)\"") }
-        if arguments.value("apiStrict") == true { StableAPI.warnOfExcludedPart(in: arguments, service) }
+        if arguments.value("apiStrict") == true { try StableAPI.check(arguments) }
     }
 
     /// In nanoseconds; nil for no limit.

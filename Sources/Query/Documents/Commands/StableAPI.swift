@@ -2,7 +2,7 @@
 
 internal import BSON
 
-/// Version 1 of MongoDB's Stable API, to which a client with `apiStrict` wants to keep. Nothing in it is deprecated.
+/// Version 1 of MongoDB's Stable API, to which `apiStrict` limits a client. Nothing in it is deprecated.
 enum StableAPI {
     private static let commands: Set<String> = [
         "abortTransaction", "aggregate", "authenticate", "bulkWrite", "collMod", "commitTransaction", "count", "create",
@@ -15,10 +15,9 @@ enum StableAPI {
     ]
     private static let excludedStages: Set<String> = ["$currentOp", "$indexStats", "$listSearchIndexes", "$vectorSearch"]
 
-    /// MongoDB refuses such a command, but programs written against release 0.1.0 rely on an answer.
-    static func warnOfExcludedPart(in arguments: Arguments, _ service: DocumentService) {
+    static func check(_ arguments: Arguments) throws(DocumentError) {
         guard let part = excludedPart(of: arguments.body, command: arguments.owner) else { return }
-        service.warn("apiStrict has no effect: a client uses \(part), which is not in API Version 1")
+        throw DocumentError(323, "Provided apiStrict:true, but \(part) is not in API Version 1")
     }
 
     private static func excludedPart(of body: Document, command: String) -> String? {
@@ -31,8 +30,7 @@ enum StableAPI {
         case "listIndexes": option(in: body, among: ["includeBuildUUIDs", "includeIndexBuildInfo"])
         case "explain" where body.first?.container?.first?.name != "distinct":
             body.first?.container.flatMap { excludedPart(of: $0, command: $0.first?.name ?? "") }
-        // The name inside an `explain` is the client's own text.
-        default: commands.contains(command) || Command.byName[command] == nil ? nil : "the command \(command)"
+        default: commands.contains(command) ? nil : "the command \(command)"
         }
     }
 
