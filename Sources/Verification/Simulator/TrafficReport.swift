@@ -19,7 +19,9 @@ struct TrafficReport: CustomStringConvertible {
     }
 
     private static let idleSeconds: Int = 30
-    private static let backgroundKinds: [MessageKind] = [.gossip, .metadata, .adopted, .proofs, .repair, .repairAnswer]
+    private static let backgroundKinds: [MessageKind] = [
+        .gossip, .metadata, .adopted, .proofs, .repair, .repairAnswer, .clock, .clockAnswer,
+    ]
 
     private(set) var lines: [Line] = []
     private let world: World
