@@ -76,7 +76,7 @@ def after_first_table(node, action):
 
     with socket.create_server(("127.0.0.1", 0)) as listener:
         threading.Thread(target=serve, daemon=True).start()
-        yield types.SimpleNamespace(admin_port=listener.getsockname()[1])
+        yield types.SimpleNamespace(binary=node.binary, admin_port=listener.getsockname()[1])
         listener.shutdown(socket.SHUT_RDWR)
 
 

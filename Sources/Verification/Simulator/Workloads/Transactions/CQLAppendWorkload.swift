@@ -26,7 +26,11 @@ final class CQLAppendWorkload: Workload {
     init(_ context: WorkloadContext) { (self.context, random) = (context, context.world.makeRandom()) }
 
     var setupCommands: [ClientRequest] {
-        [ClientRequest("CREATE TABLE IF NOT EXISTS \(Self.table) (k int PRIMARY KEY, l list<int>) WITH transactional_mode = 'full'")]
+        [
+            ClientRequest(
+                "CREATE TABLE IF NOT EXISTS \(Self.table) (k int PRIMARY KEY, l list<int>) WITH transactional_mode = 'full'"
+            )
+        ]
     }
 
     private var firstActive: Int { Int(lastElement / Self.appendsPerList) }
