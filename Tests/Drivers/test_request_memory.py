@@ -49,9 +49,10 @@ def numbers(count):
 
 
 def test_a_result_that_is_too_large_at_once_comes_in_pages(cql):
+    thrice = "SELECT v, v AS second, v AS third FROM k.t"
     with pytest.raises(InvalidRequest, match="read it in pages.*the setting memory"):
-        cql.execute(SimpleStatement("SELECT v FROM k.t", fetch_size=None))
-    assert sum(row.v == VALUE for row in cql.execute("SELECT v FROM k.t")) == ROWS
+        cql.execute(SimpleStatement(thrice, fetch_size=None))
+    assert sum(row.third == VALUE for row in cql.execute(thrice)) == ROWS
 
 
 def test_many_reads_of_large_rows_wait_for_each_other(cql):
