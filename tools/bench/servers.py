@@ -1,0 +1,136 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Starts MongoDB or Tholos with one node or several, and reads their CPU time."""
+
+import contextlib
+import json
+import signal
+import subprocess
+import sys
+import time
+from collections.abc import Iterator
+from pathlib import Path
+from typing import Any
+
+import pymongo
+from pymongo.errors import OperationFailure
+
+sys.path.append(str(Path(__file__).resolve().parents[1] / "lib"))
+import nodes
+from ports import free_port
+from processes import cpu_seconds
+
+
+def mongo_version(binary: str) -> str:
+    return nodes.output_of(binary, "--version").split()[2]
+
+
+class Server:
+    """The processes of one server or cluster, with their data in `folder`."""
+
+    def __init__(self, binary: str, folder: Path, count: int) -> None:
+        self.binary, self.folder, self.count = binary, folder, count
+        self.processes: list[subprocess.Popen[bytes]] = []
+        # Members know each other by address, so a cluster's data needs the ports that it was made with.
+        saved = folder / "ports.json"
+        if count == 1 or not saved.exists():
+            folder.mkdir(parents=True, exist_ok=True)
+            saved.write_text(json.dumps([free_port() for _ in range(count)]))
+        self.ports: list[int] = json.loads(saved.read_text())
+
+    def start(self) -> list[int]:
+        """Returns the ports for clients."""
+        raise NotImplementedError
+
+    @contextlib.contextmanager
+    def running(self, stop: signal.Signals) -> Iterator[list[str]]:
+        """Gives the addresses for clients, and ends the processes with the signal."""
+        try:
+            yield [f"127.0.0.1:{port}" for port in self.start()]
+            for process in self.processes:
+                process.send_signal(stop)
+            for process in self.processes:
+                process.wait(timeout=300)
+        finally:
+            for process in self.processes:
+                process.kill()
+                process.wait()
+
+    def cpu_seconds(self) -> float:
+        return sum(cpu_seconds(process.pid) for process in self.processes)
+
+    def settle(self) -> float:
+        """Waits up to two minutes for background work to end, and returns the share of a CPU that it then uses."""
+        for _ in range(120):
+            before = self.cpu_seconds()
+            time.sleep(1)
+            if (share := self.cpu_seconds() - before) < 0.03 * self.count:
+                break
+        else:
+            print(f"{self.binary} still uses {share:.0%} of a CPU when idle", file=sys.stderr)
+        return share
+
+
+class Mongo(Server):
+    """One node is a standalone server, unless `is_replica_set` asks for a set of one. The first member is the primary."""
+
+    def __init__(self, binary: str, folder: Path, count: int, is_replica_set: bool = False) -> None:
+        super().__init__(binary, folder, count)
+        self.is_replica_set = is_replica_set or count > 1
+
+    def start(self) -> list[int]:
+        for number, port in enumerate(self.ports):
+            data, log = self.folder / f"data{number}", self.folder / f"log{number}.txt"
+            data.mkdir(exist_ok=True)
+            command = [self.binary, "--dbpath", str(data), "--bind_ip", "127.0.0.1", "--port", str(port), "--nounixsocket"]
+            if self.is_replica_set:
+                command += ["--replSet", "compared", "--setParameter", "shutdownTimeoutMillisForSignaledShutdown=0"]
+            with log.open("wb") as output:
+                self.processes.append(subprocess.Popen(command, stdout=output, stderr=subprocess.STDOUT))
+            self.wait_for_port(log)
+        if self.is_replica_set:
+            client: Any = pymongo.MongoClient("127.0.0.1", self.ports[0], directConnection=True)
+            with client:
+                if not (formed := self.folder / "formed").exists():
+                    members = [
+                        {"_id": n, "host": f"127.0.0.1:{port}", "priority": int(n == 0)} for n, port in enumerate(self.ports)
+                    ]
+                    client.admin.command("replSetInitiate", {"_id": "compared", "members": members})
+                    formed.touch()
+                nodes.wait_for(lambda: self.step_up(client), "a primary")
+        return self.ports
+
+    @staticmethod
+    def step_up(client: Any) -> bool:
+        """Calls an election, which would otherwise take ten seconds to begin, and returns whether the member is the primary."""
+        hello = client.admin.command("hello")
+        if hello["secondary"] and "primary" not in hello:
+            with contextlib.suppress(OperationFailure):
+                client.admin.command("replSetStepUp")
+        return bool(hello["isWritablePrimary"])
+
+    def wait_for_port(self, log: Path) -> None:
+        process = self.processes[-1]
+        nodes.wait_for(lambda: process.poll() is not None or "Waiting for connections" in log.read_text(), "mongod", seconds=120)
+        if process.poll() is not None:
+            sys.exit(f"mongod did not start:\n{log.read_text()[-2000:]}")
+        if "DEBUG build" in log.read_text():
+            print("WARNING: this mongod is a debug build, which is slower: don't quote these ratios.")
+
+
+class Tholos(Server):
+    def start(self) -> list[int]:
+        settings = {"seeds": f"127.0.0.1:{self.ports[0]}", "auto_repair": "disabled"} if self.count > 1 else {}
+        members = [
+            nodes.Node(self.folder / f"node{n}", self.binary, storage_port=port, **settings) for n, port in enumerate(self.ports)
+        ]
+        for member in members:
+            # New members join one after the other. Old ones may wait for a majority.
+            is_new = not member.data.exists()
+            member.launch()
+            self.processes.append(member.started)
+            if is_new:
+                member.wait_until_ready()
+        for member in members:
+            member.wait_until_ready()
+        nodes.wait_for(lambda: all(each.admin("status").count("\nUN ") == self.count for each in members), "all nodes to be up")
+        return [member.port for member in members]
