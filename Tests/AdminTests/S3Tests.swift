@@ -6,6 +6,7 @@ import Foundation
 import Testing
 
 @testable import Admin
+@testable import S3
 
 @Suite struct S3Tests {
     private static let file = "# Made up.\n[default]\naws_access_key_id = key\naws_secret_access_key=a=b/c\n"

@@ -4,7 +4,7 @@
 enum ImportRule {
     /// The modules of the toolchain, which need no declaration, and who may import them.
     private static let toolchain: [String: Set<String>] = [
-        "Foundation": ["Admin", "Server"],
+        "Foundation": ["Admin", "S3", "Server"],
         "FoundationEssentials": ["TholosClient"],
         "Glibc": tools.union([
             "BSON", "Bytes", "Client", "ClientOptions", "DocumentQuery", "Environment", "Simulator", "TLS", "ToolSupport", "Transport",
@@ -13,7 +13,7 @@ enum ImportRule {
 
     /// What a person runs: these may use Foundation sparingly, print, and read the time.
     static let tools: Set<String> = [
-        "Admin", "Bench", "Export", "Import", "SSTableTool", "Server", "Shell", "tholos",
+        "Admin", "Bench", "Export", "Import", "S3", "SSTableTool", "Server", "Shell", "tholos",
     ]
 
     static func violations(in file: SourceFile) -> [Violation] {

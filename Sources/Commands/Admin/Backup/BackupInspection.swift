@@ -4,6 +4,7 @@ internal import ArgumentParser
 internal import Bytes
 import Environment
 import Model
+internal import S3
 internal import TextFormat
 
 /// `tholos admin listbackups`.

@@ -5,6 +5,7 @@ internal import Bytes
 internal import ClientOptions
 import Environment
 import Foundation
+internal import S3
 
 /// Where the files of one backup are: a local folder, or a prefix in a bucket.
 protocol BackupStore: AnyObject {
@@ -65,10 +66,6 @@ enum BackupLocation {
         guard let address = try S3Address(text) else { return LocalBackupStore(path: text, fileSystem: fileSystem) }
         // Otherwise malloc keeps freed parts for each thread that has handled one.
         Heap.mapAllocations(from: 1 << 20)
-        let settings: S3Settings = try S3Settings(environment: ProcessInfo.processInfo.environment) { path in
-            // A service often inherits a home folder that it may not enter.
-            (try? fileSystem.kind(path)) == nil ? nil : try SmallFile(path: path, fileSystem: fileSystem).read()
-        }
-        return S3BackupStore(try S3Connection(bucket: address.bucket, settings), prefix: address.prefix)
+        return S3BackupStore(try S3Connection(bucket: address.bucket), prefix: address.prefix)
     }
 }

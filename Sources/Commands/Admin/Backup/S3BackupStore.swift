@@ -5,6 +5,7 @@ internal import Bytes
 import Environment
 import Foundation
 import Model
+internal import S3
 
 /// A backup under a prefix of a bucket, with one object for each file.
 ///

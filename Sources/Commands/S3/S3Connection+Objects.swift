@@ -2,26 +2,26 @@
 
 import Foundation
 
-/// The operations of S3 that backups need.
+/// The operations of S3 that backups, imports and exports need.
 extension S3Connection {
-    struct Object {
-        let key: String
-        let size: Int
+    package struct Object {
+        package let key: String
+        package let size: Int
         /// The ETag.
-        let tag: String
+        package let tag: String
     }
 
     /// A multipart upload that is not complete yet.
-    struct Upload: Codable {
-        let key: String
-        let id: String
+    package struct Upload: Codable {
+        package let key: String
+        package let id: String
         /// The ETags of its parts.
-        var tags: [String] = []
-        var size: Int = 0
+        package var tags: [String] = []
+        package var size: Int = 0
     }
 
     /// The objects and prefixes directly below a prefix.
-    func list(_ prefix: String) throws(S3Error) -> (objects: [Object], prefixes: [String]) {
+    package func list(_ prefix: String) throws(S3Error) -> (objects: [Object], prefixes: [String]) {
         var query: [String: String] = ["list-type": "2", "prefix": prefix, "delimiter": "/"]
         var all: (objects: [Object], prefixes: [String]) = ([], [])
         while true {
@@ -37,21 +37,21 @@ extension S3Connection {
     }
 
     /// Nil if there is none.
-    func object(_ key: String) throws(S3Error) -> Object? { try list(key).objects.first { $0.key == key } }
+    package func object(_ key: String) throws(S3Error) -> Object? { try list(key).objects.first { $0.key == key } }
 
     /// Reads at most `responseSizeMax` bytes.
-    func get(_ key: String, _ range: Range<Int>) throws(S3Error) -> [UInt8] {
+    package func get(_ key: String, _ range: Range<Int>) throws(S3Error) -> [UInt8] {
         try send("read", Request(method: "GET", key: key, range: range)).body
     }
 
     /// Returns the ETag.
-    func put(_ key: String, _ bytes: [UInt8]) throws(S3Error) -> String {
+    package func put(_ key: String, _ bytes: [UInt8]) throws(S3Error) -> String {
         try send("write", Request(method: "PUT", key: key, body: bytes)).tag
     }
 
-    func delete(_ key: String) throws(S3Error) { try find("delete", Request(method: "DELETE", key: key)) }
+    package func delete(_ key: String) throws(S3Error) { try find("delete", Request(method: "DELETE", key: key)) }
 
-    func beginUpload(_ key: String) throws(S3Error) -> Upload {
+    package func beginUpload(_ key: String) throws(S3Error) -> Upload {
         // Otherwise `complete` could take an older object for its own.
         try delete(key)
         let request: Request = Request(method: "POST", key: key, query: ["uploads": ""], root: "InitiateMultipartUploadResult")
@@ -61,14 +61,14 @@ extension S3Connection {
         return Upload(key: key, id: id)
     }
 
-    func append(_ part: [UInt8], to upload: inout Upload) throws(S3Error) {
+    package func append(_ part: [UInt8], to upload: inout Upload) throws(S3Error) {
         let query: [String: String] = ["uploadId": upload.id, "partNumber": String(upload.tags.count + 1)]
         upload.tags.append(try send("write", Request(method: "PUT", key: upload.key, query: query, body: part)).tag)
         upload.size += part.count
     }
 
     /// Returns the object's ETag.
-    func complete(_ upload: Upload) throws(S3Error) -> String {
+    package func complete(_ upload: Upload) throws(S3Error) -> String {
         let parts: [String] = upload.tags.enumerated().map { "<Part><PartNumber>\($0 + 1)</PartNumber><ETag>\($1)</ETag></Part>" }
         var request: Request = Request(method: "POST", key: upload.key, query: ["uploadId": upload.id])
         request.body = Array("<CompleteMultipartUpload>\(parts.joined())</CompleteMultipartUpload>".utf8)
@@ -84,11 +84,11 @@ extension S3Connection {
         }
     }
 
-    func abort(_ upload: Upload) throws(S3Error) {
+    package func abort(_ upload: Upload) throws(S3Error) {
         try find("abort the upload of", Request(method: "DELETE", key: upload.key, query: ["uploadId": upload.id]))
     }
 
-    func exists(_ upload: Upload) throws(S3Error) -> Bool {
+    package func exists(_ upload: Upload) throws(S3Error) -> Bool {
         try find("list the parts of", Request(method: "GET", key: upload.key, query: ["uploadId": upload.id, "max-parts": "1"]))
     }
 

@@ -7,16 +7,16 @@ import Foundation
 import Model
 
 /// A request to S3 that has failed for good.
-struct S3Error: Error, CustomStringConvertible {
+package struct S3Error: Error, CustomStringConvertible {
     /// The server's code, such as `NoSuchKey`.
-    var code: String?
-    let description: String
+    package var code: String?
+    package let description: String
 }
 
 /// Sends signed requests to one bucket, and repeats them with back-off.
 ///
 /// Calls block, and take turns.
-final class S3Connection: @unchecked Sendable {  // `lock` guards the handle and `wasReached`.
+package final class S3Connection: @unchecked Sendable {  // `lock` guards the handle and `wasReached`.
     struct Request {
         var method: String
         var key: String
@@ -41,10 +41,10 @@ final class S3Connection: @unchecked Sendable {  // `lock` guards the handle and
         var attemptsMax: Int
     }
 
-    static let responseSizeMax: Int = 8 << 20
+    package static let responseSizeMax: Int = 8 << 20
     private static let loadFailure: String? = tholos_curl_load().map { String(cString: $0) }
 
-    let bucket: String
+    package let bucket: String
     private let settings: S3Settings
     private let handle: OpaquePointer
     private let lock: Lock = Lock()
@@ -63,6 +63,16 @@ final class S3Connection: @unchecked Sendable {  // `lock` guards the handle and
             throw S3Error(description: "s3:// needs libcurl 7.88 or later (Debian: libcurl4): \(reason)")
         }
         (self.bucket, self.settings, self.handle) = (bucket, settings, handle)
+    }
+
+    /// Connects with the endpoint and credentials that the AWS CLI would use.
+    package convenience init(bucket: String) throws {
+        let fileSystem = POSIXFileSystem()
+        let settings = try S3Settings(environment: ProcessInfo.processInfo.environment) { path in
+            // A service often inherits a home folder that it may not enter.
+            (try? fileSystem.kind(path)) == nil ? nil : try SmallFile(path: path, fileSystem: fileSystem).read()
+        }
+        try self.init(bucket: bucket, settings)
     }
 
     deinit { tholos_curl_close(handle) }

@@ -5,17 +5,17 @@ import AdminProtocol
 /// `s3://bucket/prefix`.
 ///
 /// As in the AWS CLI, the prefix is literal and not percent-encoded.
-struct S3Address: Equatable {
+package struct S3Address: Equatable {
     private static let scheme: String = "s3://"
     /// A key has at most 1024 bytes, with the name of a file.
     private static let prefixSizeMax: Int = 800
 
-    let bucket: String
+    package let bucket: String
     /// Empty, or ends with a slash.
-    let prefix: String
+    package let prefix: String
 
     /// Nil if the text has no `s3://`.
-    init?(_ text: String) throws(AdminFailure) {
+    package init?(_ text: String) throws(AdminFailure) {
         guard text.lowercased().utf8.starts(with: Self.scheme.utf8) else { return nil }
         var parts: [String] = text.utf8.dropFirst(Self.scheme.count)
             .split(separator: UInt8(ascii: "/"), omittingEmptySubsequences: false).map { String(decoding: $0, as: UTF8.self) }
