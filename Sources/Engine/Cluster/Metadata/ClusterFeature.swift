@@ -39,6 +39,8 @@ package enum ClusterFeature: String, Sendable {
     case vectorIndexes = "vector indexes"
     case replicationChanges = "changing the replication of a keyspace"
     case readDigests = "digests of index pages and of versions"
+    case keyLists = "reads of many keys in one message"
+    case replicaScans = "counts and filters of index scans on replicas"
     case clockOffsets = "comparing the nodes' wall clocks"
     case clusterSettings = "cluster-wide settings"
     case nodeReports = "the figures of other nodes"
@@ -54,6 +56,7 @@ package enum ClusterFeature: String, Sendable {
         switch self {
         case .paxosSurveys: .majorities
         case .chainedRounds, .readDigests: .replicationChanges
+        case .keyLists, .replicaScans: .majorities
         case .clockOffsets: .majorities
         case .documentRoles: .replicationChanges
         case .pendingIndexes: .majorities

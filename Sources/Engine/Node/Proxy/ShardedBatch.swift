@@ -25,12 +25,19 @@ final class ShardedBatch<Output: Sendable>: Sendable {
     }
 
     /// Calls `body` on each shard that owns some items, with their indices in ascending order.
-    func start(on node: Node, keyAt: (Int) -> [UInt8], _ body: @escaping @Sendable ([Int], Shard, ShardedBatch) -> Void) {
+    ///
+    /// - Parameter indices: the items to start, ascending; nil for all.
+    func start(
+        _ indices: [Int]? = nil,
+        on node: Node,
+        keyAt: (Int) -> [UInt8],
+        _ body: @escaping @Sendable ([Int], Shard, ShardedBatch) -> Void
+    ) {
         guard count > 0 else { return completion([]) }
         func owner(_ index: Int) -> Shard { node.shard(of: keyAt(index).withView { Key.token(of: $0) }) }
         guard count > 1 else { return owner(0).run { body([0], $0, self) } }
         var byShard = [[Int]](repeating: [], count: node.shards.count)
-        for index in 0..<count { byShard[owner(index).index].append(index) }
+        for index in indices ?? Array(0..<count) { byShard[owner(index).index].append(index) }
         // Queued even on the caller's own shard, so that the others do not wait for its share of the work.
         for (shard, indices) in zip(node.shards, byShard) where !indices.isEmpty {
             shard.executor.execute { body(indices, shard, self) }

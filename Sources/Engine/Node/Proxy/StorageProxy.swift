@@ -61,7 +61,7 @@ package struct StorageProxy: Sendable {
             let rows: ArraySlice<KeyRead.Row> = rows[..<(end ?? rows.count)]
             completion(Result { () throws(ProxyError) in try rows.map { (row) throws(ProxyError) in try row.get() } })
         }
-        batch.start(on: node, keyAt: { keys[$0] }, read.start)
+        read.start(batch)
     }
 
     /// Reads the next page of a scan, in key order: by token, and within a partition by clustering key.

@@ -25,9 +25,19 @@ struct KeyRead: Sendable {
     /// Rows but the first fail with `largeRow` once they have this many bytes together.
     let bytesMax: Int
 
-    /// Reads the keys that one shard owns.
-    ///
-    /// Call it on the shard's executor.
+    /// Set if this node answers as a replica: for each key, whether a digest of the row is enough.
+    var wantsDigest: [Bool]?
+
+    /// Starts the read, on any thread.
+    func start(_ batch: ShardedBatch<Row>) {
+        guard keys.count > 1, !level.isSerial, proxy.node.coordinator != nil, proxy.isEnabled(.keyLists) else {
+            return batch.start(on: proxy.node, keyAt: { keys[$0] }, start)
+        }
+        let owner: Shard = proxy.node.shards.first { $0.executor.isCurrent } ?? proxy.node.shards[0]
+        owner.run { KeyListRead.start(self, from: 0, batch, owner: $0) }
+    }
+
+    /// Reads the keys that one shard owns, from replicas one by one. Call it on the shard's executor.
     @Sendable func start(_ indices: [Int], on shard: Shard, _ batch: ShardedBatch<Row>) {
         guard let source = ReplicaSource(of: table.keyspace, at: level, proxy.node, on: shard, preference: proxy.preference) else {
             return readLocally(indices[...], on: shard, batch)
@@ -64,12 +74,12 @@ struct KeyRead: Sendable {
     }
 
     /// Whether the row would be refused whatever its size.
-    private func isCutOff(_ index: Int, _ batch: ShardedBatch<Row>) -> Bool {
+    func isCutOff(_ index: Int, _ batch: ShardedBatch<Row>) -> Bool {
         index > 0 && batch.byteCount.load(ordering: .relaxed) > bytesMax
     }
 
     /// Counts a row; nil if it may be copied.
-    private func refusal(of size: Int, at index: Int, admitted: Int = 0, _ batch: ShardedBatch<Row>) -> ProxyError? {
+    func refusal(of size: Int, at index: Int, admitted: Int = 0, _ batch: ShardedBatch<Row>) -> ProxyError? {
         guard size - admitted >= Self.countedSizeMin else { return nil }
         guard batch.byteCount.add(size - admitted, ordering: .relaxed).newValue <= bytesMax || index == 0 else {
             return .largeRow(size: size)
@@ -82,10 +92,24 @@ struct KeyRead: Sendable {
         return .success(fragment?.array)
     }
 
-    private func readLocally(_ indices: ArraySlice<Int>, on shard: Shard, _ batch: ShardedBatch<Row>) {
+    /// Reads a row for a coordinator. One that fails is omitted from the answer.
+    private func replicaRow(at index: Int, isDigest: Bool, on shard: Shard, _ batch: ShardedBatch<Row>) throws(StorageError) -> Row
+    {
+        guard let store = shard.store.table(storageID: table.storageID) else { return .failure(.tableDropped) }
+        return try keys[index].withView { (key) throws(StorageError) in
+            var shadow: Deletion?
+            let fragment: ByteView? = try store.get(key, partitionLength: Key.partitionLength(of: key), shadow: &shadow)
+            // Only a read of one row can repair a deletion that lies outside the row.
+            guard shadow == nil, fragment?.count ?? 0 <= StorageProxy.smallRowSizeMax else { return .failure(.largeRow(size: 0)) }
+            guard isDigest, let fragment else { return copy(fragment, at: index, batch) }
+            return CellDigest.ofRow(fragment).map { .success(CellDigest.bytes($0)) } ?? .failure(.largeRow(size: 0))
+        }
+    }
+
+    func readLocally(_ indices: ArraySlice<Int>, on shard: Shard, _ batch: ShardedBatch<Row>) {
         let measured = shard.store.beginRead(of: shard.store.table(storageID: table.storageID))
         shard.store.read { () throws(StorageError) in
-            try readAvailable(indices.prefix(Self.rowsPerTurn), from: .shard(shard), batch)
+            try readAvailable(indices.prefix(Self.rowsPerTurn), on: shard, batch)
         } done: { result in
             shard.store.endRead(measured)
             switch result {
@@ -106,9 +130,10 @@ struct KeyRead: Sendable {
     /// Throws only if that is the first of all.
     private func readAvailable(
         _ indices: ArraySlice<Int>,
-        from lookup: RowLookup,
+        on shard: Shard,
         _ batch: ShardedBatch<Row>
     ) throws(StorageError) -> [Row] {
+        let lookup: RowLookup = .shard(shard)
         var rows: [Row] = []
         for index in indices {
             guard !isCutOff(index, batch) else {
@@ -116,6 +141,10 @@ struct KeyRead: Sendable {
                 continue
             }
             do throws(StorageError) {
+                if let isDigest = wantsDigest?[index] {
+                    rows.append(try replicaRow(at: index, isDigest: isDigest, on: shard, batch))
+                    continue
+                }
                 let length: Int = keys[index].withView { Key.partitionLength(of: $0) }
                 rows.append(try lookup.withRow(keys[index], partitionLength: length, of: table) { copy($0, at: index, batch) })
             } catch {
