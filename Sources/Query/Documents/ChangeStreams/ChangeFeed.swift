@@ -38,6 +38,8 @@ final class ChangeFeed: Sendable {
         var failure: (error: DocumentError, since: UInt64)?
         /// How many records the last round has read.
         var lastCount: Int = 0
+        /// When the latest successful rounds began, and the times that they closed.
+        var closes: [(start: UInt64, time: Int64)] = []
 
         var end: [UInt8] { History.position(after: closed) }
 
@@ -76,6 +78,11 @@ final class ChangeFeed: Sendable {
 
     /// When the last round that has ended began, on the monotonic clock.
     var lastRoundStart: UInt64 { state.withLock { $0.lastRound.start } }
+
+    /// A time on the monotonic clock before which no write after `position` was acknowledged; nil if none is known.
+    func coveredTime(upTo position: [UInt8]) -> UInt64? {
+        state.withLock { $0.closes.last { !position.lexicographicallyPrecedes(History.position(after: $0.time)) }?.start }
+    }
 
     /// Tells it of a time that a new stream has closed.
     func note(closed time: Int64) {
@@ -175,6 +182,7 @@ final class ChangeFeed: Sendable {
             time == closed ? nil : try? await log.read(after: History.position(after: closed), upTo: time, operation)
         let woken: [Waiter] = state.withLock { state in
             state.closed = time
+            if failure == nil { state.closes = state.closes.suffix(7) + [(start, time)] }
             state.failure = failure.map { ($0, state.failure?.since ?? start) }
             (state.isRunning, state.lastRound, state.lastCount) = (false, (start, now), page?.entries.count ?? 0)
             // Where other nodes have just written, they are likely to write again.

@@ -38,6 +38,8 @@ final class ChangeStream: DocumentStream {
     private var hasSeenCDC: Bool = false
     /// The current command: when it arrived and until when it waits, on the monotonic clock, and what ends it early.
     private var wait: (start: UInt64, end: UInt64, check: () throws(DocumentError) -> Void)?
+    /// When the last `getMore` arrived, on the monotonic clock.
+    private var arrival: UInt64?
 
     /// Resumes after all that `next` has given.
     private(set) var token: Value
@@ -90,6 +92,15 @@ final class ChangeStream: DocumentStream {
     /// The bytes of the records and events that it holds.
     var heldSize: Int { entries.reduce(chunk?.size ?? 0) { $0 + $1.size } }
 
+    /// For `showProgress`: `next` has given the events of all writes that were acknowledged until so many microseconds after the
+    /// arrival of the current `getMore`. Nil if that is not known.
+    var progress: Value? {
+        guard request.showsProgress, let arrival, chunk == nil, entries.isEmpty, !isInvalidated, resumedAt == nil else {
+            return nil
+        }
+        return feed.coveredTime(upTo: position).map { .int64((Int64($0) - Int64(arrival)) / 1000) }
+    }
+
     /// Prepares for a `getMore`, whose `maxTimeMS` is how long it waits for an event, and no time limit.
     func begin(_ getMore: Invocation, cursor id: Int64) {
         let now: UInt64 = service.clock.monotonicNanoseconds()
@@ -98,6 +109,7 @@ final class ChangeStream: DocumentStream {
         // Each batch has its own time slice, or an old stream's events would queue behind the costly requests.
         _ = operation.addShardTime(-operation.addShardTime(0))
         permissions = getMore.permissions
+        arrival = now
         wait = (now, end, { () throws(DocumentError) in try Self.checkStillWanted(getMore, cursor: id) })
     }
 

@@ -35,6 +35,8 @@ struct ChangeStreamRequest {
     let preImage: Image
     /// `showExpandedEvents`.
     let isExpanded: Bool
+    /// `showProgress`, which MongoDB lacks.
+    let showsProgress: Bool
     /// The stages after `$changeStream`.
     let pipeline: Pipeline
     let context: QueryContext
@@ -54,10 +56,11 @@ struct ChangeStreamRequest {
         }
         try options.allow(only: [
             "resumeAfter", "startAfter", "startAtOperationTime", "fullDocument", "fullDocumentBeforeChange",
-            "allChangesForCluster", "showExpandedEvents",
+            "allChangesForCluster", "showExpandedEvents", "showProgress",
         ])
         try Self.refuseUnsupported(invocation.arguments)
         isExpanded = try options.bool("showExpandedEvents") == true
+        showsProgress = try options.bool("showProgress") == true
         start = try Self.start(options)
         let postImages: [String] = ["default", "updateLookup", "whenAvailable", "required", "stored"]
         postImage = try Self.image("fullDocument", options, choices: postImages)

@@ -56,6 +56,9 @@ final class Cursor: @unchecked Sendable {  // Owner: the task that took it from 
     /// The `postBatchResumeToken` of a change stream.
     var resumeToken: Value? { buffer.isEmpty ? changes?.token : lastToken }
 
+    /// The `progressMicros` of a change stream that has returned all the events that it has read.
+    var progress: Value? { buffer.isEmpty ? changes?.progress : nil }
+
     /// Drops the documents that were returned, and tells about how many bytes it holds beside its stages and plans.
     func park() -> Int {
         if buffer.isEmpty, let known = (stream as? ArrayStream)?.next(wanted: .max) { (buffer, bufferSize) = (known[...], nil) }

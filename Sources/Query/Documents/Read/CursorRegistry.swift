@@ -134,6 +134,7 @@ final class CursorRegistry: Sendable {
         try cursor.operation.checkDeadline()
         reply.end(batch)
         if let token = cursor.resumeToken { reply.append("postBatchResumeToken", token) }
+        if let progress = cursor.progress { reply.append("progressMicros", progress) }
         reply.append("id", .int64(try id()))
         reply.append("ns", .string(cursor.namespace))
         if let time = cursor.operation.atClusterTime { reply.append("atClusterTime", time) }
