@@ -36,6 +36,8 @@ package final class Database: Sendable {
     package let cql: QueryProcessor
     package let documents: DocumentService
     package let batches: BatchReplayer
+    /// What opening the folder has found that its owner should know.
+    let warnings: [String]
     private let notice: @Sendable (String) -> Void
 
     /// Opens the data folder, as `Node.open` does.
@@ -55,9 +57,7 @@ package final class Database: Sendable {
         )
         let exposure: String? = FolderPrivacy.enforce(environment.fileSystem, root: options.dataDirectory)
         if let exposure { settings.notice("Warning: \(exposure)") }
-        let warnings: [String] = node.orphanWarnings + (exposure.map { [$0] } ?? [])
-        // The embedded tools have no log.
-        if options.isEmbedded { _ = StandardOutput.write(warnings.flatMap { "Warning: \($0)\n".utf8 }, to: 2) }
+        warnings = node.orphanWarnings + (exposure.map { [$0] } ?? [])
         system = try settings.system(node)
         let admission: AdmissionControl = AdmissionControl(settings.admission, clock: environment.clock, executors: executors)
         cql = QueryProcessor(

@@ -2,65 +2,117 @@
 
 package import CQL
 package import CQLProtocol
+internal import Documents
 package import Environment
 internal import Node
 internal import Storage
 
-/// A database that a tool opens in its own process, with the threads that run it.
+/// A database that a tool or an application opens in its own process, with the threads that run it.
 package final class EmbeddedDatabase: Sendable {
     package struct Failure: Error, CustomStringConvertible {
         let action: String
         package let reason: String
+        /// Whether the folder is open elsewhere.
+        package var isInUse: Bool = false
         package var description: String { "cannot \(action): \(reason)" }
     }
 
     package let folder: String
     package let database: Database
     private let shards: [ThreadExecutor]
-    private let background: ThreadPoolExecutor?
+    private let pools: [ThreadPoolExecutor]
 
-    /// Opens the folder, creating it if it is missing, and finishes the logged batches that a crash interrupted.
+    /// Opens the folder for a tool, creating it if it is missing, and finishes the logged batches that a crash interrupted.
     ///
     /// Without an `environment` it uses the system's, with background threads of its own. `memtableSpace` is for all shards
-    /// together, and also scales the other buffers.
+    /// together, and also scales the other buffers. A tool has no log, so warnings go to the standard error.
     ///
     /// - Throws: if another process has the folder open, or it is damaged.
-    package init(
+    package convenience init(
         folder: String,
         shardCount: Int = ProcessLimits.shardCount(),
         environment given: Environment? = nil,
         memtableSpace: Int? = nil
     ) async throws(Failure) {
-        let featureLevelLimit = try Self.featureLevelLimit(for: folder)
+        var options = try Self.options(folder: folder, shardCount: shardCount)
         let environment = given ?? .system()
         let background = given == nil ? environment.background as? ThreadPoolExecutor : nil
-        let shards = (0..<shardCount).map { ThreadExecutor(name: "shard \($0)") }
-        var options = NodeOptions(dataDirectory: folder, shardCount: shardCount)
-        options.isEmbedded = true
-        options.featureLevelLimit = featureLevelLimit
         if let share = memtableSpace.map({ max($0 / shardCount, 4 << 20) }) {
             (options.store.memtableSpace, options.store.unflushedSpaceMax) = (share, 2 * share)
             (options.store.blockCacheSize, options.store.postingMemory) = (share, share / 4)
             (options.store.concurrentCompactions, options.store.compactionMemory) = (1, share / 8)
         }
+        try self.init(environment, pools: background.map { [$0] } ?? [], options, Database.Settings())
+        _ = StandardOutput.write(database.warnings.flatMap { "Warning: \($0)\n".utf8 }, to: 2)
+        try await recover()
+        database.documents.indexMaintenance.startTrimming(database.documents)
+    }
+
+    /// Opens the folder for an application: within `memory` bytes, and with the periodic jobs of a server.
+    package convenience init(folder: String, memory: Int, notice: @escaping @Sendable (String) -> Void) async throws(Failure) {
+        let shares = MemoryShares(memory: memory)
+        var options = try Self.options(folder: folder, shardCount: min(ProcessLimits.shardCount(), shares.shardCountMax))
+        options.limit(to: shares)
+        // Compactions and long computations have threads of their own, so that they never hold up a sync.
+        let background = ThreadPoolExecutor(threads: options.shardCount + 1)
+        let merging = ThreadPoolExecutor(threads: 2, name: "compaction")
+        let computing = ThreadPoolExecutor(threads: 1, threadsMax: ComputePool.threadCount + 8, name: "compute", priority: .low)
+        let environment = Environment(
+            fileSystem: POSIXFileSystem(),
+            clock: SystemClock(),
+            random: SystemRandom(),
+            background: background,
+            compacting: merging,
+            computing: computing
+        )
+        var settings = Database.Settings()
+        settings.documents.notice = notice
+        try self.init(environment, pools: [background, merging, computing], options, settings)
+        for warning in database.warnings { notice("Warning: \(warning)") }
+        database.node.tasks.onNotice(notice)
+        database.node.quarantine.onDamage { notice("DAMAGED: \($0.error)") }
+        try await recover()
+        database.documents.indexMaintenance.start(database.documents, notice: notice)
+        await withCheckedContinuation { continuation in database.batches.start { continuation.resume() } }
+    }
+
+    private init(
+        _ environment: Environment,
+        pools: [ThreadPoolExecutor],
+        _ options: NodeOptions,
+        _ settings: Database.Settings
+    ) throws(Failure) {
+        let shards = (0..<options.shardCount).map { ThreadExecutor(name: "shard \($0)") }
         do {
-            database = try Database(environment: environment, options: options, executors: shards)
+            database = try Database(environment: environment, options: options, executors: shards, settings: settings)
         } catch {
             for shard in shards { shard.stop() }
-            background?.stop()
-            throw Failure(action: "open \(folder)", reason: "\(error)")
+            for pool in pools { pool.stop() }
+            var failure = Failure(action: "open \(options.dataDirectory)", reason: "\(error)")
+            if case NodeError.inUse = error { failure.isInUse = true }
+            throw failure
         }
-        self.folder = folder
+        folder = options.dataDirectory
         self.shards = shards
-        self.background = background
+        self.pools = pools
+    }
+
+    private static func options(folder: String, shardCount: Int) throws(Failure) -> NodeOptions {
+        var options = NodeOptions(dataDirectory: folder, shardCount: shardCount)
+        options.isEmbedded = true
+        options.featureLevelLimit = try featureLevelLimit(for: folder)
+        return options
+    }
+
+    /// Finishes the writes that a crash interrupted, or else closes the folder.
+    private func recover() async throws(Failure) {
         await withCheckedContinuation { continuation in database.node.recoverOpenWrites { continuation.resume() } }
         let replayed = await withCheckedContinuation { continuation in
             database.batches.replayAll { continuation.resume(returning: $0) }
         }
-        if case .failure(let error) = replayed {
-            throw Failure(action: "replay the logged batches in \(folder)", reason: error.message)
-        }
-        database.documents.indexMaintenance.startTrimming(database.documents)
+        guard case .failure(let error) = replayed else { return }
+        try? await close()
+        throw Failure(action: "replay the logged batches in \(folder)", reason: error.message)
     }
 
     /// Reads the variable of the server's setting `feature_level`; nil if it is not set.
@@ -90,7 +142,7 @@ package final class EmbeddedDatabase: Sendable {
     package func close() async throws(Failure) {
         let failure = await database.close()
         for shard in shards { shard.stop() }
-        background?.stop()
+        for pool in pools { pool.stop() }
         if let failure { throw Failure(action: "close \(folder) cleanly", reason: "\(failure)") }
     }
 }

@@ -18,19 +18,13 @@ extension NodeOptions {
         hasSeeds = !isOnItsOwn
         featureLevelLimit = configuration.featureLevel
         nodeName = configuration.nodeName
-        if let space = configuration.answerSpace { answerSpaceMax = space }
-        memory = configuration.memory
-        if let memory {
-            store.postingMemory = min(store.postingMemory, max(1 << 20, memory / 32 / shardCount))
-            store.compactionMemory = memory / 16 / shardCount
-            store.largeBlockSlots = LargeBlockSlots(count: max(1, memory / (512 << 20)))
-        }
-        store.memtableSpace = max((configuration.memtableSpace ?? 256 << 20) / shardCount, 1 << 20)
-        store.unflushedSpaceMax = store.memtableSpace * 3
-        // On a machine of many cores the shards together would hold up far more than all memtables may have.
-        store.heldSpaceMax = min(store.heldSpaceMax, max(store.memtableSpace, store.mutationSizeMax))
-        store.blockCacheSize = (configuration.blockCacheSize ?? 256 << 20) / shardCount
-        store.vectorMemory = configuration.vectorIndexMemory ?? .max
+        var shares = MemoryShares(memory: nil)
+        shares.memory = configuration.memory
+        shares.memtables = configuration.memtableSpace ?? shares.memtables
+        shares.blockCache = configuration.blockCacheSize ?? shares.blockCache
+        shares.vectorIndexes = configuration.vectorIndexMemory ?? shares.vectorIndexes
+        shares.answers = configuration.answerSpace
+        limit(to: shares)
         store.concurrentCompactions = max(2, compactors / shardCount)
         store.compactionThroughput = (configuration.compactionThroughput << 20) / shardCount
         store.diskReserve = configuration.diskReserve ?? 256 << 20
