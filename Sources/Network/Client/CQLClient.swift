@@ -198,12 +198,7 @@ package final class CQLClient: Sendable {
 
     /// Prepares a statement again that the server doesn't know any more.
     private func renew(_ statement: PreparedStatement) async throws(ClientError) {
-        let result = try await prepared(statement.text, statement.keyspace)
-        guard statement.hasTables(of: result) else {
-            let sentence = "the keyspace changed since the statement was prepared; prepare it again"
-            throw ClientError(CQLError(.invalid, sentence))
-        }
-        statement.replace(result)
+        try statement.replace(await prepared(statement.text, statement.keyspace))
     }
 
     /// Executes a batch.
@@ -215,14 +210,15 @@ package final class CQLClient: Sendable {
     package func executeBatch(
         _ statements: [BoundStatement],
         kind: BatchRequest.Kind = .logged,
-        consistency: Consistency = .localOne
+        consistency: Consistency = .localOne,
+        serialConsistency: Consistency? = nil
     ) async throws(ClientError) -> ResponseMessage {
         let token = statements.first.flatMap { PreparedStatement.token($0.statement.result.bind, $0.values) }
         var renewals = 0
         while true {
             let entries = statements.map { BatchRequest.Entry(.prepared($0.statement.result.id), values: $0.values) }
             do throws(ClientError) {
-                let batch = BatchRequest(kind: kind, entries: entries, consistency: consistency)
+                let batch = BatchRequest(kind: kind, entries: entries, consistency: consistency, serialConsistency: serialConsistency)
                 return try await connection(token).send(.batch(batch))
             } catch {
                 // The server names the first that it doesn't know.

@@ -83,7 +83,7 @@ package struct ClientError: Error, Sendable, CustomStringConvertible {
     /// What was wrong, in a sentence.
     package let message: String
     /// Whether the request never left, so that no server can have done it.
-    private(set) var isUnsent = false
+    package private(set) var isUnsent = false
     /// Whether a login or TLS failed, so that the same attempt would fail again.
     package private(set) var isSecurityFailure = false
 
@@ -113,7 +113,7 @@ package struct ClientError: Error, Sendable, CustomStringConvertible {
     static let cancelled = ClientError(.cancelled, "the request was cancelled")
 
     /// The same for a request that never left.
-    var unsent: ClientError {
+    package var unsent: ClientError {
         var error = self
         error.isUnsent = true
         return error

@@ -2,7 +2,7 @@
 
 internal import Bytes
 package import CQLProtocol
-internal import Model
+package import Model
 internal import Synchronization
 
 /// A prepared statement and its values: a part of a batch.
@@ -25,7 +25,7 @@ package final class PreparedStatement: Sendable {
     package let keyspace: String?
     private let state: Mutex<PreparedResult>
 
-    init(text: String, keyspace: String?, result: PreparedResult) {
+    package init(text: String, keyspace: String?, result: PreparedResult) {
         self.text = text
         self.keyspace = keyspace
         self.state = Mutex(result)
@@ -41,7 +41,7 @@ package final class PreparedStatement: Sendable {
     package var columns: [ColumnSpecification] { result.result.columns.columns }
 
     /// Whether the statement, prepared again, is for the same tables.
-    func hasTables(of other: PreparedResult) -> Bool {
+    private func hasTables(of other: PreparedResult) -> Bool {
         let known = result
         let (tables, otherTables) = (Self.tables(of: known), Self.tables(of: other))
         // What has neither markers nor columns doesn't tell. Servers give it another id in another keyspace.
@@ -54,7 +54,24 @@ package final class PreparedStatement: Sendable {
         (result.bind.columns.columns + result.result.columns.columns.prefix(1)).map { ($0.keyspace, $0.table) }
     }
 
-    func replace(_ result: PreparedResult) { state.withLock { $0 = result } }
+    /// Refuses the result of preparing it again if that is for other tables.
+    package func requireTables(of other: PreparedResult) throws(ClientError) {
+        guard hasTables(of: other) else {
+            throw ClientError(CQLError(.invalid, "the keyspace changed since the statement was prepared; prepare it again"))
+        }
+    }
+
+    /// Takes the result of preparing it again.
+    ///
+    /// - Throws: `unprepared` if a marker has another type, since values that are bound already would be misread.
+    package func replace(_ other: PreparedResult) throws(ClientError) {
+        try requireTables(of: other)
+        for (old, new) in zip(markers, other.bind.columns.columns) where old.type != new.type {
+            let sentence = "the type of \(old.name) changed since the statement was prepared, to \(new.type); prepare it again"
+            throw ClientError(CQLError(.unprepared(other.id), sentence))
+        }
+        state.withLock { $0 = other }
+    }
 
     /// Takes the columns that the server says have changed.
     func update(_ metadata: ResultMetadata) {
@@ -66,12 +83,12 @@ package final class PreparedStatement: Sendable {
     }
 
     /// Whether a statement's text only reads, and so may be executed twice.
-    static func reads(_ text: String) -> Bool {
+    package static func reads(_ text: String) -> Bool {
         text.utf8.drop { $0 <= 0x20 }.prefix(6).elementsEqual("SELECT".utf8) { $0 & 0xDF == $1 }
     }
 
     /// The token of the partition that `values` name; nil when they don't name one whole.
-    static func token(_ bind: BindMetadata, _ values: BoundValues) -> Token? {
+    package static func token(_ bind: BindMetadata, _ values: BoundValues) -> Token? {
         let indices = bind.partitionKeyIndices
         guard !indices.isEmpty, !values.isNamed else { return nil }
         return values.withCursor { cursor in

@@ -225,6 +225,7 @@ extension ClusterClient {
     private func changed() {
         let isFirst = state.withLock { state in
             state.isStale = true
+            state.changeCount += 1
             guard !state.isRefreshing, !state.isClosed, state.control != nil else { return false }
             state.isRefreshing = true
             return true

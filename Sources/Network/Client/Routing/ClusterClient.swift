@@ -5,7 +5,7 @@ internal import Ring
 internal import Environment
 package import Model
 internal import NIOCore
-internal import NIOPosix
+package import NIOPosix
 internal import Synchronization
 
 /// A client of a cluster: sends each request to a node that has what it is about, and there to the shard.
@@ -30,6 +30,7 @@ package final class ClusterClient: Sendable {
         var retries: RequestBudget
         var hedges: RequestBudget
         var latencies = ReadLatencies()
+        var changeCount = 0
         var random = SplitMix64(seed: SystemRandom().next())
         /// The keyspace of unqualified names, on all nodes.
         var keyspace: String?
@@ -73,9 +74,9 @@ package final class ClusterClient: Sendable {
     /// After a failed login or TLS handshake. It may pass, as when a node has not heard of a new role yet.
     static let securityRetryDelay: UInt64 = 20_000_000_000
 
-    let settings: ClientSettings
+    package let settings: ClientSettings
     let routing: RoutingSettings
-    let group: MultiThreadedEventLoopGroup
+    package let group: MultiThreadedEventLoopGroup
     let dataCenter: String
     /// This machine's address, as the first node sees it.
     let localHost: String
@@ -264,12 +265,13 @@ package final class ClusterClient: Sendable {
         _ statements: [BoundStatement],
         kind: BatchRequest.Kind = .logged,
         consistency: Consistency = .localOne,
+        serialConsistency: Consistency? = nil,
         isIdempotent: Bool = false
     ) async throws(ClientError) -> ResponseMessage {
         let partition = statements.first.flatMap { self.partition($0.statement, $0.values) }
         let isDivisible = statements.count > 1
         return try await run(partition, isIdempotent, isDivisible, mayHedge: false) { client throws(ClientError) in
-            try await client.executeBatch(statements, kind: kind, consistency: consistency)
+            try await client.executeBatch(statements, kind: kind, consistency: consistency, serialConsistency: serialConsistency)
         }
     }
 
@@ -307,7 +309,20 @@ package final class ClusterClient: Sendable {
         return Partition(token: token, keyspace: keyspace)
     }
 
+    /// The keyspace of unqualified names; nil for none.
+    package var keyspace: String? { state.withLock { $0.keyspace } }
+
+    /// Grows with each event of the cluster, such as a schema change, and whenever events may have been missed.
+    package var changeCount: Int { state.withLock { $0.changeCount } }
+
     // MARK: Ways
+
+    /// The nodes that are connected, in the order in which a request without a partition would try them; at least one.
+    package func hosts() throws(ClientError) -> [String] {
+        let hosts = ways(nil, mayHedge: false).ways.map(\.client.host)
+        guard !hosts.isEmpty else { throw unreachable.unsent }
+        return hosts
+    }
 
     private var unreachable: ClientError {
         let reason = state.withLock { $0.securityFailures.values.first }.map { ": \($0.message)" } ?? ""
