@@ -4,7 +4,7 @@ package import BSON
 internal import Bytes
 package import Client
 internal import MongoProtocol
-internal import NIOCore
+package import NIOCore
 internal import NIOPosix
 internal import Synchronization
 
@@ -20,6 +20,8 @@ package final class DocumentClient: DocumentEndpoint {
         package var application: String?
         /// The replica set that the node must belong to.
         package var replicaSet: String?
+        /// What the user calls the port, for the advice in errors.
+        package var portName: String = "--document-port"
 
         package init() {}
     }
@@ -29,31 +31,43 @@ package final class DocumentClient: DocumentEndpoint {
     package let place: String
     private let host: String
     private let port: Int
-    private let timeoutSeconds: Int
+    private let timeout: TimeAmount
     private let security: ConnectionSecurity
     private let handshake: Handshake
-    private let group = MultiThreadedEventLoopGroup(numberOfThreads: 1)
+    private let group: any EventLoopGroup
+    private let ownsGroup: Bool
     private let connection = Mutex<Connection?>(nil)
     private let requestCount = Atomic<Int32>(0)
 
+    /// Without a `group` it has a thread of its own.
     package init(
         host: String,
         port: Int,
         timeoutSeconds: Int,
         security: ConnectionSecurity = ConnectionSecurity(),
-        handshake: Handshake = Handshake()
+        handshake: Handshake = Handshake(),
+        group: (any EventLoopGroup)? = nil
     ) {
+        self.group = group ?? MultiThreadedEventLoopGroup(numberOfThreads: 1)
+        ownsGroup = group == nil
         self.handshake = handshake
         self.security = security
         self.host = host
         self.port = port
-        self.timeoutSeconds = timeoutSeconds
+        timeout = .seconds(Int64(timeoutSeconds))
         place = ConnectionSecurity.place(host, port)
     }
 
     /// Cancelling the task ends the wait and closes the connection.
     package func run(_ request: CommandRequest) async throws(ClientError) -> Document {
-        let reply = try await send(request, on: try await connect())
+        try await run(request, timeout: timeout)
+    }
+
+    /// The same with another timeout, which also holds for each step of a login.
+    package func run(_ request: CommandRequest, timeout: TimeAmount) async throws(ClientError) -> Document {
+        let open: Connection
+        do { open = try await connect(timeout: timeout) } catch { throw error.unsent }
+        let reply = try await send(request, on: open, timeout: timeout)
         // MongoDB's words for it, which tell it from a missing permission.
         if security.credentials == nil, let failure = ServerFailure(reply), failure.code.number == 13,
             failure.message.contains("requires authentication")
@@ -63,14 +77,21 @@ package final class DocumentClient: DocumentEndpoint {
         return reply
     }
 
-    private func send(_ request: CommandRequest, on connection: Connection) async throws(ClientError) -> Document {
+    private func send(
+        _ request: CommandRequest,
+        on connection: Connection,
+        timeout: TimeAmount
+    ) async throws(ClientError) -> Document {
         let channel = connection.channel
         let id = requestCount.wrappingAdd(1, ordering: .relaxed).newValue
         var message = ByteBuffer()
         Envelope(requestID: id).encode(request) { message.writeBytes($0.buffer) }
         let reply = channel.eventLoop.makePromise(of: Document.self)
-        let timeout = ClientError(.timeout, "timed out after \(timeoutSeconds) s; the command may still be applied")
-        let timer = channel.eventLoop.scheduleTask(in: .seconds(Int64(timeoutSeconds))) { reply.fail(timeout) }
+        let timer = channel.eventLoop.scheduleTask(in: timeout) {
+            let milliseconds = timeout.nanoseconds / 1_000_000
+            let time = milliseconds.isMultiple(of: 1000) ? "\(milliseconds / 1000) s" : "\(milliseconds) ms"
+            reply.fail(ClientError(.timeout, "timed out after \(time); the command may still be applied"))
+        }
         defer { timer.cancel() }
         channel.writeAndFlush(ReplyReader.Request(id: id, message: message, reply: reply)).cascadeFailure(to: reply)
         do {
@@ -89,17 +110,23 @@ package final class DocumentClient: DocumentEndpoint {
         }
     }
 
-    package func close() async { try? await group.shutdownGracefully() }
+    package func close() async {
+        if ownsGroup {
+            try? await group.shutdownGracefully()
+        } else {
+            try? await connection.withLock { $0.take() }?.channel.close()
+        }
+    }
 
-    private func connect() async throws(ClientError) -> Connection {
+    private func connect(timeout: TimeAmount) async throws(ClientError) -> Connection {
         if let open = connection.withLock({ $0 }), open.channel.isActive { return open }
         let channel = try await dial()
         let fresh: Connection = (channel, try await security.startTLS(on: channel, host: host, port: port, timeout: .seconds(10)))
         do throws(ClientError) {
-            try await greet(on: fresh)
+            try await greet(on: fresh, timeout: timeout)
             if let credentials = security.credentials {
                 try await DocumentLogin(credentials: credentials, place: place) { (command) throws(ClientError) in
-                    try await self.send(CommandRequest(body: command), on: fresh)
+                    try await self.send(CommandRequest(body: command), on: fresh, timeout: timeout)
                 }.run()
             }
         } catch {
@@ -110,13 +137,14 @@ package final class DocumentClient: DocumentEndpoint {
         return fresh
     }
 
-    private func greet(on fresh: Connection) async throws(ClientError) {
+    private func greet(on fresh: Connection, timeout: TimeAmount) async throws(ClientError) {
         guard handshake.application != nil || handshake.replicaSet != nil else { return }
         let client: Value = [
             "application": ["name": .string(handshake.application ?? "")], "driver": ["name": "tholos", "version": ""],
             "os": ["type": "Linux"],
         ]
-        let reply: Document = try await send(CommandRequest(body: ["hello": 1, "client": client, "$db": "admin"]), on: fresh)
+        let hello = CommandRequest(body: ["hello": 1, "client": client, "$db": "admin"])
+        let reply: Document = try await send(hello, on: fresh, timeout: timeout)
         guard let name = handshake.replicaSet, reply["setName"] != .string(name) else { return }
         throw ClientError(.connection, "the node is not in the replica set \(name); omit replicaSet, or set document_replica_set")
     }
@@ -127,12 +155,22 @@ package final class DocumentClient: DocumentEndpoint {
             .channelInitializer { channel in
                 channel.eventLoop.makeCompletedFuture { try channel.pipeline.syncOperations.addHandler(ReplyReader()) }
             }
+        let attempt: EventLoopFuture<any Channel> = bootstrap.connect(host: host, port: port)
+        let dialed = attempt.eventLoop.makePromise(of: (any Channel).self)
+        attempt.cascade(to: dialed)
         do {
-            return try await bootstrap.connect(host: host, port: port).get()
+            return try await withTaskCancellationHandler {
+                try await dialed.futureResult.get()
+            } onCancel: {
+                dialed.fail(CancellationError())
+            }
+        } catch is CancellationError {
+            attempt.whenSuccess { $0.close(promise: nil) }
+            throw ClientError(.cancelled, "cancelled before the command was sent")
         } catch {
             throw ClientError(
                 .connection,
-                "cannot connect: \(ClientError.reason(error)); check --document-port, and the node's document_port and "
+                "cannot connect: \(ClientError.reason(error)); check \(handshake.portName), and the node's document_port and "
                     + "document_address"
             )
         }
