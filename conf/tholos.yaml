@@ -216,6 +216,14 @@
 # Values: a size from 64KiB to 64TiB, or auto.
 # document_history_space: auto
 
+# How long a transaction of documents may stay open before it is aborted.
+# Values: a duration from 1s to 1h.
+# document_transaction_lifetime: 1m
+
+# How long a plain write waits for an open transaction that has written its document; 0 never waits.
+# Values: a duration from 0ms to 1h.
+# document_transaction_wait: 2s
+
 # Document queries that take longer are logged; 0 logs none.
 # Values: a duration from 0ms to 1d.
 # document_slow_query_threshold: 100ms

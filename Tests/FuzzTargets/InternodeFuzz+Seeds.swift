@@ -86,6 +86,8 @@ extension InternodeFuzz {
             message(.counter, IncrementRequest(timeout: 5_000_000, level: .quorum, mutation: mutation)),
             message(.survey, PaxosSurvey(timeout: 5_000_000, storageIDs: [table.storageID], start: key)),
             message(.surveyAnswer, PaxosSurveyAnswer(findings: [.init(TablePartition(table.storageID, partition), isOpen: true)])),
+            message(.intent, IntentMessage.announce(sender: NodeID(table.id), time: 9, [(IntentOwner(session: 1, number: 2), [3, 4])])),
+            message(.intent, IntentMessage.wait(IntentOwner(session: 1, number: 2), milliseconds: 100)),
             message(.repair, repair), message(.transfer, TransferMessage.fetch(movement: 7)),
             message(.orderedRead, OrderedReadRequest(storageID: table.storageID, index: 1, ranges: read.parts, tokens: [range])),
             message(.nearest, NearestRequest(storageID: table.storageID, index: 1, vector: [63, 128, 0, 0], limit: 3, now: 0)),

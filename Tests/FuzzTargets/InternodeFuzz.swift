@@ -48,6 +48,8 @@ enum InternodeFuzz {
         case .surveyAnswer: read(body, as: PaxosSurveyAnswer.self)
         case .clock: read(body, as: ClockMessage.self)
         case .clockAnswer: read(body, as: ClockAnswer.self)
+        case .intent: read(body, as: IntentMessage.self)
+        case .intentAnswer: read(body, as: IntentAnswer.self)
         case .failure: read(body, as: RequestFailure.self)
         case .paxos: read(body, as: PaxosMessage.self)
         case .paxosBatch: read(body, as: PaxosBatch.self)

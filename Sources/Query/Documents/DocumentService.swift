@@ -19,6 +19,10 @@ package struct DocumentSettings: Sendable {
     package var historyRetention: UInt64 = 86_400_000_000_000
     /// The most bytes of history on this node; nil for no limit.
     package var historySpace: Int?
+    /// For how many nanoseconds a transaction may be open.
+    package var transactionLifetime: UInt64 = 60_000_000_000
+    /// For how many nanoseconds a plain write waits for open transactions that have written its documents.
+    package var intentWait: UInt64 = 2_000_000_000
     package var process = ServerProcess()
     /// The replica set at the start; nil if the node presents itself as a router.
     package var replicaSet: ReplicaSetStatus?
@@ -80,7 +84,7 @@ package final class DocumentService: Sendable {
         temporaries = TemporaryCollections(node: node)
         self.admission = CommandAdmission(node, admission ?? AdmissionControl(clock: clock, executors: node.shards.map(\.executor)))
         cursors = CursorRegistry(node.environment, timeout: settings.cursorTimeout, budget: node.memory)
-        transactions = OpenTransactions(running: self.admission.control.running, cursors: cursors)
+        transactions = OpenTransactions(node.proxy, running: self.admission.control.running, cursors: cursors)
         workspace = QueryWorkspace(node, settings)
         slowQueries = SlowQueryLog(settings, clock: clock)
         let firstID: UInt64 = node.environment.random.next() >> 1

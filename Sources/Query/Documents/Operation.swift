@@ -53,6 +53,8 @@ final class Operation: MeteredRequest {
     private let killed: Atomic<Bool> = Atomic(false)
     /// How many nanoseconds its cursor has waited for the client.
     private let idleTime = Atomic<UInt64>(0)
+    /// How many nanoseconds it has waited for open transactions.
+    let intentWaitTime: Atomic<UInt64> = Atomic(0)
     private let shardTime: Atomic<Int> = Atomic(0)
     private let ownBudget: Mutex<MemoryBudget?> = Mutex(nil)
     private let planReservation: Mutex<MemoryReservation?> = Mutex(nil)

@@ -269,7 +269,10 @@ def test_operators_see_and_abort_open_transactions(node, client, db, session):
 
 @pytest.mark.parametrize(
     ("documents", "limit"),
-    [([{"u": list(range(10_000))}], "10000 partitions"), ([{"u": [n], "b": bytes(14 << 20)} for n in range(5)], "64 MiB")],
+    [
+        ([*({"u": [-n], "b": bytes(16_740_000)} for n in range(1, 5)), {"u": list(range(11_000))}], r"\d{5} unique values.*64 MiB"),
+        ([{"u": [n], "b": bytes(14 << 20)} for n in range(5)], "5 documents.*64 MiB"),
+    ],
 )
 def test_a_limit_is_named_and_leaves_nothing(db, session, documents, limit):
     db.c.create_index("u", unique=True)

@@ -90,6 +90,8 @@ extension Database.Settings {
         documents.spillLimit = configuration.documentSpillLimit
         documents.historyRetention = configuration.documentHistoryRetention.nanoseconds
         documents.historySpace = configuration.documentHistorySpace
+        documents.transactionLifetime = configuration.documentTransactionLifetime.nanoseconds
+        documents.intentWait = configuration.documentTransactionWait.nanoseconds
         documents.slowQueryThreshold = configuration.documentSlowQueryThreshold.nanoseconds
     }
 }

@@ -81,6 +81,9 @@ package struct Configuration: Sendable, Equatable {
     package var documentHistoryRetention: Duration = .seconds(86_400)
     /// Nil to have it follow from the disk's size.
     package var documentHistorySpace: Int?
+    package var documentTransactionLifetime: Duration = .seconds(60)
+    /// 0 lets plain writes go at once.
+    package var documentTransactionWait: Duration = .seconds(2)
     package var documentTestCommands: Bool = false
 
     /// Where operators' requests are taken.

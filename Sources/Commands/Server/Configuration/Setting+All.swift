@@ -326,6 +326,18 @@ extension Setting {
                     "Disk space for that history on this node; beyond it the oldest part is removed early. auto is 1/10 of the disk."
                 ),
                 .duration(
+                    "document_transaction_lifetime",
+                    \.documentTransactionLifetime,
+                    .seconds(1)...(.seconds(3600)),
+                    "How long a transaction of documents may stay open before it is aborted."
+                ),
+                .duration(
+                    "document_transaction_wait",
+                    \.documentTransactionWait,
+                    .zero...(.seconds(3600)),
+                    "How long a plain write waits for an open transaction that has written its document; 0 never waits."
+                ),
+                .duration(
                     "document_slow_query_threshold",
                     \.documentSlowQueryThreshold,
                     .seconds(0)...(.seconds(86_400)),

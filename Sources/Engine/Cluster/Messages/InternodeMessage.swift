@@ -49,6 +49,9 @@ package enum MessageKind: UInt8, Sendable, CaseIterable {
     /// `PaxosSurvey`, and what answers it.
     case survey = 40
     case surveyAnswer = 41
+    /// `IntentMessage`, and what answers it.
+    case intent = 50
+    case intentAnswer = 51
 
     /// Whether it is an answer with rows. Nobody needs its epoch, so that field has the replica's hybrid clock.
     package var carriesClock: Bool {

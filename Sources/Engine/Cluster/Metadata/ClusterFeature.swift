@@ -40,6 +40,7 @@ package enum ClusterFeature: String, Sendable {
     case replicationChanges = "changing the replication of a keyspace"
     case readDigests = "digests of index pages and of versions"
     case keyLists = "reads of many keys in one message"
+    case writeIntents = "write intents of open transactions on other nodes"
     case replicaScans = "counts and filters of index scans on replicas"
     case clockOffsets = "comparing the nodes' wall clocks"
     case clusterSettings = "cluster-wide settings"
@@ -59,7 +60,7 @@ package enum ClusterFeature: String, Sendable {
         case .keyLists, .replicaScans: .majorities
         case .clockOffsets: .majorities
         case .documentRoles: .replicationChanges
-        case .pendingIndexes: .majorities
+        case .pendingIndexes, .writeIntents: .majorities
         case .collections, .roles, .columnMasks, .readdedColumns, .partitionRateLimits, .vectorIndexes: .documents
         case .clusterSettings, .nodeReports: .replicationChanges
         case .replicationChanges, .deletionsOnFullDisks, .transactions: .replicationChanges

@@ -131,6 +131,7 @@ final class ReplicaService: Sendable {
                 terms.kind = .paxos
                 PaxosBatchStep(batch, terms, self).start { $0.tell(as: .paxosAnswer, answer) }
             case .clock: serve(try ClockMessage(decoding: message.body), epoch: message.epoch, answer: answer)
+            case .intent: serve(try IntentMessage(decoding: message.body), answer: answer)
             case .survey:
                 let survey = try PaxosSurvey(decoding: message.body)
                 serve(survey, terms(survey.timeout)) { $0.tell(as: .surveyAnswer, answer) }

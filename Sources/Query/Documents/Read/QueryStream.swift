@@ -195,6 +195,8 @@ final class QueryStream: FoldableStream {
                 let matches = try await lookup.matches(scan)
             {
                 (self.plan, self.scan) = (lookup.plan, scan)
+                // The match is the snapshot's already.
+                view = nil
                 return use(ArrayStream(matches), of: lookup.plan, in: collection, scan)
             }
             if let rival = opener.collectionScan(insteadOf: plans[0]) { plans.append(rival) }

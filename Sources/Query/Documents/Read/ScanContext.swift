@@ -76,6 +76,7 @@ final class ScanContext: Sendable {
 
     /// The documents of a page, and the addresses of those that `predicate` has not tested.
     func documents(in page: IndexPage) -> (documents: [Document], untested: Set<UnsafeRawPointer>) {
+        operation.transaction?.scannedRows?.add(page)
         var documents: [Document] = []
         documents.reserveCapacity(page.rows.count)
         let keys: Set<[UInt8]> =

@@ -4,6 +4,7 @@ internal import Admission
 internal import BSON
 internal import Environment
 internal import Model
+internal import Node
 internal import Synchronization
 
 /// How many transactions a node has, and has had since its start.
@@ -64,16 +65,12 @@ final class OpenTransactions: Sendable {
         var holder: Invocation?
         /// Why it is aborted as soon as that command ends.
         var abortReason: String?
-        /// Its part of `State.written`.
-        var keys: [[UInt8]] = []
     }
 
     private struct State {
         var open: [UUID: Entry] = [:]
         /// The last ended transaction of each session, in two generations.
         var ended: (new: [UUID: (number: Int64, ending: Ending)], old: [UUID: (number: Int64, ending: Ending)]) = ([:], [:])
-        /// The session that has written each document and unique value.
-        var written: [[UInt8]: UUID] = [:]
         var counts: TransactionCounts = TransactionCounts()
 
         mutating func remember(_ ending: Ending, of id: RetryID) {
@@ -85,13 +82,18 @@ final class OpenTransactions: Sendable {
     /// The outcome of a transaction that is forgotten is looked up in its home.
     private static let endedCountMax: Int = 10_000
 
+    private let proxy: StorageProxy
     private let running: RunningRequests
     private let cursors: CursorRegistry
     private let state: Mutex<State> = Mutex(State())
     /// Lets retryable writes pass without the lock.
     private let openCount: Atomic<Int> = Atomic(0)
 
-    init(running: RunningRequests, cursors: CursorRegistry) { (self.running, self.cursors) = (running, cursors) }
+    init(_ proxy: StorageProxy, running: RunningRequests, cursors: CursorRegistry) {
+        self.proxy = proxy
+        self.running = running
+        self.cursors = cursors
+    }
 
     var counts: TransactionCounts {
         state.withLock { state in
@@ -134,7 +136,7 @@ final class OpenTransactions: Sendable {
         guard step.isStart else { return .unknown }
         let transaction: Transaction = Transaction(id, startedBy: invocation, in: self)
         let now: UInt64 = invocation.service.clock.monotonicNanoseconds()
-        let ticket = running.add(transaction, shard: invocation.connection.id, now: now, timeLimit: Transaction.lifetime)
+        let ticket = running.add(transaction, shard: invocation.connection.id, now: now, timeLimit: transaction.lifetime)
         state.open[session] = Entry(
             transaction: transaction,
             ticket: ticket,
@@ -174,8 +176,6 @@ final class OpenTransactions: Sendable {
     func end(_ transaction: Transaction, _ ending: Ending, isConflict: Bool = false) {
         let entry: Entry? = state.withLock { state in
             guard let entry = state.open.removeValue(forKey: transaction.id.session) else { return nil }
-            for key in entry.keys { state.written[key] = nil }
-            if state.written.isEmpty, state.written.capacity > 1024 { state.written = [:] }
             state.remember(ending, of: transaction.id)
             if case .committed = ending { state.counts.committed += 1 }
             if case .aborted = ending { state.counts.aborted += 1 }
@@ -185,6 +185,7 @@ final class OpenTransactions: Sendable {
         guard let entry else { return }
         openCount.subtract(1, ordering: .relaxed)
         running.remove(entry.ticket)
+        proxy.releaseIntents(of: transaction.intents)
         for id in transaction.cursors { _ = cursors.close(id) }
     }
 
@@ -210,17 +211,6 @@ final class OpenTransactions: Sendable {
     func abortAll(ofConnection id: Int) {
         for entry in state.withLock({ $0.open.values.filter { $0.connectionID == id } }) {
             abort(entry.transaction.id, because: "its connection was closed")
-        }
-    }
-
-    /// Notes that a transaction writes a row; false if another open one on this node has.
-    func claim(_ key: [UInt8], in table: TableSchema, for transaction: Transaction) -> Bool {
-        let (key, session): ([UInt8], UUID) = (table.id.bytes + key, transaction.id.session)
-        return state.withLock { state in
-            if let writer = state.written[key] { return writer == session }
-            state.written[key] = session
-            state.open[session]?.keys.append(key)
-            return true
         }
     }
 

@@ -8,10 +8,12 @@ internal import Node
 
 /// An open transaction: its snapshot, and the writes that it has buffered.
 final class Transaction: @unchecked Sendable {  // Owner: the command that has its turn in the `OpenTransactions`.
-    /// In nanoseconds.
-    static let lifetime: UInt64 = 60_000_000_000
     static let sizeMax: Int = 64 << 20
-    static let partitionCountMax: Int = 10_000
+    /// Each document and each new unique value beyond the first `freePartitionCount` counts as so many more bytes.
+    private static let partitionOverhead: Int = 128
+    private static let freePartitionCount: Int = 10_000
+    /// How often a first statement is run again on a later snapshot.
+    private static let restartsMax: Int = 2
 
     let id: RetryID
     /// As the client sent it.
@@ -20,7 +22,14 @@ final class Transaction: @unchecked Sendable {  // Owner: the command that has i
     let summary: RequestSummary
     /// In microseconds since 1970.
     let startTime: Int64
-    let snapshot: Snapshot
+    /// In nanoseconds.
+    let lifetime: UInt64
+    private(set) var snapshot: Snapshot
+    let intents: WriteIntents.Holder
+    /// Set when a statement fails because another writer came after the snapshot.
+    var isOutdated: Bool = false
+    /// Set while the query of a write runs.
+    var scannedRows: ScannedRows?
     /// What it and its commands draw on.
     let budget: MemoryBudget
     /// Set when a statement fails whose command still succeeds, with `writeErrors`.
@@ -38,6 +47,10 @@ final class Transaction: @unchecked Sendable {  // Owner: the command that has i
     var heldSize: Int = 0
     /// How many unique values the written documents gain.
     var claimCount: Int = 0
+    /// How many more snapshots it may take; 0 once the client has seen something of the current one.
+    private var restartsLeft: Int
+    /// The schema from before its snapshot; nil if the client has chosen the snapshot's time.
+    private let earlierSchema: Schema?
     private var buffersByName: [Namespace: WriteBuffer] = [:]
     private let memory: MemoryReservation
     private weak var registry: OpenTransactions?
@@ -49,12 +62,21 @@ final class Transaction: @unchecked Sendable {  // Owner: the command that has i
         summary = RequestSummary(.documents, invocation.connection.requester, table: table, shape: "transaction \(id.number)")
         startTime = invocation.service.clock.microsecondsSinceEpoch()
         snapshot = Snapshot(at: invocation.operation.snapshot?.time, isOfTransaction: true)
+        lifetime = invocation.service.settings.transactionLifetime
+        intents = invocation.operation.proxy.newIntentHolder(session: id.session, number: id.number)
+        restartsLeft = snapshot.time == nil ? Self.restartsMax : 0
+        earlierSchema = snapshot.time == nil ? invocation.service.node.schema : nil
         budget = invocation.service.pool.memory.forRequest()
         memory = MemoryReservation(budget, .stages)
     }
 
     /// The database in which its outcome is decided; nil until it writes.
     var home: String? { written.first?.buffer.view.namespace.database }
+
+    /// How many partitions its commit writes.
+    var partitionCount: Int { written.count + claimCount }
+
+    var mayRestart: Bool { restartsLeft > 0 }
 
     /// Drivers send the latest one with a commit or an abort, so that another node can find the outcome.
     var recoveryToken: Document { home.map { ["database": .string($0), "started": .date(startTime / 1000)] } ?? Document() }
@@ -68,28 +90,62 @@ final class Transaction: @unchecked Sendable {  // Owner: the command that has i
         return buffer
     }
 
-    /// Checks the limits, and draws on the budget.
+    /// Drops all that the first statement has done, if a later snapshot may let it succeed. Its intents stay, and keep others away.
+    func restart() -> Bool {
+        guard isOutdated, mayRestart else { return false }
+        restartsLeft -= 1
+        isOutdated = false
+        snapshot = Snapshot(isOfTransaction: true)
+        buffers = []
+        buffersByName = [:]
+        written = []
+        size = 0
+        heldSize = 0
+        claimCount = 0
+        return true
+    }
+
+    /// Call it when a statement has succeeded.
+    func keepSnapshot() { restartsLeft = 0 }
+
+    /// Whether a query may use the claims of an index, which needs its values to be unique in the snapshot too.
+    func mayLookUp(_ index: Collection.Index, in collection: Collection) -> Bool {
+        guard index.definition.isUnique, !index.definition.isHidden, !index.awaitsRebuild, let schema = earlierSchema,
+            let claims = index.claims.flatMap({ schema.table(id: $0.id) })
+        else { return false }
+        return CollectionTables.definition(of: claims)["complete"] == true
+            && schema.table(id: collection.table.id)?.indexes.contains(index.schema) == true
+    }
+
+    /// The partition keys of the documents that probably have some unique values; nil where none is known.
+    ///
+    /// The caller checks each document, so the nearest replica of a claim is enough, and a failed read only costs a query.
+    func owners(of claims: [Claim], in collection: Collection, _ operation: Operation) async -> [[UInt8]?] {
+        guard !claims.isEmpty else { return [] }
+        let rows: [DocumentRow]? = try? await Claims(collection: collection, operation: operation).read(claims, at: .one)
+        let buffer: WriteBuffer? = buffersByName[collection.namespace]
+        return claims.indices.map { position in
+            buffer?.gained[WriteBuffer.Term(claims[position])] ?? rows.flatMap { Claims.Holder($0[position]) }?.owner
+        }
+    }
+
+    /// Checks the limit, and draws on the budget.
     func reserve() throws(DocumentError) {
-        guard size <= Self.sizeMax else {
+        let total: Int = size + Self.partitionOverhead * max(partitionCount - Self.freePartitionCount, 0)
+        guard total <= Self.sizeMax else {
             throw DocumentError(
                 .transactionTooLarge,
-                "the transaction writes \(size) bytes of documents; the limit is \(Self.sizeMax >> 20) MiB; split it into several"
+                "the transaction writes \(written.count) documents and \(claimCount) unique values, which count as \(total) bytes; "
+                    + "the limit is \(Self.sizeMax >> 20) MiB; split it into several"
             )
         }
-        guard written.count + claimCount <= Self.partitionCountMax else {
-            throw DocumentError(
-                .transactionTooLarge,
-                "the transaction writes \(written.count) documents and \(claimCount) unique values; the limit is "
-                    + "\(Self.partitionCountMax) partitions, one for each of them; split it into several"
-            )
-        }
-        try memory.hold(4096 + lsid.size + heldSize + 512 * (written.count + claimCount))
+        try memory.hold(4096 + lsid.size + heldSize + 256 * partitionCount)
     }
 }
 
 extension Transaction: RunningRequest {
     func stop(_ reason: StopReason) {
-        let limit: String = "it was open for longer than the limit of \(Self.lifetime / 1_000_000_000) s"
+        let limit: String = "it was open for longer than the limit of \(lifetime / 1_000_000_000) s (document_transaction_lifetime)"
         registry?.abort(id, because: reason == .timedOut ? limit : "an operator cancelled it", isExpiry: reason == .timedOut)
     }
 }

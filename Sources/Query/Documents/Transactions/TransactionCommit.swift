@@ -22,7 +22,7 @@ struct TransactionCommit {
         // A mutation has the new document, and the history row with the old and the new.
         let memory: MemoryReservation = MemoryReservation(transaction.budget, .documents)
         defer { withExtendedLifetime(memory) {} }
-        try memory.hold(3 * transaction.size)
+        try memory.hold(3 * transaction.size + 256 * transaction.partitionCount)
         var parts: [GroupPart] = []
         for buffer in transaction.buffers where !buffer.stored.isEmpty {
             try buffer.update(to: try? operation.service.catalog.collection(buffer.view.namespace))
@@ -90,7 +90,7 @@ struct TransactionCommit {
             try charge(64 * buffer.gained.count)
             return buffer.requests(buffer.gained)
         }
-        let rows: [DocumentRow] = try await Claims(collection: buffer.collection, operation: operation).read(requests.map(\.claim))
+        let rows: [DocumentRow] = try await buffer.claimRows(of: requests.map(\.claim), operation)
         var contested: [(claim: Claim, holder: Claims.Holder)] = []
         for (request, row) in zip(requests, rows) {
             guard let holder = Claims.Holder(row), holder.owner != request.owner else { continue }

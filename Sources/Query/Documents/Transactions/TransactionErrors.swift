@@ -27,6 +27,11 @@ extension DocumentError {
         return isTransient || codes.contains(code)
     }
 
+    /// Whether it is the fault of one statement of a transaction, which the reply lists in `writeErrors`.
+    var isWriteError: Bool {
+        !endsCommand && !allowsNewTransaction && ![.transactionTooLarge, .exceededMemoryLimit, .unauthorized].contains(code)
+    }
+
     /// The same error of a transaction that has not committed, with the label on which drivers run it again if that may help.
     var inTransaction: DocumentError {
         guard allowsNewTransaction else { return self }

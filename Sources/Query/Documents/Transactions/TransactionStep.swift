@@ -3,6 +3,7 @@
 internal import BSON
 internal import DocumentQuery
 internal import Model
+internal import Node
 
 /// What makes a command part of a transaction: `lsid`, `txnNumber`, `autocommit` and `startTransaction`.
 struct TransactionStep: Sendable {
@@ -78,6 +79,7 @@ extension Invocation {
         let result: Document
         do throws(DocumentError) {
             result = try await runStatement(of: transaction, isFirst: step.isStart)
+            transaction.keepSnapshot()
         } catch {
             guard let reason = registry.endTurn(of: transaction, failure: error) else { throw error.inTransaction }
             throw DocumentError(.transactionAborted, "transaction \(step.id.number) was aborted: \(reason)").inTransaction
@@ -102,7 +104,14 @@ extension Invocation {
             }
         }
         if let time = transaction.snapshot.time { operation.noteTime(time) }
-        return try await service.admission.run(self)
+        do throws(DocumentError) {
+            return try await service.admission.run(self)
+        } catch {
+            // Without this, a document that is written all the time would always change between the snapshot and the intent.
+            guard error.code == .writeConflict, transaction.restart() else { throw error }
+            operation.proxy.announceIntents(isUrgent: true)
+            return try await runStatement(of: transaction, isFirst: true)
+        }
     }
 
     /// As in MongoDB, a transaction may add indexes only to a collection that it has created.

@@ -6,18 +6,47 @@ internal import DocumentQuery
 internal import Environment
 internal import Model
 internal import Node
+internal import Synchronization
 
-/// Applies the statements of a transaction to its snapshot of one collection, and buffers what they write.
-struct TransactionWriter {
-    /// The failure of one change among several.
-    struct Failure {
-        let position: Int
-        let error: DocumentError
+/// Applies statements of one command to a transaction's snapshot of a collection, and buffers what they write.
+///
+/// The statements have the results that they would have one by one, but share their reads. The transaction cannot go on after a
+/// failure.
+final class TransactionWriter {
+    /// A statement, with its change if its filter names an `_id`.
+    typealias Statement = (statement: WriteStatement, direct: DocumentChange?)
+
+    /// Reads the rows of some documents in their order, a page at a time.
+    private struct Rows {
+        private var ids: ArraySlice<[UInt8]>
+        private var page: ArraySlice<CollectionSnapshot.Row> = []
+
+        init(_ ids: [[UInt8]]) { self.ids = ids[...] }
+
+        mutating func next(_ writer: TransactionWriter) async throws(DocumentError) -> CollectionSnapshot.Row {
+            if page.isEmpty {
+                try writer.operation.checkDeadline()
+                page = try await writer.buffer.view.read(leading: ids, writer.operation)[...]
+                ids = ids.dropFirst(page.count)
+            }
+            return page.removeFirst()
+        }
     }
 
+    /// The most statements that share their reads.
+    static let batchMax: Int = 256
+    /// For so many nanoseconds a first statement waits for other transactions, since it can still take a later snapshot.
+    private static let firstStatementPatience: UInt64 = 50_000_000
+
+    /// Those of the statements that have succeeded.
+    private(set) var results: [WriteResult] = []
     private let transaction: Transaction
     private let buffer: WriteBuffer
     private let operation: Operation
+    /// The unique values that have yet to be checked against the stored documents, each with the position of its statement.
+    private var gains: [(position: Int, claim: Claim)] = []
+    /// On the monotonic clock; nil until it has met another transaction's intent.
+    private var waitEnd: UInt64?
 
     /// Nil if the collection does not exist and is not to be created.
     init?(_ namespace: Namespace, creates: Bool, _ transaction: Transaction, _ operation: Operation) async throws(DocumentError) {
@@ -46,167 +75,281 @@ struct TransactionWriter {
             throw DocumentError(.notSupportedInTransaction, "a transaction cannot write to the capped collection \(namespace)")
         }
         if !collection.isWritable { collection = try await catalog.makeWritable(collection) }
-        (self.transaction, self.operation) = (transaction, operation)
+        self.transaction = transaction
+        self.operation = operation
         buffer = try await transaction.buffer(for: collection, operation)
     }
 
     private var namespace: Namespace { buffer.view.namespace }
 
-    /// Runs an update or a delete that needs a query.
-    func run(_ statement: WriteStatement) async throws(DocumentError) -> WriteResult {
-        let matches: QueryStream = QueryStream(statement.selection, on: .collection(buffer.collection), operation)
-        var total: WriteResult = WriteResult()
+    // MARK: Statements
+
+    /// Applies changes in order, each as one statement.
+    func apply(_ changes: [DocumentChange]) async throws(DocumentError) {
+        try await finishing { () async throws(DocumentError) in
+            var rows = Rows(changes.map(\.id))
+            for change in try validating(changes) { results.append(try await apply(change, to: rows.next(self))) }
+        }
+    }
+
+    /// Runs updates and deletes in order. Those that name an `_id` or a whole unique key need no query.
+    func run(_ statements: [Statement]) async throws(DocumentError) {
+        let claims: [Claim?] = try await claims(namedBy: statements)
+        var owners: ArraySlice<[UInt8]?> = await transaction.owners(of: claims.compactMap { $0 }, in: buffer.collection, operation)[
+            ...
+        ]
+        let expected: [DocumentChange?] = zip(statements, claims).map { each, claim in
+            claim == nil ? each.direct : owners.removeFirst().map { each.statement.change($0, in: namespace) }
+        }
+        var changes: ArraySlice<DocumentChange> = try validating(expected.compactMap { $0 })[...]
+        try await finishing { () async throws(DocumentError) in
+            var rows = Rows(changes.map(\.id))
+            for (position, (statement, _)) in statements.enumerated() {
+                var result: WriteResult?
+                if expected[position] != nil {
+                    result = try await run(statement, as: changes.removeFirst(), on: rows.next(self), foundBy: claims[position])
+                }
+                if let result { results.append(result) } else { results.append(try await query(statement)) }
+            }
+        }
+    }
+
+    /// For each statement without an `_id`, the unique value that its match must have.
+    private func claims(namedBy statements: [Statement]) async throws(DocumentError) -> [Claim?] {
+        let collection: Collection = buffer.collection
+        let indexes: [Collection.Index] =
+            statements.allSatisfy({ $0.direct != nil })
+            ? [] : collection.uniqueIndexes.filter { transaction.mayLookUp($0, in: collection) }
+        guard !indexes.isEmpty else { return statements.map { _ in nil } }
+        return try await operation.run { () throws(DocumentError) in
+            try charge(32 * statements.count * indexes.count)
+            return statements.map { statement, direct in
+                guard direct == nil, statement.query.hint == nil else { return nil }
+                for index in indexes {
+                    if let term = statement.query.filter.key(in: index.definition) { return Claim(index: index, term: term) }
+                }
+                return nil
+            }
+        }
+    }
+
+    /// Runs a statement on the document that it names; nil if a claim has named the wrong one, or an upsert has to insert.
+    private func run(
+        _ statement: WriteStatement,
+        as change: DocumentChange,
+        on row: CollectionSnapshot.Row,
+        foundBy claim: Claim?
+    ) async throws(DocumentError) -> WriteResult? {
+        let result: WriteResult = try await apply(change, to: row)
+        guard let claim else { return result }
+        if result.count == 0 {
+            guard statement.upsert == nil, let document = current(change.id, row), try await claim.isHeld(by: document, operation)
+            else { return nil }
+        }
+        claim.index.uses.wrappingAdd(1, ordering: .relaxed)
+        return result
+    }
+
+    /// Runs an update or a delete on the matches of its query.
+    private func query(_ statement: WriteStatement) async throws(DocumentError) -> WriteResult {
+        let scanned = ScannedRows()
+        transaction.scannedRows = scanned
+        defer { transaction.scannedRows = nil }
+        let matches = QueryStream(statement.selection, on: .collection(buffer.collection), operation)
+        var total = WriteResult()
         // An update may move a document into a later ring of a search by distance.
         var moved: Set<[UInt8]> = []
         while let documents = try await matches.next(wanted: statement.isMulti ? .max : 1) {
             let ids: [[UInt8]] = documents.map(DocumentRow.id).filter { !moved.contains($0) }
-            let (results, failure) = try await apply(ids.map { statement.change($0, in: namespace) })
+            let known: [CollectionSnapshot.Row?] = try ids.map { (id) throws(DocumentError) in
+                try scanned.take(id, at: transaction.snapshot.time)
+            }
+            var others = Rows(zip(ids, known).compactMap { $1 == nil ? $0 : nil })
+            for (change, row) in zip(try validating(ids.map { statement.change($0, in: namespace) }), known) {
+                let row: CollectionSnapshot.Row = if let row { row } else { try await others.next(self) }
+                let result: WriteResult = try await apply(change, to: row)
+                guard statement.isMulti else { return result }
+                total.add(result)
+            }
             if matches.plan?.nearest != nil { moved.formUnion(ids.filter { buffer.stored[$0] != nil }) }
-            if let failure { throw failure.error }
-            if !statement.isMulti, let result = results.first { return result }
-            for result in results { total.add(result) }
+            if gains.count >= Self.batchMax { try await checkGains() }
+            operation.proxy.announceIntents()
         }
         guard total.count == 0, let update = statement.upsert else { return total }
         let new: Document = try await operation.run { () throws(DocumentError) in
             try update.upserted(from: statement.query.filter) { operation.service.newObjectID() }
         }
-        return try await apply(statement.change(DocumentRow.id(of: new), in: namespace) { new })
+        let insert: DocumentChange = try validating([statement.change(DocumentRow.id(of: new), in: namespace) { new }])[0]
+        return try await apply(insert, to: buffer.view.read(leading: [insert.id], operation)[0])
     }
 
-    func apply(_ change: DocumentChange) async throws(DocumentError) -> WriteResult {
-        let (results, failure) = try await apply([change])
-        if let failure { throw failure.error }
-        return results[0]
+    private func validating(_ changes: [DocumentChange]) throws(DocumentError) -> [DocumentChange] {
+        guard let validator = buffer.collection.validator, !operation.bypassesValidation else { return changes }
+        return try validator.validating(changes, for: operation)
     }
 
-    /// Applies changes in order, up to the first that fails. The transaction cannot go on after that.
-    func apply(_ changes: [DocumentChange]) async throws(DocumentError) -> (results: [WriteResult], failure: Failure?) {
-        var changes: [DocumentChange] = changes
-        if let validator = buffer.collection.validator, !operation.bypassesValidation {
-            changes = try validator.validating(changes, for: operation)
+    /// Runs statements, and then the checks that they have put off. An earlier duplicate goes before a later failure.
+    private func finishing(_ statements: () async throws(DocumentError) -> Void) async throws(DocumentError) {
+        do throws(DocumentError) {
+            try await statements()
+        } catch {
+            if error.isWriteError { try await checkGains() }
+            throw error
         }
-        let ids: [[UInt8]] = changes.map(\.id)
-        var results: [WriteResult] = []
-        while results.count < changes.count {
-            try operation.checkDeadline()
-            var gains: [(position: Int, claim: Claim)] = []
-            var failure: Failure?
-            for row in try await buffer.view.read(leading: ids[results.count...], operation) where failure == nil {
-                do throws(DocumentError) {
-                    let (result, gained): (WriteResult, [Claim]) = try await apply(changes[results.count], to: row)
-                    gains += gained.map { (results.count, $0) }
-                    results.append(result)
-                } catch {
-                    failure = Failure(position: results.count, error: error)
-                }
-            }
-            if let failure = try await firstDuplicate(among: gains) ?? failure {
-                return (Array(results.prefix(failure.position)), failure)
-            }
-        }
-        return (results, nil)
+        operation.proxy.announceIntents()
+        try await checkGains()
     }
 
-    /// Returns with the result the unique values that must be checked against the stored documents.
-    private func apply(
-        _ change: DocumentChange,
-        to row: CollectionSnapshot.Row
-    ) async throws(DocumentError) -> (WriteResult, [Claim]) {
-        let (id, view, collection): ([UInt8], CollectionSnapshot, Collection) = (change.id, buffer.view, buffer.collection)
-        // An earlier change of the same page may have written it.
-        let own: Overlay.Entry? = view.writes.entries[id]
-        let current: Document? = if let own { own.document } else { row.document }
+    // MARK: Documents
+
+    /// The document as the transaction sees it. It may have been written since its row was read.
+    private func current(_ id: [UInt8], _ row: CollectionSnapshot.Row) -> Document? {
+        if let own = buffer.view.writes.entries[id] { own.document } else { row.document }
+    }
+
+    private func apply(_ change: DocumentChange, to row: CollectionSnapshot.Row) async throws(DocumentError) -> WriteResult {
+        let id: [UInt8] = change.id
+        let current: Document? = current(id, row)
         let plan: PlannedChange = try await operation.run { () throws(DocumentError) in
             try charge(64 + (current?.size ?? 0) / 16)
-            return try PlannedChange(change, on: DocumentRow(unversioned: current), in: collection)
+            return try PlannedChange(change, on: DocumentRow(unversioned: current), in: buffer.collection)
         }
         let new: Document?
         switch plan.effect {
-        case .keep: return (plan.result, [])
+        case .keep: return plan.result
         case .put(let document): new = document.detached
         case .delete: new = nil
         }
-        if own == nil {
-            guard let stored = row.stored, view.changes.entries[id] == nil else {
-                throw .writeConflict("a document of \(namespace) has changed since the transaction's snapshot")
-            }
-            try lock(id, in: collection.table)
+        if mayHideDuplicate(plan) { try await checkGains() }
+        let storedSize: Int
+        if let stored = buffer.stored[id] {
+            storedSize = stored.document?.size ?? 0
+            transaction.size -= max(storedSize, current?.size ?? 0)
+        } else {
+            let stored: DocumentRow = try await takeIntent(on: id, row)
+            storedSize = stored.document?.size ?? 0
             buffer.stored[id] = stored
             transaction.written.append((buffer, id))
-            transaction.heldSize += (stored.document?.size ?? 0) + 2 * id.count
+            transaction.heldSize += storedSize + 2 * id.count
         }
-        let storedSize: Int = buffer.stored[id]?.document?.size ?? 0
-        transaction.size += max(storedSize, new?.size ?? 0) - (own == nil ? 0 : max(storedSize, current?.size ?? 0))
+        transaction.size += max(storedSize, new?.size ?? 0)
         if change.isReplacement || current == nil { buffer.replaced.insert(id) }
-        view.writes.put(new, at: id)
-        transaction.claimCount -= buffer.gained.count
-        let gained: [Claim] = try await record(plan, of: id)
-        transaction.claimCount += buffer.gained.count
+        buffer.view.writes.put(new, at: id)
+        if !plan.lost.isEmpty || !plan.gained.isEmpty { try await record(plan, of: id) }
         try transaction.reserve()
-        try view.reserve()
-        return (plan.result, gained)
+        try buffer.view.reserve()
+        return plan.result
     }
 
-    private func lock(_ key: [UInt8], in table: TableSchema) throws(DocumentError) {
-        guard !operation.service.transactions.claim(key, in: table, for: transaction) else { return }
-        throw .writeConflict("another open transaction has written the same document or unique value of \(namespace)")
-    }
-
-    /// Notes the unique values that a document gains and loses, and returns those that its stored row has not.
-    private func record(_ plan: PlannedChange, of id: [UInt8]) async throws(DocumentError) -> [Claim] {
-        var new: [Claim] = []
-        guard !plan.lost.isEmpty || !plan.gained.isEmpty else { return new }
-        let lost: [WriteBuffer.Term] = try await operation.run { () throws(DocumentError) in
-            try charge(16 * plan.lost.count)
-            return plan.lost.map(WriteBuffer.Term.init)
+    /// Returns the stored row of a document that the transaction writes for the first time, unless another writer came first.
+    private func takeIntent(on id: [UInt8], _ row: CollectionSnapshot.Row) async throws(DocumentError) -> DocumentRow {
+        var stored: DocumentRow? = row.stored
+        // Nobody waits for a document that does not exist, so the other nodes need not hear of an insert.
+        let isAnnounced: Bool = row.document != nil
+        let intents: WriteIntents = operation.service.node.intents
+        while let other = intents.take(id, in: buffer.collection.table, for: transaction.intents, isAnnounced: isAnnounced) {
+            let now: UInt64 = operation.service.clock.monotonicNanoseconds()
+            let end: UInt64 = waitEnd ?? now + (transaction.mayRestart ? Self.firstStatementPatience : 0)
+            waitEnd = end
+            guard await operation.proxy.awaitEnd(of: other, timeout: end - min(now, end)) else { throw writtenByAnother }
+            try operation.checkDeadline()
+            stored = try await buffer.view.read(leading: [id], operation)[0].stored
         }
-        var rest: ArraySlice<WriteBuffer.Term> = lost[...]
+        guard let stored, buffer.view.changes.entries[id] == nil else {
+            transaction.isOutdated = true
+            throw .writeConflict("a document of \(namespace) has changed since the transaction's snapshot")
+        }
+        return stored
+    }
+
+    private var writtenByAnother: DocumentError {
+        .writeConflict("another open transaction has written the same document or unique value of \(namespace)")
+    }
+
+    // MARK: Unique values
+
+    /// Notes the unique values that a document gains and loses.
+    private func record(_ plan: PlannedChange, of id: [UInt8]) async throws(DocumentError) {
+        var lost: ArraySlice<Claim> = plan.lost[...]
+        var gained: ArraySlice<Claim> = plan.gained[...]
         try await operation.context.compute {
-            while let term = rest.first {
-                try charge(32)
-                if buffer.gained[term] == id { buffer.gained[term] = nil } else { buffer.lost[term] = id }
-                transaction.heldSize += term.bytes.count + 128
-                rest.removeFirst()
+            while let claim = lost.first {
+                try charge(48)
+                lose(WriteBuffer.Term(claim), by: id)
+                lost.removeFirst()
+            }
+            while let claim = gained.first {
+                try charge(96)
+                try gain(claim, by: id)
+                gained.removeFirst()
+                try transaction.reserve()
             }
         }
-        for claim in plan.gained {
-            let term: WriteBuffer.Term = WriteBuffer.Term(claim)
-            if let other = buffer.gained[term] { throw duplicate(claim, in: buffer.view.writes.entries[other]?.document) }
-            guard buffer.lost[term] != id else {
-                buffer.lost[term] = nil
-                continue
-            }
-            if let row = claim.row { try lock(row.key, in: row.table) }
-            buffer.gained[term] = id
-            transaction.heldSize += term.bytes.count
-            new.append(claim)
-            // The caller reports the limit.
-            if buffer.gained.count > Transaction.partitionCountMax { break }
-        }
-        return new
     }
 
-    /// Looks for unique values in the documents that their claims name, as the transaction sees those.
+    private func lose(_ term: WriteBuffer.Term, by id: [UInt8]) {
+        if buffer.gained[term] == id {
+            buffer.gained[term] = nil
+            transaction.claimCount -= 1
+        } else {
+            buffer.lost[term] = id
+        }
+        transaction.heldSize += term.bytes.count + 128
+    }
+
+    private func gain(_ claim: Claim, by id: [UInt8]) throws(DocumentError) {
+        let term = WriteBuffer.Term(claim)
+        if let other = buffer.gained[term] { throw duplicate(claim, in: buffer.view.writes.entries[other]?.document) }
+        guard buffer.lost[term] != id else {
+            buffer.lost[term] = nil
+            return
+        }
+        if let row = claim.row,
+            operation.service.node.intents.take(row.key, in: row.table, for: transaction.intents, isAnnounced: false) != nil
+        {
+            throw writtenByAnother
+        }
+        buffer.gained[term] = id
+        transaction.claimCount += 1
+        transaction.heldSize += term.bytes.count
+        gains.append((results.count, claim))
+    }
+
+    /// Whether a change may give up a value that an earlier statement has gained, which must then be checked first.
+    private func mayHideDuplicate(_ plan: PlannedChange) -> Bool {
+        guard let first = gains.first, first.position < results.count else { return false }
+        return plan.lost.count > Self.batchMax || plan.lost.contains { buffer.gained[WriteBuffer.Term($0)] != nil }
+    }
+
+    /// Looks for the gained values in the documents that their claims name, as the transaction sees those.
     ///
-    /// A value that another writer takes later is found by the commit.
-    private func firstDuplicate(among gains: [(position: Int, claim: Claim)]) async throws(DocumentError) -> Failure? {
-        guard !gains.isEmpty else { return nil }
+    /// A duplicate takes back the results from its statement on. A value that another writer takes later is found by the commit.
+    private func checkGains() async throws(DocumentError) {
+        guard !gains.isEmpty else { return }
+        let gains: [(position: Int, claim: Claim)] = exchange(&self.gains, with: [])
         for index in buffer.collection.uniqueIndexes
         where index.awaitsRebuild && gains.contains(where: { $0.claim.index === index }) {
             try await operation.waitForRebuild(of: index, in: buffer.collection)
         }
         let rows: [DocumentRow] = try await Claims(collection: buffer.collection, operation: operation).read(gains.map(\.claim))
         for ((position, claim), row) in zip(gains, rows) {
-            guard let holder = Claims.Holder(row), let owner = buffer.gained[WriteBuffer.Term(claim)], holder.owner != owner,
+            guard let holder = Claims.Holder(row) else {
+                buffer.noteFree(claim, row)
+                continue
+            }
+            let term = WriteBuffer.Term(claim)
+            guard let owner = buffer.gained[term], holder.owner != owner, buffer.lost[term] != holder.owner,
                 let document = try await buffer.view.read(leading: [holder.owner], operation).first?.document,
                 try await claim.isHeld(by: document, operation)
             else { continue }
-            return Failure(position: position, error: duplicate(claim, in: document))
+            results.removeSubrange(position...)
+            throw duplicate(claim, in: document)
         }
         // A newer claim does not name the document that had the value in the snapshot. That one would be among the changed.
-        guard let latest = rows.map(\.version).max(), latest > transaction.snapshot.time ?? .max else { return nil }
+        guard let latest = rows.map(\.version).max(), latest > transaction.snapshot.time ?? .max else { return }
         try await buffer.view.catchUp(atLeastTo: latest, operation)
-        guard !buffer.view.changes.entries.isEmpty else { return nil }
+        guard !buffer.view.changes.entries.isEmpty else { return }
+        transaction.isOutdated = true
         throw .writeConflict("a unique value of \(namespace) has been taken or given up since the transaction's snapshot")
     }
 
@@ -225,77 +368,17 @@ extension Claim {
 
 extension Claims {
     /// The stored rows of some claims, in the same order.
-    func read(_ claims: [Claim]) async throws(DocumentError) -> [DocumentRow] {
+    func read(_ claims: [Claim], at level: Consistency = .quorum) async throws(DocumentError) -> [DocumentRow] {
         var rows: [DocumentRow] = Array(repeating: DocumentRow(unversioned: nil), count: claims.count)
         for index in collection.uniqueIndexes {
             var positions: ArraySlice<Int> = claims.indices.filter { claims[$0].index.schema.id == index.schema.id }[...]
             while !positions.isEmpty, let table = index.claims {
                 let keys: [[UInt8]] = positions.prefix(256).compactMap { claims[$0].row?.key }
-                for fragment in try await operation.read(leading: keys, of: table, at: .quorum) {
+                for fragment in try await operation.read(leading: keys, of: table, at: level) {
                     rows[positions.removeFirst()] = try DocumentRow(fragment)
                 }
             }
         }
         return rows
-    }
-}
-
-extension StatementRunner {
-    /// Inserts documents in a transaction. The outcomes end with the first failure.
-    func insert(_ documents: [Document], now: Int64?, in transaction: Transaction) async throws(DocumentError) -> [Outcome] {
-        var outcomes: [Outcome] = []
-        do throws(DocumentError) {
-            guard let writer = try await TransactionWriter(namespace, creates: true, transaction, operation) else { return [] }
-            while outcomes.count < documents.count {
-                let part: [Document] = Array(documents[outcomes.count...].prefix(DocumentWriter.batchMax))
-                var invalid: DocumentError?
-                let changes: [DocumentChange] = try await operation.context.compactMap(part) { document in
-                    guard invalid == nil else { return nil }
-                    do throws(DocumentError) {
-                        let stored: Document = try StoredDocument.prepare(document, now: now) { operation.service.newObjectID() }
-                        return DocumentChange(inserting: stored, in: namespace, attempt: nil)
-                    } catch {
-                        try charge(0)
-                        invalid = error
-                        return nil
-                    }
-                }
-                let (results, failure) = try await writer.apply(changes)
-                outcomes += results.map(Outcome.success)
-                if let error = failure?.error ?? invalid { throw error }
-            }
-        } catch {
-            outcomes.append(try failing(transaction, with: error))
-        }
-        return outcomes
-    }
-
-    /// Runs updates and deletes in a transaction. The outcomes end with the first failure.
-    func run(
-        _ statements: [Result<WriteStatement, DocumentError>],
-        in transaction: Transaction
-    ) async throws(DocumentError) -> [Outcome] {
-        var outcomes: [Outcome] = []
-        for parsed in statements {
-            do throws(DocumentError) {
-                let statement: WriteStatement = try parsed.get()
-                let writer = try await TransactionWriter(namespace, creates: statement.upsert != nil, transaction, operation)
-                let result: WriteResult? =
-                    if let change = direct(statement) { try await writer?.apply(change) } else { try await writer?.run(statement) }
-                outcomes.append(.success(result ?? WriteResult()))
-            } catch {
-                let outcome: Outcome = try failing(transaction, with: error)
-                return outcomes + [parsed.isFailure ? outcome : withholdingValues(outcome)]
-            }
-        }
-        return outcomes
-    }
-
-    /// Throws what is no fault of the statement, since drivers look for labels only in the errors of commands.
-    private func failing(_ transaction: Transaction, with error: DocumentError) throws(DocumentError) -> Outcome {
-        let limits: [ErrorCode] = [.transactionTooLarge, .exceededMemoryLimit, .unauthorized]
-        guard !error.endsCommand, !error.allowsNewTransaction, !limits.contains(error.code) else { throw error }
-        transaction.failure = error
-        return .failure(error)
     }
 }

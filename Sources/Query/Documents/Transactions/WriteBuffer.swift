@@ -14,6 +14,9 @@ final class WriteBuffer {
         init(_ claim: Claim) { (index, bytes) = (claim.index.schema.id, claim.term) }
     }
 
+    /// Beyond so many, reading claims again is a small part of a commit.
+    private static let freeClaimCountMax: Int = 256
+
     private(set) var collection: Collection
     let view: CollectionSnapshot
     /// The stored rows of the written documents, by partition key. The commit requires their versions.
@@ -23,6 +26,8 @@ final class WriteBuffer {
     /// The unique values that documents have and their stored rows have not, and the reverse, each with its document.
     var gained: [Term: [UInt8]] = [:]
     var lost: [Term: [UInt8]] = [:]
+    /// The rows of gained values that had no claim when they were checked.
+    private var freeClaims: [Term: DocumentRow] = [:]
 
     init(_ collection: Collection, _ view: CollectionSnapshot) { (self.collection, self.view) = (collection, view) }
 
@@ -39,6 +44,19 @@ final class WriteBuffer {
                     && current.options == collection.options
         else { throw .writeConflict("the indexes or options of \(view.namespace) have changed") }
         collection = current
+    }
+
+    func noteFree(_ claim: Claim, _ row: DocumentRow) {
+        if freeClaims.count < Self.freeClaimCountMax { freeClaims[Term(claim)] = row }
+    }
+
+    /// The rows of some claims, on whose versions the commit depends. Those that a statement has found free are not read again.
+    func claimRows(of claims: [Claim], _ operation: Operation) async throws(DocumentError) -> [DocumentRow] {
+        let known: [DocumentRow?] = claims.count > Self.freeClaimCountMax ? [] : claims.map { freeClaims[Term($0)] }
+        let reader = Claims(collection: collection, operation: operation)
+        guard !known.isEmpty else { return try await reader.read(claims) }
+        var others: ArraySlice<DocumentRow> = try await reader.read(zip(claims, known).compactMap { $1 == nil ? $0 : nil })[...]
+        return known.map { $0 ?? others.removeFirst() }
     }
 
     /// The claims of some terms, in an order that does not depend on hashing.

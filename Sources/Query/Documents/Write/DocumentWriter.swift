@@ -58,6 +58,7 @@ final class DocumentWriter {
     ///
     /// Throws if the node or the cluster fails, and then any of the changes may have been applied.
     func apply(_ changes: [DocumentChange], isOrdered: Bool) async throws(DocumentError) -> [Outcome] {
+        try await operation.awaitIntents(on: changes.lazy.map(\.id), in: collection.table)
         var changes = identified(changes)
         if let validator = collection.validator, !operation.bypassesValidation {
             changes = try validator.validating(changes, for: operation)
@@ -103,6 +104,7 @@ final class DocumentWriter {
     ///
     /// The usual case takes one compare-and-set and none of the bookkeeping of a batch.
     func apply(_ change: DocumentChange) async throws(DocumentError) -> Outcome {
+        try await operation.awaitIntents(on: CollectionOfOne(change.id), in: collection.table)
         short: if collection.uniqueIndexes.isEmpty || change.isInsert, collection.validator == nil, collection.isWritable,
             operation.service.node.proxy.isAlone, collection.capped == nil
         {

@@ -55,6 +55,8 @@ package final class DatabaseProcess: ClientService, @unchecked Sendable {  // Ow
     ) throws {
         var languages = Database.Settings()
         if let pageWorkMax { languages.queryLimits.pageWorkMax = pageWorkMax }
+        // So short that plain writes also overtake open transactions.
+        languages.documents.intentWait = 20_000_000
         languages.notice = note
         let database = try Database(environment: outside.environment, options: options, executors: outside.shards, settings: languages)
         self.database = database

@@ -106,7 +106,7 @@ enum ServerCommands {
             "maxBSONDepth": .integer(Validator.depthMax),
             "quiet": false,
             "requireApiVersion": false,
-            "transactionLifetimeLimitSeconds": .integer(Int(Transaction.lifetime / 1_000_000_000)),
+            "transactionLifetimeLimitSeconds": .integer(Int(invocation.service.settings.transactionLifetime / 1_000_000_000)),
             ttlInterval: .integer(invocation.service.indexMaintenance.intervalSeconds),
         ]
         let options = Arguments(invocation.subject.asDocument ?? Document(), of: "getParameter")

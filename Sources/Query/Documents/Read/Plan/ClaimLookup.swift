@@ -11,34 +11,51 @@ internal import Node
 /// restore or a transaction may write a document before its claim, so the index is read then.
 struct ClaimLookup {
     let plan: QueryPlan
-    private let claim: RowKey
+    private let claim: Claim
+    private let collection: Collection
 
-    /// Nil unless one of the plans is such an equality, and a scan of the index would ask more than one replica set.
+    /// Nil unless one of the plans is such an equality, and a scan of the index would cost more.
+    ///
+    /// It does if it asks more than one replica set, or has to read the history for a transaction.
     init?(among plans: [QueryPlan], of query: borrowing Query, in collection: Collection, _ operation: Operation) {
-        guard !collection.uniqueIndexes.isEmpty, operation.snapshot == nil, query.min == nil, query.max == nil,
-            operation.proxy.hasSeveralReplicaSets(in: collection.table.keyspace)
+        guard !collection.uniqueIndexes.isEmpty, query.min == nil, query.max == nil,
+            operation.snapshot == nil
+                ? operation.proxy.hasSeveralReplicaSets(in: collection.table.keyspace) : operation.transaction != nil
         else { return nil }
         for plan in plans {
             guard let index = collection.uniqueIndexes.first(where: { $0.definition === plan.indexScan?.index }),
-                let term = plan.onlyKey, index.definition.isUnique, !index.awaitsRebuild, index.isUniquenessChecked,
-                let row = Claim(index: index, term: term).row
+                let term = plan.onlyKey, index.definition.isUnique, !index.awaitsRebuild,
+                operation.transaction?.mayLookUp(index, in: collection) ?? index.isUniquenessChecked
             else { continue }
-            (self.plan, claim) = (plan, row)
+            self.plan = plan
+            self.collection = collection
+            claim = Claim(index: index, term: term)
             return
         }
         return nil
     }
 
-    /// The match, or none if the document fails the rest of the filter; nil if only the index can tell.
-    func matches(_ scan: ScanContext) async throws(DocumentError) -> [Document]? {
+    /// The document that the claim names, as the operation sees it.
+    private func owner(_ scan: ScanContext) async throws(DocumentError) -> Document? {
         let operation: Operation = scan.operation
+        if let transaction = operation.transaction {
+            guard let id = await transaction.owners(of: [claim], in: collection, operation)[0] else { return nil }
+            return try await transaction.snapshot.view(of: collection, operation).read(leading: [id], operation)[0].document
+        }
         func read(_ key: [UInt8], of table: TableSchema) async throws(DocumentError) -> DocumentRow {
             try DocumentRow(await operation.read(leading: [key], of: table, at: scan.level, durable: operation.isDurable)[0])
         }
         // The table of claims goes with its index, which may have been dropped since the planning.
-        guard let row = try? await read(claim.key, of: claim.table), let holder = Claims.Holder(row),
-            let document = try await read(DocumentRow.key(holder.owner), of: scan.table).document,
-            try await operation.run({ () throws(DocumentError) in try plan.reaches(document) })
+        guard let key = claim.row, let row = try? await read(key.key, of: key.table), let holder = Claims.Holder(row) else {
+            return nil
+        }
+        return try await read(DocumentRow.key(holder.owner), of: scan.table).document
+    }
+
+    /// The match, or none if the document fails the rest of the filter; nil if only the index can tell.
+    func matches(_ scan: ScanContext) async throws(DocumentError) -> [Document]? {
+        guard let document = try await owner(scan),
+            try await scan.operation.run({ () throws(DocumentError) in try plan.reaches(document) })
         else { return nil }
         let matches: [Document] = try await scan.matches(among: [document])
         try scan.note(keys: 1, documents: 1, matches: matches.count)

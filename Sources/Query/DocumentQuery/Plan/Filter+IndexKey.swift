@@ -1,0 +1,41 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import BSON
+
+extension Filter {
+    /// Larger filters and values are left to the planner, which meters its work.
+    private static let keyConditionCountMax: Int = 64
+    private static let keyValueSizeMax: Int = 1024
+
+    /// The whole key of an index that every match has, if plain equalities name it. It costs a fraction of a plan.
+    package func key(in index: IndexDefinition) -> [UInt8]? {
+        let conditions: [FilterNode] = if case .and(let children) = root { children } else { [root] }
+        guard conditions.count <= Self.keyConditionCountMax, !needsIndex, index.partialFilter == nil, index.wildcard == nil,
+            !index.pattern.hasDerivedParts
+        else { return nil }
+        let parts: [KeyPattern.Part] = index.pattern.parts
+        var key: [UInt8] = []
+        key.reserveCapacity(16 * parts.count)
+        for (position, part) in parts.enumerated() {
+            // Fields below one array may match in different elements, whose values no key combines.
+            guard !part.isHashed, !part.path.hasPosition,
+                !parts[..<position].contains(where: { $0.path.components[0] == part.path.components[0] }),
+                let operand = Self.equality(on: part.path, among: conditions), operand.bytes.count <= Self.keyValueSizeMax
+            else { return nil }
+            switch operand.type {
+            case .int32, .int64, .double, .objectID, .bool, .date, .binary: break
+            case .string where collator == nil && index.collation == nil: break
+            default: return nil
+            }
+            OrderedKey.append(operand.value, descending: part.isDescending, to: &key)
+        }
+        return key
+    }
+
+    private static func equality(on path: QueryPath, among conditions: [FilterNode]) -> Field? {
+        for case .field(let test) in conditions where test.path == path {
+            if let operand = test.equality { return operand }
+        }
+        return nil
+    }
+}
