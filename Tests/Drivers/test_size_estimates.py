@@ -16,6 +16,7 @@ def test_estimates_cover_the_ring_and_add_up_to_the_table(session, node):
     execute_concurrent_with_args(
         session, session.prepare("INSERT INTO t (k, v) VALUES (?, ?)"), [(k, "x" * 200) for k in range(500)]
     )
+    assert sum(row.partitions_count for row in session.execute(estimates)) == 500
     node.admin("flush", session.keyspace)
     assert f"{session.keyspace}.t: partitions 500," in node.admin("refreshsizeestimates")
     estimates.fetch_size = 5

@@ -12,7 +12,7 @@ import Testing
     /// These ask whether the node is alone, to take a cheaper route, poll less or keep fewer receipts. Try `StorageProxy` first.
     private static let mayAskIfAlone = [
         "Capped/CappedCommitter", "Capped/TailScan", "Catalog/Catalog+DroppedDatabases", "ChangeStreams/ChangeFeed",
-        "DocumentService", "Indexes/CollationRebuild", "Read/Plan/GroupScan", "Read/Plan/PlanOpener", "Read/TokenScan",
+        "DocumentService", "Indexes/CollationRebuild", "Read/TokenScan",
         "Write/BulkInsert", "Write/DocumentWriter", "Write/QueueHead", "Write/Receipt", "Write/RowUpdate",
     ].map { "Sources/Query/Documents/\($0).swift" }
 

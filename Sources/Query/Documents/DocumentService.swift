@@ -95,7 +95,10 @@ package final class DocumentService: Sendable {
         node.changeRecorder = TableChanges(changeFeeds)
         // A weak reference makes each strong one dearer, so a lone node does without.
         guard !node.options.isOnItsOwn else { return }
-        node.scanPrograms.register { [weak self] program in self.flatMap { DocumentSink.load(program, $0) } }
+        node.scanPrograms.register { [weak self] program in self.flatMap { ReplicaProgram(program, $0)?.sink } }
+        node.scanPrograms.registerForIndexes { [weak self] program, isReversed in
+            self.flatMap { ReplicaProgram(program, $0)?.indexProgram(isReversed: isReversed) }
+        }
     }
 
     /// Runs a command and returns its reply, which has `ok: 0` for an error.

@@ -9,7 +9,7 @@ struct RefreshSizeEstimates: AdminSubcommand {
         commandName: "refreshsizeestimates",
         abstract: "Show the partition counts behind system.size_estimates.",
         discussion: """
-            The estimates are always current and cover SSTables only: flush first to include recent writes.
+            The estimates are always current. This command counts SSTables only: flush first to include recent writes.
 
             EXAMPLES
               tholos admin flush && tholos admin refreshsizeestimates

@@ -8,7 +8,8 @@ package import Model
 /// The fields are those of `OrderedScan`.
 ///
 ///     body = timeout (varint) storage-id (16) index (4) reversed (1) single-key-fields (4) rows-max bytes-max (varints)
-///            now (signed varint) after (length-prefixed) ranges tokens [ digest-column (4) digest-tokens ]
+///            now (signed varint) after (length-prefixed) ranges tokens
+///            [ digest-column (4) digest-tokens [ is-count (1) skip-count (varint) program (length-prefixed) ] ]
 package struct OrderedReadRequest: MessageBody {
     /// In microseconds.
     package var timeout: UInt64 = 0
@@ -30,6 +31,10 @@ package struct OrderedReadRequest: MessageBody {
     /// It must be empty below `ClusterFeature.readDigests`.
     package var digestTokens: [TokenRange] = []
     package var digestColumn: UInt32 = 0
+    /// These three need `ClusterFeature.replicaScans`. A count has no pages, and keeps the rows of `digestTokens` apart.
+    package var isCount: Bool = false
+    package var skipCount: Int = 0
+    package var program: [UInt8] = []
 
     package init(storageID: UUID, index: UInt32, ranges: [KeyBounds], tokens: [TokenRange]) {
         self.storageID = storageID
@@ -50,9 +55,14 @@ package struct OrderedReadRequest: MessageBody {
         after.withView { writer.appendLengthPrefixed($0) }
         ranges.append(to: &writer)
         writer.append(ranges: tokens)
-        guard !digestTokens.isEmpty else { return }
+        let isPlain: Bool = !isCount && skipCount == 0 && program.isEmpty
+        guard !digestTokens.isEmpty || !isPlain else { return }
         writer.appendBigEndian(digestColumn)
         writer.append(ranges: digestTokens)
+        guard !isPlain else { return }
+        writer.append(isCount ? 1 : 0)
+        writer.appendVarint(min(skipCount, rowsMax))
+        program.withView { writer.appendLengthPrefixed($0) }
     }
 
     package init(from reader: inout ByteReader) throws(MalformedBytes) {
@@ -70,6 +80,10 @@ package struct OrderedReadRequest: MessageBody {
         guard !reader.isAtEnd else { return }
         digestColumn = try reader.readBigEndian()
         digestTokens = try reader.readRanges()
+        guard !reader.isAtEnd else { return }
+        isCount = try reader.readByte() != 0
+        skipCount = try reader.readCount(max: Int(Int32.max))
+        program = try reader.readLengthPrefixed().array
     }
 }
 
@@ -78,12 +92,14 @@ package struct OrderedReadRequest: MessageBody {
 ///     body = status (1) multikey-fields (4) keys-examined rows-examined (varints) next (length-prefixed) row*
 ///     row  = position key fragment (each length-prefixed)
 ///
-/// In `digestTokens`, the fragment is the byte 255 and a digest (8).
+/// In `digestTokens`, the fragment is the byte 255 and a digest (8). That of a skipped row may be empty. In place of rows a count
+/// has two tallies, the second for `digestTokens`, each of a number (varint) and a digest (8).
 package struct OrderedReadAnswer: MessageBody {
     package enum Status: UInt8, Sendable {
         case page = 0
         case multikey = 1
         case notBuilt = 2
+        case count = 3
     }
 
     package var status: Status

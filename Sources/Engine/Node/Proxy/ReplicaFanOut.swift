@@ -26,7 +26,7 @@ protocol FanOutQuery: AnyObject, Sendable {
     func request(for place: Int, of cover: ReplicaCover, timeout: UInt64) -> [UInt8]
 
     /// Reads this node's part without messages. If `done` gets nil, on any thread, the node is asked like the others.
-    func readOwnPart(_ tokens: [TokenRange], _ terms: RequestTerms, done: @escaping @Sendable (Answer?) -> Void)
+    func readOwnPart(_ place: Int, of cover: ReplicaCover, _ terms: RequestTerms, done: @escaping @Sendable (Answer?) -> Void)
 
     func decode(_ body: [UInt8]) throws(MalformedBytes) -> ReplicaFanOut.Reply<Answer>
 
@@ -41,7 +41,9 @@ extension FanOutQuery {
 
     var tokenFilter: ((TokenRange) -> Bool)? { nil }
 
-    func readOwnPart(_ tokens: [TokenRange], _ terms: RequestTerms, done: @escaping @Sendable (Answer?) -> Void) { done(nil) }
+    func readOwnPart(_ place: Int, of cover: ReplicaCover, _ terms: RequestTerms, done: @escaping @Sendable (Answer?) -> Void) {
+        done(nil)
+    }
 }
 
 /// Covers the ring with replicas and sends one request to each. If a node fails or is slow, it starts over with other replicas.

@@ -115,7 +115,8 @@ final class ReplicaService: Sendable {
                 read(request, terms(request.timeout), wasLookedUp: true) { $0.tell(as: .readAnswer, answer) }
             case .orderedRead:
                 let request = try OrderedReadRequest(decoding: message.body)
-                read(request.localScan, terms(request.timeout)) {
+                let program: IndexProgram? = node.scanPrograms.loadForIndex(request.program, isReversed: request.isReversed)
+                read(request.localScan(program), terms(request.timeout)) {
                     $0.map { OrderedReadAnswer($0, to: request) }.tell(as: .orderedReadAnswer, answer)
                 }
             case .nearest:

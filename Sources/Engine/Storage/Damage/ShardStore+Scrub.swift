@@ -137,6 +137,8 @@ extension ShardStore {
         }
         if let old = table.sstables.first(where: { $0.number == file.old.number }) {
             let removal = TableFiles.Removal(sstable: old, ranges: file.old.ranges)
+            // An older version of a lost row may be the newest now.
+            table.deadTerms.removeAll()
             // Compactions may have begun since, of the table's other files.
             replaceFiles(of: table, by: CompactionOutput(sstable: sstable, removals: [removal]))
         } else {

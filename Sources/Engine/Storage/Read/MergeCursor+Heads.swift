@@ -64,7 +64,7 @@ extension MergeCursor {
     /// Moves a source to its next entry, if that is in a memtable or the same block of a file, and the new head's word below `limit`. False, and
     /// nothing has changed, for any other step, and where a deletion may let the source pass over more.
     ///
-    /// - Parameter limit: forward only; backward no file is left closed, which is what it is for.
+    /// - Parameter limit: forward only; it is ignored backward.
     @inline(__always)
     func advanceInBlock(_ index: Int, below limit: UInt64) -> Bool {
         guard !isInDeletedRun, partitionDeletion == nil, rangeDeletion == nil else { return false }

@@ -86,8 +86,8 @@ extension MergeCursor {
     private func tightenLimit(to source: Int) {
         if heads[source].isOpen {
             if sources[source].isValid { tightenLimit(to: sources[source].key) }
-        } else if let first = sources[source].firstKey {
-            first.withView { tightenLimit(to: $0) }
+        } else {
+            withFirstKey(of: source) { tightenLimit(to: $0) }
         }
     }
 

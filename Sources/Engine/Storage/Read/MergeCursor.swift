@@ -48,6 +48,8 @@ package final class MergeCursor {
     /// One for each source. Not in arrays, nor is `pending`: each step would ask several times whether they are shared.
     let heads: UnsafeMutableBufferPointer<Head>
     private var unopenedCount = 0
+    /// Set it before the first `next`.
+    var laterFiles: LaterFiles?
     /// The least word of the files that aren't open yet.
     private(set) var unopenedWord = UInt64.max
     /// Behind the last source that is open.
@@ -167,7 +169,7 @@ package final class MergeCursor {
     /// False for any other step, which `nextEntry` then takes, or completes.
     @inline(__always)
     private func nextPlainRow() -> Bool {
-        guard advanceInBlock(leader, below: unopenedWord) else { return false }
+        guard !isReversed || unopenedCount == 0, advanceInBlock(leader, below: unopenedWord) else { return false }
         pendingCount = 0
         guard findLeader(), heads[leader].word < endWord else { return false }
         let (key, value) = (heads[leader].key, valueOfSource(leader))
@@ -237,16 +239,26 @@ package final class MergeCursor {
 
     /// Leaves a source closed for now if it is a file that begins behind the start of the read.
     private func putOff(_ index: Int) -> Bool {
-        guard !isReversed, let first = sources[index].firstKey else { return false }
-        return first.withView { first in
-            guard lower.withView({ first.compare($0) > 0 }) else { return false }
+        var isPutOff: Bool = false
+        withFirstKey(of: index) { first in
+            isPutOff = isReversed ? upper.withView { first.compare($0) < 0 } : lower.withView { first.compare($0) > 0 }
+            guard isPutOff else { return }
             noteHead(index, first)
-            guard heads[index].isLive else { return true }
+            guard heads[index].isLive else { return }
             heads[index].isOpen = false
             heads[index].key = .empty
             unopenedCount += 1
             unopenedWord = min(unopenedWord, heads[index].word)
-            return true
+        }
+        return isPutOff
+    }
+
+    /// Gives a key before which a file has nothing in the direction of the read, if one is known.
+    func withFirstKey(of index: Int, _ body: (ByteView) -> Void) {
+        if let laterFiles, index >= laterFiles.start, let reader = sources[index].reader {
+            body(laterFiles.firstKey(of: reader))
+        } else if !isReversed {
+            sources[index].firstKey?.withView(body)
         }
     }
 
@@ -259,6 +271,7 @@ package final class MergeCursor {
             throw error
         }
         unopenedCount -= 1
+        if let laterFiles, index >= laterFiles.start { laterFiles.noteOpened() }
         heads[index].isOpen = true
         openEnd = max(openEnd, index + 1)
         unopenedWord = leastUnopenedWord()
@@ -288,7 +301,7 @@ package final class MergeCursor {
     private func advancePending() throws(StorageError) {
         if unopenedCount > 0, pendingCount > 0 {
             // Below the files that are still closed none has to be opened, which could fail and need the key.
-            if pendingCount == 1, advanceInBlock(pending[0], below: unopenedWord) {
+            if pendingCount == 1, !isReversed, advanceInBlock(pending[0], below: unopenedWord) {
                 pendingCount = 0
                 return
             }

@@ -46,6 +46,14 @@ package enum SourceCursor {
         return .passUnretained(cursor)
     }
 
+    /// Nil for a memtable.
+    var reader: SSTableReader? {
+        switch self {
+        case .memtable: nil
+        case .sstable(let cursor, _), .partial(let cursor, _, _): cursor.reader
+        }
+    }
+
     /// The first key of a file, of which nothing comes before; nil of others.
     var firstKey: [UInt8]? {
         switch self {

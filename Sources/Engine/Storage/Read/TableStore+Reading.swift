@@ -376,7 +376,13 @@ extension TableStore {
             fileCount += 1
             if !conditions.isEmpty { readers.append(reader) }
         }
-        self.fileCount = fileCount
+        var later: LaterFiles?
+        if fileCount > 1, conditions.isEmpty, let partitionLength {
+            later = lower.withView {
+                LaterFiles(among: &sources, partition: $0.prefix(partitionLength), isReversed: isReversed, of: self)
+            }
+        }
+        self.fileCount = fileCount - (later.map { sources.count - $0.start } ?? 0)
         var bounds = (lower: lower, upper: upper)
         if !conditions.isEmpty {
             guard let left = candidates(conditions, lower: lower, upper: upper, isReversed: isReversed, readers) else {
@@ -384,7 +390,7 @@ extension TableStore {
             }
             bounds = left
         }
-        return MergeCursor(
+        let merge: MergeCursor = MergeCursor(
             sources: sources,
             lower: bounds.lower,
             upper: bounds.upper,
@@ -393,6 +399,8 @@ extension TableStore {
             now: now,
             blocks: blocks
         )
+        merge.laterFiles = later
+        return merge
     }
 
     /// Throws if something of `range` may be in a file that can't be opened.

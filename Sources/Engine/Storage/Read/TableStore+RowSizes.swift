@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import Bytes
+
 /// Estimates of a table's row sizes, which need no read. They suit tables with one row in each partition.
 extension TableStore {
     /// About the bytes of the largest row.
@@ -19,5 +21,26 @@ extension TableStore {
         }
         // Memtables count replaced values too.
         return min(size / max(count, 1), largestRowSize)
+    }
+
+    /// Whether the SSTables are larger than the block cache, so that a read by key is likely to decompress a block.
+    var exceedsCache: Bool { sstables.reduce(0) { $0 + $1.reader.statistics.rawCount } > blocks.cache.capacity }
+}
+
+extension Memtable {
+    /// Judged by the first rows, which are a fair sample since partitions are in the order of their hashes.
+    var roughPartitionCount: Int {
+        var rowCount: Int = 0
+        var partitionCount: Int = 0
+        var lastToken: UInt64?
+        var position: OrderedMap.Position = rows.first
+        while position.isValid, rowCount < 1024 {
+            let token: UInt64 = rows.key(position).leadingWord()
+            if token != lastToken { partitionCount += 1 }
+            lastToken = token
+            rowCount += 1
+            position = rows.next(position)
+        }
+        return partitionCount * rows.count / max(rowCount, 1)
     }
 }

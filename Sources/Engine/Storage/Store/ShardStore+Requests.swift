@@ -200,6 +200,7 @@ extension ShardStore {
                 table.busy.subtract(numbers)
                 if failure == nil {
                     table.replace(removals, with: nil, in: tokenRanges)
+                    table.deadTerms.removeAll()
                     table.eras.begin(eras)
                     // If the tokens come back to this node, a repair has to bring their rows.
                     table.changes.forget()

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import Model
+
 /// What a table's data comes to in one shard, or in several together: for tools.
 package struct TableMeasures: Sendable, Equatable {
     /// A live SSTable. One that shards share is counted once.
@@ -15,6 +17,9 @@ package struct TableMeasures: Sendable, Equatable {
     /// The bytes of all memtables, and how many of these wait to be flushed.
     package private(set) var memtableBytes = 0
     package private(set) var waitingMemtables = 0
+    /// About how many partitions the memtables have, and the bytes of their rows.
+    package private(set) var memtablePartitions: Int = 0
+    package private(set) var memtableRowBytes: Int = 0
     /// Compactions of the table that run or wait.
     package private(set) var compactions = 0
     /// Whether it is compacted only when that is asked for: its options say so, or an operator.
@@ -28,6 +33,8 @@ package struct TableMeasures: Sendable, Equatable {
         unreadableFiles.formUnion(other.unreadableFiles)
         memtableBytes += other.memtableBytes
         waitingMemtables += other.waitingMemtables
+        memtablePartitions += other.memtablePartitions
+        memtableRowBytes += other.memtableRowBytes
         compactions += other.compactions
         isCompactionOff = isCompactionOff || other.isCompactionOff
     }
@@ -62,6 +69,10 @@ extension TableMeasures {
         unreadableFiles = Set(table.unreadable.map(\.number))
         memtableBytes = table.memtableBytes
         waitingMemtables = table.flushing.count
+        for memtable in table.memtables {
+            memtablePartitions += table.schema.clustering.isEmpty ? memtable.rows.count : memtable.roughPartitionCount
+            memtableRowBytes += memtable.rowBytes
+        }
         self.compactions = compactions
         isCompactionOff = table.isCompactionOff || !table.compaction.isEnabled
     }

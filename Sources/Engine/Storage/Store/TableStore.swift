@@ -107,7 +107,6 @@ package final class TableStore: @unchecked Sendable {  // Owner: the shard's exe
         didSet {
             byTimestamp = TableStore.byTimestamp(sstables)
             lastingFacts = nil
-            deadTerms.removeAll()
             firstTerms.removeAll()
         }
     }
@@ -350,6 +349,8 @@ package final class TableStore: @unchecked Sendable {  // Owner: the shard's exe
         }
         if let sstable { vectors?.inherit(from: memtable, to: sstable, of: schema) }
         if let sstable { sstables.insert(sstable, at: 0) }
+        // Only a deferred row gives the file postings that the memtable lacked.
+        if memtable.postings?.deferred.queue.isEmpty != true { deadTerms.removeAll() }
     }
 
     /// Takes tokens from SSTables and puts the one (or none) in their place that has their merged rows.
@@ -408,6 +409,7 @@ package final class TableStore: @unchecked Sendable {  // Owner: the shard's exe
     /// Adds SSTables that have become live. Together, since each change puts all of them in their orders anew.
     func add(_ new: [LiveSSTable]) {
         sstables = (sstables + new).sorted { $0.number > $1.number }
+        deadTerms.removeAll()
         segmentCounts = nil
     }
 }

@@ -6,10 +6,10 @@ internal import Model
 internal import Node
 internal import Storage
 
-/// The rows of `system.size_estimates` and `system.table_estimates`, computed from SSTable statistics at each read.
+/// The rows of `system.size_estimates` and `system.table_estimates`, computed from the statistics of SSTables and memtables at each read.
 ///
-/// Tokens are uniform, so a range gets a share of the node's partitions by its width. As in Cassandra, memtables do not count, and
-/// a partition counts once for each SSTable that has it.
+/// Tokens are uniform, so a range gets a share of the node's partitions by its width. As in Cassandra, a partition counts once for
+/// each SSTable that has it.
 struct SizeEstimates {
     /// A keyspace's token ranges on this node.
     private struct Ranges {
@@ -77,7 +77,8 @@ struct SizeEstimates {
         to rows: inout VirtualRows
     ) {
         let files: TableMeasures = measures[table.storageID] ?? TableMeasures()
-        let partitions: Int = files.sum(\.partitionCount)
+        let partitions: Int = files.sum(\.partitionCount) + files.memtablePartitions
+        let bytes: Int = files.sum(\.rawCount) + files.memtableRowBytes
         var width: Double = 0
         var counted: Int64 = 0
         for range in ranges {
@@ -92,7 +93,7 @@ struct SizeEstimates {
                 "range_start": ValueCoding.text(String(range.first == .min ? Int64.min : range.first.value - 1)),
                 "range_end": ValueCoding.text(String(range.last == .max ? Int64.min : range.last.value)),
                 "partitions_count": ValueCoding.int64(total - counted),
-                "mean_partition_size": ValueCoding.int64(total > counted ? Int64(files.sum(\.rawCount) / partitions) : 0),
+                "mean_partition_size": ValueCoding.int64(total > counted ? Int64(bytes / partitions) : 0),
             ])
             counted = total
         }

@@ -56,6 +56,14 @@ package struct Filter: Sendable {
     /// Those work only once this very value has been planned, not in a filter that is parsed again from `source`.
     package var needsIndex: Bool { search != nil }
 
+    /// Whether it may give different answers for the same document.
+    package var isRandom: Bool {
+        func isRandom(_ part: Document) -> Bool {
+            part.contains { $0.name == "$rand" || $0.name == "$sampleRate" || $0.container.map(isRandom) == true }
+        }
+        return isRandom(source)
+    }
+
     /// Throws if the filter cannot run on a collection that does not exist.
     package func checkMissingCollection() throws(DocumentError) {
         if case .text = search { throw TextSearch.missingIndex }

@@ -20,6 +20,7 @@ package final class RegularExpression: @unchecked Sendable {  // PCRE2 only read
     private static let stepCostMax: Int = 1 << 31
 
     private let pattern: String
+    private let options: String
     private let flags: UInt32
     private let code: OpaquePointer
     private let cost: PatternCost
@@ -31,6 +32,8 @@ package final class RegularExpression: @unchecked Sendable {  // PCRE2 only read
     private let readsAhead: Bool
     /// The address of the code with callouts once it is needed; 0 if it would be too large for PCRE2.
     private let metered: Mutex<UInt?> = Mutex(nil)
+
+    var source: Value { .regex(pattern: pattern, options: options) }
 
     /// Throws `DocumentError` 51108 for an option other than `i`, `m`, `s`, `u` and `x`, and 51091 for an invalid pattern.
     package init(pattern: String, options: String) throws(DocumentError) {
@@ -62,6 +65,7 @@ package final class RegularExpression: @unchecked Sendable {  // PCRE2 only read
             throw DocumentError(51091, "invalid regular expression \(pattern.excerpt): \(Self.text(status)) at byte \(offset)")
         }
         self.pattern = pattern
+        self.options = options
         self.flags = flags
         self.code = code
         self.cost = cost

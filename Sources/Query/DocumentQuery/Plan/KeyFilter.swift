@@ -38,7 +38,8 @@ package final class KeyFilter: @unchecked Sendable {  // Nothing changes its buf
     private let ranges: UnsafeMutableBufferPointer<(lower: ByteView, upper: ByteView)>
     private let bounds: UnsafeMutableRawBufferPointer
     private let expressions: [RegularExpression]
-    private let layout: KeyLayout
+    let conditions: [Condition]
+    let layout: KeyLayout
     /// About how many passes over a key it takes.
     package let weight: Int
 
@@ -63,6 +64,7 @@ package final class KeyFilter: @unchecked Sendable {  // Nothing changes its buf
             nodes[place].end = nodes.count
         }
         add(.all(conditions))
+        self.conditions = conditions
         let size: Int = ranges.reduce(1) { $0 + $1.lower.count + $1.upper.count }
         let bounds: UnsafeMutableRawBufferPointer = .allocate(byteCount: size, alignment: 1)
         var end: Int = 0
@@ -160,6 +162,19 @@ struct KeyLayout: Sendable {
 
     init(_ pattern: KeyPattern) {
         for (field, part) in pattern.parts.enumerated() where part.isDescending { descending |= 1 << field }
+    }
+
+    init?(source: Value?) {
+        guard case .int64(let bits)? = source else { return nil }
+        descending = UInt64(bitPattern: bits)
+    }
+
+    var source: Value { .int64(Int64(bitPattern: descending)) }
+
+    /// The number of a field that another node has sent.
+    static func field(source: Value?) -> Int? {
+        guard case .int32(let field)? = source, (0..<64).contains(field) else { return nil }
+        return Int(field)
     }
 
     func isDescending(_ field: Int) -> Bool { descending >> field & 1 == 1 }

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import BSON
+package import BSON
 package import Bytes
 
 /// A path for each of whose values a command needs only the first document.
@@ -20,6 +20,32 @@ package struct KeyGroups: Sendable {
     private let field: Int
     /// Set if the keys of missing fields and empty arrays stand for no value.
     private let distinctPath: FieldPath?
+    /// Its components.
+    private let distinctNames: [[UInt8]]
+
+    private init(_ layout: KeyLayout, field: Int, distinctNames: [[UInt8]]) {
+        self.layout = layout
+        self.field = field
+        self.distinctNames = distinctNames
+        distinctPath = distinctNames.isEmpty ? nil : FieldPath(distinctNames)
+    }
+
+    /// Nil if the source is malformed.
+    package init?(source: Document) {
+        guard let layout = KeyLayout(source: source["descending"]), let field = KeyLayout.field(source: source["field"]),
+            case .binary(_, let path)? = source["distinct"]
+        else { return nil }
+        let names: [[UInt8]] = path.split(separator: 0, omittingEmptySubsequences: false).dropLast().map(Array.init)
+        self.init(layout, field: field, distinctNames: names)
+    }
+
+    /// What a replica needs to make the same groups.
+    package var source: Document {
+        [
+            "descending": layout.source, "field": .integer(field),
+            "distinct": .binary(subtype: 0, distinctNames.flatMap { $0 + [0] }),
+        ]
+    }
 
     /// The length of the prefix that a document's run shares; nil if the document lacks the run's value.
     package func prefixLength(of term: ByteView, document: ByteView) -> Int? {
@@ -63,8 +89,8 @@ package struct KeyGroups: Sendable {
         }
         guard singleValued & index.multikeyFields == 0 else { return nil }
         scan.singleValuedFields |= proving | singleValued
-        let distinctPath: FieldPath? = grouped.isDistinct ? FieldPath(grouped.path.components) : nil
-        scan.groups = KeyGroups(layout: KeyLayout(definition.pattern), field: field, distinctPath: distinctPath)
+        let names: [[UInt8]] = grouped.isDistinct ? grouped.path.components : []
+        scan.groups = KeyGroups(KeyLayout(definition.pattern), field: field, distinctNames: names)
         plan.access = .index(scan)
         return plan
     }

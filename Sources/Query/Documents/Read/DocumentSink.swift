@@ -18,8 +18,6 @@ final class DocumentSink: ScanProgram, @unchecked Sendable {  // Owner: the shar
 
     /// Simple filters and groups of a document up to this size are not metered.
     static let smallSize: Int = 8 << 10
-    private static let programVersion: Value = 1
-    private static let programSizeMax: Int = 256 << 10
 
     /// A page ends after this many matches.
     var wanted: Int = .max
@@ -139,36 +137,6 @@ final class DocumentSink: ScanProgram, @unchecked Sendable {  // Owner: the shar
         var bytes: [UInt8] = (["matches": .integer(output.matchCount)] as Document).array
         for document in output.documents { withExtendedLifetime(document) { bytes += document.bytes.buffer } }
         return bytes
-    }
-
-    /// What a replica needs to make the same sink; empty if that gains nothing or is not possible.
-    ///
-    /// It has no variables, so a filter or group that uses one stays on the coordinator, as does one that is bound to an index.
-    static func program(_ scan: ScanContext, _ fold: GroupFold?) -> [UInt8] {
-        guard fold.map({ $0.source != nil }) ?? !scan.filter.isEmpty, let context = scan.context else { return [] }
-        let program: Document = [
-            "v": programVersion, "now": .date(context.now), "filter": .document(scan.filter.source), "group": fold?.source ?? .null,
-            "collation": (context.collator as? Collation).map { .document($0.specification) } ?? .null,
-        ]
-        return program.size <= programSizeMax && load(program.array, scan.operation.service) != nil ? program.array : []
-    }
-
-    /// The sink of a `program`; nil if this node does not understand it.
-    static func load(_ bytes: [UInt8], _ service: DocumentService) -> DocumentSink? {
-        guard let program = bytes.withView({ try? Document(validating: $0) }), program["v"] == programVersion,
-            case .date(let now) = program["now"], let source = program["filter"]?.asDocument
-        else { return nil }
-        let operation: Operation = Operation(service, timeLimit: 2_000_000_000)
-        var context: QueryContext = operation.context
-        context.now = now
-        // A page ends between two rows, and only a row that takes a slice of its own makes this node refuse it.
-        _ = operation.addShardTime(-Int(Work.slice))
-        return try? operation.attempt { () throws(DocumentError) in
-            if let collation = program["collation"]?.asDocument { context.collator = try Collation.parse(collation) }
-            let fold: GroupFold? =
-                if let group = program["group"]?.asDocument { try GroupFold(group, context: context) } else { nil }
-            return DocumentSink(try Filter(source, context: context), fold, share: 4, operation)
-        }
     }
 }
 

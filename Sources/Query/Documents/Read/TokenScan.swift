@@ -54,7 +54,7 @@ final class TokenScan: DocumentStream {
         self.scan = scan
         self.fold = fold
         laneCount = 2 * node.shards.count
-        program = node.proxy.isAlone ? [] : DocumentSink.program(scan, fold)
+        program = node.proxy.isAlone ? [] : ReplicaProgram.of(scan, fold)
         waiting = (ranges?.map { KeyBounds($0) } ?? node.proxy.shardRanges)[...]
     }
 
@@ -111,7 +111,8 @@ final class TokenScan: DocumentStream {
             for lane in lanes {
                 (lane.sink.wanted, lane.sink.sizeMax, lane.refusedSize) = (wanted, sizeMax, 0)
                 lane.request.rowsMax = scan.filter.isEmpty ? wanted : .max
-                lane.request.program = program
+                // A replica's page is a full one, so a few documents without a filter are cheaper to read as rows.
+                lane.request.program = scan.filter.isEmpty && wanted < 1024 ? [] : program
                 (lane === lanes[0] ? first : side).scan(lane.request) { result in
                     switch result {
                     case .success(let page):

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 package import Bytes
+package import Storage
 import Synchronization
 
 /// Consumes the rows of a scan in place, on the executor of the shard that reads them.
@@ -17,21 +18,47 @@ package protocol ScanProgram: RowSink {
     func finish() -> [UInt8]?
 }
 
-/// Turns `ScanRequest.program` into a sink.
+/// What a replica applies to a page of an index, as in `OrderedScan`. It may leave out only rows that the coordinator would.
+package struct IndexProgram: Sendable {
+    package var predicate: OrderedScan.Predicate?
+    package var termTest: TermTest?
+    package var grouping: OrderedScan.Grouping?
+
+    package init() {}
+}
+
+/// Turns `ScanRequest.program` into a sink, and `OrderedScan.program` into its tests.
 ///
-/// The query language registers that, since a node cannot read its programs.
+/// The query languages register that, since a node cannot read their programs.
 package final class ScanPrograms: Sendable {
     /// Gives nil for a program that it does not understand.
     package typealias Loader = @Sendable (_ program: [UInt8]) -> (any ScanProgram)?
+    package typealias IndexLoader = @Sendable (_ program: [UInt8], _ isReversed: Bool) -> IndexProgram?
 
     /// A bare closure in a mutex is wrapped once more at each access, until calling it overflows the stack.
     private struct Registration {
         let load: Loader
     }
 
-    private let registration: Mutex<Registration?> = Mutex(nil)
+    private struct IndexRegistration {
+        let load: IndexLoader
+    }
 
-    package func register(_ loader: @escaping Loader) { registration.withLock { $0 = Registration(load: loader) } }
+    private let registrations: Mutex<[Registration]> = Mutex([])
+    private let indexRegistration: Mutex<IndexRegistration?> = Mutex(nil)
 
-    func load(_ program: [UInt8]) -> (any ScanProgram)? { registration.withLock { $0 }?.load(program) }
+    package func register(_ loader: @escaping Loader) { registrations.withLock { $0.append(Registration(load: loader)) } }
+
+    package func registerForIndexes(_ loader: @escaping IndexLoader) {
+        indexRegistration.withLock { $0 = IndexRegistration(load: loader) }
+    }
+
+    func load(_ program: [UInt8]) -> (any ScanProgram)? {
+        for registration in registrations.withLock({ $0 }) { if let sink = registration.load(program) { return sink } }
+        return nil
+    }
+
+    func loadForIndex(_ program: [UInt8], isReversed: Bool) -> IndexProgram? {
+        program.isEmpty ? nil : indexRegistration.withLock { $0 }?.load(program, isReversed)
+    }
 }

@@ -1,11 +1,15 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import Bytes
 internal import Cluster
 internal import Environment
 internal import Model
 internal import Storage
 
 /// Reads one page of an index from all shards of this node, and merges them.
+///
+/// No shard knows which of its rows the page will have. So each gives more positions than rows, and those that turn out to be
+/// needed are read after the merge.
 struct LocalIndexScan: Sendable {
     typealias Outcome = Result<OrderedScanResult, ProxyError>
 
@@ -13,30 +17,77 @@ struct LocalIndexScan: Sendable {
     let storageID: UUID
     /// The rows to read, ascending; nil for all.
     var tokens: [TokenRange]?
+    /// Those of them that another replica counts too.
+    var secondaryTokens: [TokenRange] = []
     /// In seconds since 1970.
     let now: Int64
     var isDurable = false
     var gate: (any LargeRowGate)?
     /// Until when it waits for deferred postings, on the monotonic clock.
     var deadline: UInt64 = .max
+    /// Until when each shard goes on with a count, on the monotonic clock.
+    var countEnd: UInt64 = 0
 
     /// Starts the read.
     ///
     /// `completion` is called on any shard, in a later turn.
     func start(on node: Node, completion: @escaping @Sendable (Outcome) -> Void) {
-        let batch = ShardedBatch<Outcome>(count: node.shards.count) { completion(merge($0)) }
+        let batch = ShardedBatch<Outcome>(count: node.shards.count) { outcomes in
+            let merged: Outcome = merge(outcomes)
+            guard case .success(.page(let page)) = merged, page.rows.dropFirst(scan.skipCount).contains(where: { !$0.hasFragment })
+            else { return completion(merged) }
+            addFragments(to: page, on: node, completion: completion)
+        }
         scan.seen?.rewind(to: scan)
-        var part = scan.share(1 / Double(node.shards.count), deviations: 1.5)
+        var part = scan.part(shardCount: node.shards.count)
         for shard in node.shards {
             if !scan.afterInShards.isEmpty { part.after = scan.afterInShards[shard.index] }
             let page: @Sendable () -> Void = { [part] in
                 guard scan.afterInShards.isEmpty || part.after != nil else {
                     return batch.finish([shard.index]) { _ in .success(.page(IndexPage())) }
                 }
-                read(part, on: shard) { outcome in batch.finish([shard.index]) { _ in outcome } }
+                read(part, on: shard, counted: IndexPage()) { outcome in batch.finish([shard.index]) { _ in outcome } }
             }
             // Most reads end with their first page, which therefore does not wait behind long scans.
             if scan.after == nil { shard.executor.execute(page) } else { shard.executor.yield(to: page) }
+        }
+    }
+
+    /// Reads a shard's page, or as many turns of a count as there is time for.
+    private func read(_ part: OrderedScan, on shard: Shard, counted: IndexPage, done: @escaping @Sendable (Outcome) -> Void) {
+        guard part.isCount else { return read(part, on: shard, done: done) }
+        read(part, on: shard) { outcome in
+            guard case .success(.page(let page)) = outcome else { return done(outcome) }
+            var sum: IndexPage = IndexPage(merging: [counted, page], of: part)
+            guard let next = page.next, shard.store.monotonicNanoseconds < countEnd else { return done(.success(.page(sum))) }
+            var rest: OrderedScan = part
+            rest.after = next
+            sum.next = nil
+            shard.executor.yield { [rest, sum] in read(rest, on: shard, counted: sum, done: done) }
+        }
+    }
+
+    /// Reads the rows behind the skipped ones that have come without their fragments.
+    private func addFragments(to page: IndexPage, on node: Node, completion: @escaping @Sendable (Outcome) -> Void) {
+        var complete: IndexPage = page
+        var lacking: [[IndexRow]] = Array(repeating: [], count: node.shards.count)
+        complete.rows = Array(page.rows.prefix(scan.skipCount))
+        for row in page.rows.dropFirst(scan.skipCount) {
+            if row.hasFragment {
+                complete.rows.append(row)
+            } else {
+                lacking[node.shardMap.shard(of: Key.token(of: row.key))].append(row)
+            }
+        }
+        let shards: [Shard] = node.shards.filter { !lacking[$0.index].isEmpty }
+        let batch = ShardedBatch<Outcome>(count: shards.count) { [complete] in completion(merge($0 + [.success(.page(complete))])) }
+        var part: OrderedScan = scan
+        part.skipCount = 0
+        part.bytesMax = scan.bytesMax / shards.count
+        for (number, shard) in shards.enumerated() {
+            let cursor: OrderedIndexCursor = OrderedIndexCursor(part, tokens: [.all], now: now)
+            cursor.readRows(lacking[shard.index])
+            shard.executor.execute { read(cursor, on: shard) { outcome in batch.finish([number]) { _ in outcome } } }
         }
     }
 
@@ -51,7 +102,7 @@ struct LocalIndexScan: Sendable {
         var serial: Int? = waited.serial
         guard !part.ranges.isEmpty, store.lacksPostings(of: part.index, in: storageID, serial: &serial) else {
             let tokens: [TokenRange] = tokens?.common(with: store.tokenRanges) ?? store.tokenRanges
-            return read(OrderedIndexCursor(part, tokens: tokens, now: now), on: shard, done: done)
+            return read(OrderedIndexCursor(part, tokens: tokens, secondaryTokens: secondaryTokens, now: now), on: shard, done: done)
         }
         guard store.monotonicNanoseconds < deadline else {
             return done(.failure(.replicaRead(.outcome(.timeout(received: 0, required: 1, hasData: false)))))
@@ -101,13 +152,17 @@ struct LocalIndexScan: Sendable {
         }
         var page = IndexPage(merging: pages, of: scan)
         guard multikey == 0 else { return .success(.multikey(fields: multikey | page.multikeyFields)) }
-        if scan.output == .count { page.nextInShards = pages.map(\.next) }
+        if scan.isCount { page.nextInShards = pages.map(\.next) }
+        if let grouping = scan.grouping { page.removeRepeatedGroups(grouping) }
         page.truncate(to: scan)
         return .success(.page(page))
     }
 }
 
 extension OrderedScan {
+    /// With more rows for each shard, those that are read in vain are few beside the others.
+    private static var deferredRowsMax: Int { 32 }
+
     /// The scan for a source that has a fraction of the rows.
     ///
     /// Rows are spread by hash, so some standard deviations above the mean mostly fill the page. Each costs reads in every
@@ -115,9 +170,33 @@ extension OrderedScan {
     func share(_ fraction: Double, deviations: Double = 4) -> OrderedScan {
         var part = self
         let rows = min(max(rowsMax, 1), 1 << 20)
-        let mean = Double(rows) * fraction
-        part.rowsMax = min(rows, Int(mean + deviations * (mean * max(1 - fraction, 0)).squareRoot()) + 1)
+        part.rowsMax = min(rows, Int(Self.share(fraction, of: rows, deviations: deviations)) + 1)
+        part.skipCount = skipCount >= rows ? rows : max(Int(Self.share(fraction, of: skipCount, deviations: -deviations)), 0)
         part.bytesMax = Int(Double(min(max(bytesMax, 1), 32 << 20)) * min(1.25 * fraction, 1)) + 1
+        return part
+    }
+
+    private static func share(_ fraction: Double, of count: Int, deviations: Double) -> Double {
+        let mean: Double = Double(count) * fraction
+        return mean + deviations * (mean * max(1 - fraction, 0)).squareRoot()
+    }
+
+    /// The scan for one shard of a node.
+    fileprivate func part(shardCount: Int) -> OrderedScan {
+        guard shardCount > 1 else { return self }
+        let fraction: Double = 1 / Double(shardCount)
+        let defersRows: Bool =
+            predicate == nil && grouping == nil && seen == nil && !isCount && rowsMax <= Self.deferredRowsMax * shardCount
+        guard defersRows || skipCount > 0 else {
+            // The more shards there are, the likelier it is that one of them makes the page short.
+            return share(fraction, deviations: 1 + Double(Int.bitWidth - 1 - shardCount.leadingZeroBitCount) / 2)
+        }
+        var part: OrderedScan = share(fraction)
+        if skipCount > 0 {
+            part.skipCount = part.rowsMax
+        } else {
+            part.eagerCount = max(Int(Self.share(fraction, of: rowsMax, deviations: 1.5)), 1)
+        }
         return part
     }
 }

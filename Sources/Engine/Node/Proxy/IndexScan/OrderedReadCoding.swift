@@ -14,6 +14,8 @@ extension OrderedReadRequest {
         rowsMax = scan.rowsMax
         bytesMax = scan.bytesMax
         after = scan.after ?? []
+        isCount = scan.isCount
+        skipCount = scan.skipCount
     }
 
     fileprivate func wantsDigest(of key: ByteView) -> Bool {
@@ -22,13 +24,18 @@ extension OrderedReadRequest {
         return place < digestTokens.count && digestTokens[place].contains(token)
     }
 
-    var localScan: LocalIndexScan {
+    func localScan(_ program: IndexProgram?) -> LocalIndexScan {
         var scan = OrderedScan(index: index, ranges: ranges, isReversed: isReversed)
         scan.singleKeyFields = singleKeyFields
         scan.rowsMax = rowsMax
         scan.bytesMax = bytesMax
         scan.after = after.isEmpty ? nil : after
-        return LocalIndexScan(scan: scan, storageID: storageID, tokens: tokens, now: now)
+        scan.isCount = isCount
+        scan.skipCount = skipCount
+        scan.predicate = isCount ? nil : program?.predicate
+        scan.termTest = program?.termTest
+        scan.grouping = program?.grouping
+        return LocalIndexScan(scan: scan, storageID: storageID, tokens: tokens, secondaryTokens: digestTokens, now: now)
     }
 }
 
@@ -44,17 +51,23 @@ extension OrderedReadAnswer {
             self.init(.multikey)
             multikeyFields = fields
         case .page(let page):
-            self.init(.page)
+            self.init(request.isCount ? .count : .page)
             multikeyFields = page.multikeyFields
             keysExamined = page.keysExamined
             rowsExamined = page.rowsExamined
             next = page.next ?? []
             let isDigests: Bool = request.digestTokens.count == request.tokens.count
             var writer = ByteWriter(capacity: isDigests ? 80 * page.rows.count : page.rows.reduce(16) { $0 + $1.byteCount + 8 })
+            for tally in request.isCount ? [page.tally, page.secondaryTally] : [] {
+                writer.appendVarint(tally.count)
+                writer.appendBigEndian(tally.digest)
+            }
             for row in page.rows {
                 writer.appendLengthPrefixed(row.position)
                 writer.appendLengthPrefixed(row.key)
-                if request.wantsDigest(of: row.key), let digest = CellDigest.of(row.fragment, column: request.digestColumn) {
+                if row.hasFragment, request.wantsDigest(of: row.key),
+                    let digest = CellDigest.of(row.fragment, column: request.digestColumn)
+                {
                     CellDigest.appendLengthPrefixed(digest, to: &writer)
                 } else {
                     writer.appendLengthPrefixed(row.fragment)
@@ -77,6 +90,10 @@ extension OrderedReadAnswer {
         page.rows.reserveCapacity(min(rowsExamined, rows.count / 16))
         try rows.withView { (view) throws(MalformedBytes) in
             var reader = ByteReader(view)
+            if status == .count {
+                page.tally = try TermTally(from: &reader)
+                page.secondaryTally = try TermTally(from: &reader)
+            }
             while !reader.isAtEnd {
                 let position = try reader.readLengthPrefixed()
                 let key = try reader.readLengthPrefixed()
@@ -90,7 +107,18 @@ extension OrderedReadAnswer {
     }
 }
 
+extension TermTally {
+    fileprivate init(from reader: inout ByteReader) throws(MalformedBytes) {
+        self.init()
+        count = try reader.readCount(max: Int(Int32.max))
+        digest = try reader.readBigEndian()
+    }
+}
+
 extension ReplicaService {
+    /// How many nanoseconds a count may take, well below the coordinator's patience.
+    private static let countTimeMax: UInt64 = 250_000_000
+
     /// Reads a page of an index for a coordinator.
     ///
     /// On any thread.
@@ -101,6 +129,7 @@ extension ReplicaService {
     ) {
         var scan: LocalIndexScan = scan
         scan.deadline = terms.deadline
+        scan.countEnd = node.environment.clock.monotonicNanoseconds() + Self.countTimeMax
         scan.start(on: node) { [self, scan] outcome in
             // Afterwards, since rows may have moved while the shards were reading.
             if let failure = staleness(of: terms) { return done(.failure(failure)) }

@@ -9,6 +9,9 @@ internal import Storage
 /// Reads one page of an index from the replicas of all tokens, with one request to each node that is asked.
 ///
 /// If a node fails, is slow or hasn't built the index, the page is read again from other replicas.
+///
+/// Each replica filters, skips and counts by itself. The newest version of a row is on one of them, so a row that none of them
+/// gives is no match. Where a count or a jump rests on rows on which they differ, the page is read again in a plainer way.
 final class ReplicaIndexScan: FanOutQuery {
     typealias Completion = @Sendable (Result<OrderedScanResult, ProxyError>) -> Void
 
@@ -16,6 +19,10 @@ final class ReplicaIndexScan: FanOutQuery {
     static let patience: UInt64 = 1_000_000_000
     /// The fewest rows that are asked for if the coordinator filters them.
     private static let filteredRowsMin = 256
+    /// The most rows that are asked for if replicas do not jump between groups.
+    private static let groupedRowsMax: Int = 64
+    /// The rows of a page of a count that compares positions.
+    private static let countedRowsMax: Int = 4096
 
     private let scan: OrderedScan
     private let table: TableSchema
@@ -24,6 +31,8 @@ final class ReplicaIndexScan: FanOutQuery {
     private let fanOut: ReplicaFanOut
     private let completion: Completion
     private let now: Int64
+    /// What replicas get, and what they make of it.
+    private let program: (bytes: [UInt8], tests: IndexProgram)?
 
     init(
         _ scan: OrderedScan,
@@ -34,6 +43,10 @@ final class ReplicaIndexScan: FanOutQuery {
         owner: Shard,
         completion: @escaping Completion
     ) {
+        let scan: OrderedScan = Self.forReplicas(scan, proxy)
+        program = scan.program?().flatMap { bytes in
+            proxy.node.scanPrograms.loadForIndex(bytes, isReversed: scan.isReversed).map { (bytes, $0) }
+        }
         self.scan = scan
         self.table = table
         self.level = level
@@ -44,32 +57,69 @@ final class ReplicaIndexScan: FanOutQuery {
         fanOut = ReplicaFanOut(table, at: level, preference: proxy.preference, coordinator, owner: owner, timeout: timeout)
     }
 
+    /// The scan without what replicas cannot do.
+    private static func forReplicas(_ scan: OrderedScan, _ proxy: StorageProxy) -> OrderedScan {
+        var scan: OrderedScan = scan
+        if scan.isCount, scan.after != nil { scan = positions(insteadOfCounting: scan) }
+        guard proxy.isEnabled(.replicaScans) else {
+            scan.program = nil
+            return rows(of: scan)
+        }
+        // Replicas know one window of the ranges, so only a row's terms tell whether it has come in an earlier one.
+        return scan.ranges.count > OrderedScan.windowSize ? rows(of: scan) : scan
+    }
+
+    private static func positions(insteadOfCounting scan: OrderedScan) -> OrderedScan {
+        var scan: OrderedScan = scan
+        scan.isCount = false
+        scan.rowsMax = countedRowsMax
+        scan.skipCount = countedRowsMax
+        return scan
+    }
+
+    private static func rows(of scan: OrderedScan) -> OrderedScan {
+        var scan: OrderedScan = scan
+        scan.isCount = false
+        scan.skipCount = 0
+        return scan
+    }
+
+    private func restart(with scan: OrderedScan) {
+        ReplicaIndexScan(scan, of: table, at: level, proxy, fanOut.coordinator, owner: fanOut.owner, completion: completion).start()
+    }
+
     /// Call it on the owner's executor.
     func start() { fanOut.start(self) }
 
     func request(for place: Int, of cover: ReplicaCover, timeout: UInt64) -> [UInt8] {
-        scan.seen?.rewind(to: scan, closes: true)
-        var request: OrderedReadRequest = request(for: cover.nodes[place].tokens)
+        var request: OrderedReadRequest = request(for: place, of: cover)
         request.timeout = timeout / 1000
-        if fanOut.coordinator.routes(fanOut.owner).view.featureLevel >= ClusterFeature.readDigests.level,
-            let index = table.indexes.firstIndex(where: { $0.id == scan.index })
-        {
-            (request.digestTokens, request.digestColumn) = (cover.secondaryTokens[place], table.indexes[index].column)
-        }
+        request.program = program?.bytes ?? []
         return request.bytes
     }
 
-    private func request(for tokens: [TokenRange]) -> OrderedReadRequest {
+    private func request(for place: Int, of cover: ReplicaCover) -> OrderedReadRequest {
+        scan.seen?.rewind(to: scan, closes: true)
         var whole = scan
-        if scan.predicate != nil || scan.termTest != nil { whole.rowsMax = max(scan.rowsMax, Self.filteredRowsMin) }
+        // A replica also lets rows pass that take long to test, which a later page suggests.
+        let dropsRows: Bool =
+            scan.predicate != nil && (program?.tests.predicate == nil || scan.after != nil)
+            || scan.termTest != nil && program?.tests.termTest == nil
+        if dropsRows { whole.rowsMax = max(scan.rowsMax, Self.filteredRowsMin) }
+        if scan.grouping != nil, program == nil { whole.rowsMax = min(scan.rowsMax, Self.groupedRowsMax) }
+        let tokens: [TokenRange] = cover.nodes[place].tokens
         let fraction = tokens.reduce(0) { $0 + Double($1.last.biased - $1.first.biased) } / Double(UInt64.max)
         var request = OrderedReadRequest(whole.share(fraction), of: table.storageID, tokens: tokens)
         request.now = now
+        if proxy.isEnabled(.readDigests), let index = table.indexes.firstIndex(where: { $0.id == scan.index }) {
+            request.digestTokens = cover.secondaryTokens[place]
+            request.digestColumn = table.indexes[index].column
+        }
         return request
     }
 
-    func readOwnPart(_ tokens: [TokenRange], _ terms: RequestTerms, done: @escaping @Sendable (IndexPage?) -> Void) {
-        fanOut.coordinator.replica.read(request(for: tokens).localScan, terms) { result in
+    func readOwnPart(_ place: Int, of cover: ReplicaCover, _ terms: RequestTerms, done: @escaping @Sendable (IndexPage?) -> Void) {
+        fanOut.coordinator.replica.read(request(for: place, of: cover).localScan(program?.tests), terms) { result in
             if case .success(.page(let page)) = result { done(page) } else { done(nil) }
         }
     }
@@ -81,6 +131,7 @@ final class ReplicaIndexScan: FanOutQuery {
             fanOut.owner.run { [self] _ in
                 switch result {
                 case .success(.notBuilt): fanOut.retry(self, unable: .staleSchema)
+                case .success(.page(let page)) where scan.isCount: take([page], replicaCount: 1)
                 case .success(let found): completion(.success(found))
                 case .failure where fanOut.timeLeft == 0:
                     fail(.replicaRead(.outcome(.timeout(received: 0, required: 1, hasData: false))))
@@ -101,8 +152,27 @@ final class ReplicaIndexScan: FanOutQuery {
     }
 
     func take(_ pages: [IndexPage], replicaCount: Int) {
-        ReplicaPageMerge(scan: scan, table: table, level: level, now: now, proxy: proxy)
-            .settle(pages, replicaCount: replicaCount, completion: completion)
+        guard !scan.isCount else { return takeCounts(pages, replicaCount: replicaCount) }
+        let merge: ReplicaPageMerge = ReplicaPageMerge(scan: scan, table: table, level: level, now: now, proxy: proxy)
+        guard let grouping = program?.tests.grouping else {
+            return merge.settle(pages, replicaCount: replicaCount, completion: completion)
+        }
+        if let page = merge.firstOfGroups(pages, grouping, replicaCount: replicaCount) { return completion(.success(page)) }
+        var plain: OrderedScan = scan
+        plain.program = nil
+        restart(with: plain)
+    }
+
+    /// The replicas agree if the secondary ones together have counted each term of the first ones once each, and no other.
+    private func takeCounts(_ pages: [IndexPage], replicaCount: Int) {
+        var page: IndexPage = IndexPage(merging: pages, of: scan)
+        var expected: TermTally = TermTally()
+        expected.add(page.tally, times: replicaCount - 1)
+        guard page.next == nil, page.secondaryTally == expected, scan.termTest == nil || program?.tests.termTest != nil else {
+            return restart(with: Self.positions(insteadOfCounting: scan))
+        }
+        page.divideWork(among: replicaCount)
+        completion(.success(.page(page)))
     }
 
     /// `staleSchema` stands for a node that has not built the index.

@@ -30,18 +30,14 @@ struct ReplicaPageMerge: Sendable {
         // Replicas know one window of the ranges, and a row may have a term in an earlier one.
         let mayRepeat: Bool = scan.ranges.count > OrderedScan.windowSize && page.multikeyFields != 0
         var unsettled: [(key: [UInt8], fragment: [UInt8]?)] = []
-        // As one replica would have counted.
-        page.keysExamined /= replicaCount
-        page.rowsExamined /= replicaCount
+        page.divideWork(among: replicaCount)
         var rest = page.rows[...]
         var differing = Set<[UInt8]>()
         page.rows = []
         while let row = rest.first {
             let copies = rest.prefix { $0.position.equals(row.position) }
             rest = rest.dropFirst(copies.count)
-            if copies.count == replicaCount, copies.dropFirst().allSatisfy({ Self.agree($0, row, in: index.column) }),
-                let row = copies.first(where: { !CellDigest.replaces($0.fragment) })
-            {
+            if let row = Self.settled(copies, replicaCount: replicaCount, index.column) {
                 if mayRepeat { unsettled.append((row.key.array, row.fragment.array)) } else { page.rows.append(row) }
             } else {
                 differing.insert(row.key.array)
@@ -57,12 +53,46 @@ struct ReplicaPageMerge: Sendable {
         }
     }
 
+    /// Merges the pages of replicas that have jumped between groups; nil if they differ on the first row of one.
+    func firstOfGroups(_ pages: [IndexPage], _ grouping: OrderedScan.Grouping, replicaCount: Int) -> OrderedScanResult? {
+        guard let index = table.indexes.first(where: { $0.id == scan.index }) else { return .notBuilt }
+        var page: IndexPage = IndexPage(merging: pages, of: scan)
+        if page.next == nil { page.next = scan.window.end }
+        page.divideWork(among: replicaCount)
+        var rest: ArraySlice<IndexRow> = exchange(&page.rows, with: [])[...]
+        while let first = rest.first {
+            guard
+                let row = Self.settled(rest.prefix { $0.position.equals(first.position) }, replicaCount: replicaCount, index.column)
+            else { return nil }
+            page.rows.append(row)
+            let length: Int? = grouping(row.position, row.fragment)
+            rest = rest.dropFirst(replicaCount).drop { next in
+                length.map { next.position.hasPrefix(row.position.prefix($0)) } ?? false
+            }
+        }
+        return finished(page)
+    }
+
+    /// The row that the copies at one position stand for; nil if the replicas differ on it.
+    private static func settled(_ copies: ArraySlice<IndexRow>, replicaCount: Int, _ column: UInt32) -> IndexRow? {
+        guard copies.count == replicaCount, let first = copies.first else { return nil }
+        // Whichever version of a skipped row is the newest, it has this position.
+        if let skipped = copies.first(where: { !$0.hasFragment }) { return skipped }
+        guard copies.dropFirst().allSatisfy({ agree($0, first, in: column) }) else { return nil }
+        return copies.first { !CellDigest.replaces($0.fragment) }
+    }
+
     /// The first page if it has whole rows and all others agree with it, as is usual where each node has all tokens.
     private static func common(_ pages: [IndexPage], _ column: UInt32) -> IndexPage? {
         guard var page = pages.first, !page.rows.contains(where: { CellDigest.replaces($0.fragment) }) else { return nil }
         for other in pages.dropFirst() {
             guard other.next == page.next,
-                page.rows.elementsEqual(other.rows, by: { $0.position.equals($1.position) && agree($0, $1, in: column) })
+                page.rows.elementsEqual(
+                    other.rows,
+                    by: {
+                        $0.position.equals($1.position) && (!$0.hasFragment || agree($0, $1, in: column))
+                    }
+                )
             else { return nil }
             page.multikeyFields |= other.multikeyFields
         }
@@ -130,8 +160,22 @@ struct ReplicaPageMerge: Sendable {
         var page = merged
         if let seen = scan.seen { page.rows.removeAll { seen.contains($0.key) } }
         if let test = scan.termTest { page.rows.removeAll { !test.admits($0.position) } }
-        if let predicate = scan.predicate { page.rows.removeAll { !predicate($0.key, $0.fragment) } }
+        if let predicate = scan.predicate { page.rows.removeAll { $0.hasFragment && !predicate($0.key, $0.fragment) } }
+        // A replica may have taken more of its rows for skipped than were.
+        if scan.skipCount > 0, let end = page.rows.dropFirst(scan.skipCount).firstIndex(where: { !$0.hasFragment }) {
+            page.next = page.rows[end - 1].position.array
+            page.rows.removeSubrange(end...)
+        }
         page.truncate(to: scan)
         return .page(page)
+    }
+}
+
+extension IndexPage {
+    /// Makes the counts of a merged page what one replica would have counted.
+    mutating func divideWork(among replicaCount: Int) {
+        keysExamined /= replicaCount
+        keysUnread = min(keysUnread, keysExamined)
+        rowsExamined /= replicaCount
     }
 }

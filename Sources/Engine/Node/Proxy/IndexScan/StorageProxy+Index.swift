@@ -29,9 +29,6 @@ extension StorageProxy {
             if let refusal = refusal(ofScanning: table, on: shard) { return completion(.failure(refusal)) }
             // A count that began on a lone node has no position from which replicas could go on.
             guard scan.afterInShards.isEmpty else { return completion(.success(.notBuilt)) }
-            // Replicas are compared by their rows.
-            var scan: OrderedScan = scan
-            scan.output = .rows
             ReplicaIndexScan(scan, of: table, at: level, self, coordinator, owner: shard, completion: completion).start()
         }
     }

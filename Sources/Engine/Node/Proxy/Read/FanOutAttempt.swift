@@ -38,7 +38,7 @@ final class FanOutAttempt<Query: FanOutQuery>: @unchecked Sendable {  // Owner: 
             coordinator.send(message(for: place, timeout: timeout), to: node.id, view)
         }
         guard let place = cover.nodes.firstIndex(where: { $0.id == view.local }) else { return }
-        query.readOwnPart(cover.nodes[place].tokens, RequestTerms(epoch: view.epoch, deadline: now + timeout)) { [self] answer in
+        query.readOwnPart(place, of: cover, RequestTerms(epoch: view.epoch, deadline: now + timeout)) { [self] answer in
             fanOut.owner.run { [self] _ in
                 if let answer { return record(.own(answer), of: view.local) }
                 if awaitedCount > 0 { askHere(message(for: place, timeout: timeout)) }

@@ -17,7 +17,7 @@ final class DeadTerms {
 
     var isEmpty: Bool { ranges.isEmpty }
 
-    /// Call it when rows arrive or vanish other than through a memtable.
+    /// Call it when rows arrive or vanish other than through a memtable. Flushes and compactions only move them.
     func removeAll() { ranges = [:] }
 
     /// The ranges that are dead at `now`.

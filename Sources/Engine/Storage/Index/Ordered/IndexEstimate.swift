@@ -9,6 +9,8 @@ package struct IndexEstimate: Sendable {
     package var postingCount: Double = 0
     /// The rows of the whole table.
     package var rowCount: Double = 0
+    /// Whether the table is larger than the block cache, so that a read by key costs many times a scanned row.
+    package var exceedsCache: Bool = false
 
     package init() {}
 }
@@ -22,6 +24,7 @@ extension TableStore {
             KeyBounds(lower: Self.posting($0.lower, index), upper: Self.posting($0.upper, index))
         }
         var estimate: IndexEstimate = IndexEstimate()
+        estimate.exceedsCache = exceedsCache
         for source in try postingSources(of: index, in: ranges, terms) {
             let cursor: PostingCursor = PostingCursor(source)
             for run in runs { estimate.postingCount += Double(try cursor.roughCount(in: run)) }

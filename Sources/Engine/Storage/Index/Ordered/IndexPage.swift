@@ -21,6 +21,8 @@ package struct IndexRow: Sendable {
     /// The indexed column is current and live; other columns may be out of date.
     package var fragment: ByteView { buffer.bytes.view[fragmentStart..<end] }
     package var byteCount: Int { end - start }
+    /// False if the scan has let it come without.
+    package var hasFragment: Bool { end > fragmentStart }
 }
 
 /// Holds the bytes of many rows in one allocation.
@@ -46,6 +48,25 @@ package final class IndexRowBuffer: @unchecked Sendable {  // Owner: whoever fil
     }
 }
 
+/// How many rows a scan has counted, and which.
+package struct TermTally: Sendable, Equatable {
+    package var count: Int = 0
+    /// The sum of the hashes of their terms, which is the same in any order and on any node.
+    package var digest: UInt64 = 0
+
+    package init() {}
+
+    package mutating func add(_ other: TermTally, times: Int = 1) {
+        count += other.count * times
+        digest &+= other.digest &* UInt64(times)
+    }
+
+    mutating func add(term: ByteView) {
+        count += 1
+        digest &+= Checksum.xxh3(term, seed: 0)
+    }
+}
+
 /// One page of an `OrderedScan`.
 ///
 /// It may be short or empty before the end: only `next` tells.
@@ -59,7 +80,9 @@ package struct IndexPage: Sendable {
     /// Those of them whose rows were not read.
     package var keysUnread: Int = 0
     /// The rows that a scan has counted instead of giving them.
-    package var tally: Int = 0
+    package var tally: TermTally = TermTally()
+    /// The same for the rows that another node counts too; they are not in `tally`.
+    package var secondaryTally: TermTally = TermTally()
     /// Where each shard resumes a count, since none waits for another; nil for one that is done.
     package var nextInShards: [[UInt8]?] = []
     /// The live rows that were found by them, before the predicate.
@@ -77,7 +100,8 @@ package struct IndexPage: Sendable {
         for page in pages {
             keysExamined += page.keysExamined
             keysUnread += page.keysUnread
-            tally += page.tally
+            tally.add(page.tally)
+            secondaryTally.add(page.secondaryTally)
             rowsExamined += page.rowsExamined
             multikeyFields |= page.multikeyFields
             rows += page.rows
@@ -87,6 +111,16 @@ package struct IndexPage: Sendable {
         guard pages.count > 1 else { return }
         if let next { next.withView { end in rows.removeAll { scan.precedes(end, $0.position) } } }
         rows.sort { scan.precedes($0.position, $1.position) }
+    }
+
+    /// Keeps only the first row of each group, of which each shard has given one.
+    package mutating func removeRepeatedGroups(_ grouping: OrderedScan.Grouping) {
+        var group: [UInt8] = []
+        rows = rows.filter { row in
+            if !group.isEmpty, group.withView(row.position.hasPrefix) { return false }
+            if let length = grouping(row.position, row.fragment) { group.refill(row.position.prefix(length)) }
+            return true
+        }
     }
 
     /// Ends the page at the scan's limits.

@@ -26,9 +26,16 @@ package final class OrderedIndexCursor: @unchecked Sendable {  // Owner: the sha
     private static let groupedRowWorkMax: Int = 4096
     /// After so many terms that fail the test, a seek is cheaper than going on.
     private static let failuresBeforeSeek: Int = 16
+    /// To copy larger rows in vain costs more than to come back for those that are needed.
+    private static let eagerRowSizeMax: Int = 16 << 10
 
     private let scan: OrderedScan
     private let tokens: [TokenRange]
+    private let secondaryTokens: [TokenRange]
+    /// The numbers of the page's rows that need their fragment.
+    private var neededRows: Range<Int> = 0..<0
+    /// Set by `readRows`.
+    private var givenRows: ArraySlice<IndexRow>?
     private let now: Int64
     private let buffer = IndexRowBuffer()
     private var page = IndexPage()
@@ -55,12 +62,17 @@ package final class OrderedIndexCursor: @unchecked Sendable {  // Owner: the sha
     ///
     /// - Parameters:
     ///   - tokens: the rows to read, ascending. They must be the shard's own, since its files may have others' too.
+    ///   - secondaryTokens: those of them whose rows count in `IndexPage.secondaryTally`.
     ///   - now: in seconds since 1970.
-    package init(_ scan: OrderedScan, tokens: [TokenRange], now: Int64) {
+    package init(_ scan: OrderedScan, tokens: [TokenRange], secondaryTokens: [TokenRange] = [], now: Int64) {
         self.scan = scan
         self.tokens = tokens
+        self.secondaryTokens = secondaryTokens
         self.now = now
     }
+
+    /// Makes `read` take these rows, which an earlier page gave without fragments. It drops those that have lost their term since.
+    package func readRows(_ rows: [IndexRow]) { givenRows = rows[...] }
 
     /// Reads the page, within `ShardStore.read`.
     ///
@@ -79,14 +91,15 @@ package final class OrderedIndexCursor: @unchecked Sendable {  // Owner: the sha
         let (window, end) = withPosition { scan.window(after: $0) }
         let wanted = WantedColumns([terms.column], now: now)
         let source = Source(table: table, terms: terms, wanted: wanted, isMultikey: fields != 0, windowEnd: end)
+        if givenRows != nil { return try takeGivenRows(source) }
         let ranges = withPosition { scan.rest(of: window, after: $0) }
         let sources = try table.postingSources(of: scan.index, in: scan.ranges, terms)
         var postings = try PostingMerge(sources, index: scan.index, ranges: ranges, isReversed: scan.isReversed)
         let dead = table.deadTerms.ranges(of: scan.index, at: now)
         // Only its terms tell at which of several postings in the scan a row belongs.
         let hasOnePosting: Bool = fields == 0 || (scan.ranges.count == 1 && terms.isOneKey(scan.ranges[0]))
-        var currency: PostingCurrency? = hasOnePosting && scan.output != .rows ? PostingCurrency(sources, of: table) : nil
-        let batchSize: Int = currency == nil && scan.grouping == nil ? PostingBatch.countMax : 1
+        var currency: PostingCurrency?
+        neededRows = neededRows(of: table, mayDefer: hasOnePosting)
         // A write may come before the next turn.
         defer { endDeadRun(table) }
         var batch = PostingBatch()
@@ -105,10 +118,13 @@ package final class OrderedIndexCursor: @unchecked Sendable {  // Owner: the sha
                 hasMore = try postings.next()
             } else {
                 let isAdmitted: Bool = admits(postings.term)
-                if try takeUnread(&postings, isAdmitted: isAdmitted, currency, source) {
+                let needsRow: Bool = !hasOnePosting || neededRows.contains(page.rows.count)
+                if !needsRow, currency == nil { currency = PostingCurrency(sources, of: table) }
+                if try takeUnread(&postings, isAdmitted: isAdmitted, needsRow ? nil : currency, source) {
                     hasMore = try postings.next()
                     continue
                 }
+                let batchSize: Int = needsRow && scan.grouping == nil ? min(postingsLeft, PostingBatch.countMax) : 1
                 batch.removeAll()
                 repeat {
                     batch.append(
@@ -118,7 +134,7 @@ package final class OrderedIndexCursor: @unchecked Sendable {  // Owner: the sha
                         source: postings.sourceNumber
                     )
                     hasMore = try postings.next()
-                } while hasMore && isAdmitted && batch.count < min(postingsLeft, batchSize)
+                } while hasMore && isAdmitted && batch.count < batchSize
                     && postings.term.count < PostingMerge.termLengthMax && dead.place(of: postings.term) == nil
                     && admits(postings.term)
                 // For a few rows it costs more than it saves.
@@ -130,6 +146,33 @@ package final class OrderedIndexCursor: @unchecked Sendable {  // Owner: the sha
         if isGroupingRefused { return .multikey(fields: fields) }
         page.next = hasMore ? position.array : end
         return .page(page)
+    }
+
+    private func neededRows(of table: TableStore, mayDefer: Bool) -> Range<Int> {
+        guard !scan.isCount else { return 0..<0 }
+        guard mayDefer, let eagerCount = scan.eagerCount else { return scan.skipCount..<Int.max }
+        let isCostly: Bool = table.exceedsCache || table.meanRowSize > Self.eagerRowSizeMax
+        return scan.skipCount..<max(isCostly ? 0 : eagerCount, scan.skipCount)
+    }
+
+    private func takeGivenRows(_ source: Source) throws(StorageError) -> OrderedScanResult {
+        while let given = givenRows?.first, !isFull {
+            do throws(StorageError) {
+                _ = try take(given.position, key: given.key, source, expecting: givenRows?.count)
+            } catch .wouldBlock {
+                // The next rows ask for their blocks too, so that the disk reads them all at once.
+                for later in givenRows?.prefix(PostingBatch.countMax).dropFirst() ?? [] { _ = try? row(later.key, source) }
+                throw .wouldBlock
+            }
+            extendLifetime(given)
+            if !isStopped { givenRows?.removeFirst() }
+        }
+        // The earlier page has counted them.
+        var result: IndexPage = page
+        result.keysExamined = 0
+        result.keysUnread = -page.keysExamined
+        result.next = givenRows?.isEmpty == true ? nil : position.array
+        return .page(result)
     }
 
     private struct Source {
@@ -158,7 +201,8 @@ package final class OrderedIndexCursor: @unchecked Sendable {  // Owner: the sha
 
     /// About how many more postings fill the page, judging by the share of rows that have passed the predicate.
     private var postingsLeft: Int {
-        min(rowsLeft, PostingBatch.countMax) * max((page.rowsExamined + 1) / (page.rows.count + 1), 1)
+        let needed: Int = neededRows.contains(page.rows.count) ? neededRows.upperBound - page.rows.count : .max
+        return min(rowsLeft, needed, PostingBatch.countMax) * max((page.rowsExamined + 1) / (page.rows.count + 1), 1)
     }
 
     private func admits(_ term: ByteView) -> Bool {
@@ -185,9 +229,7 @@ package final class OrderedIndexCursor: @unchecked Sendable {  // Owner: the sha
             }
         } else if !givenGroup.isEmpty, givenGroup.withView({ term.hasPrefix($0) }) {
             postings.skip(KeyBounds(lower: givenGroup, upper: givenGroup + [0xFF]))
-        } else if scan.output != .rows, let currency, isAsked(postings.place),
-            try currency.isCurrent(postings.place, in: postings.sourceNumber)
-        {
+        } else if let currency, isAsked(postings.place), try currency.isCurrent(postings.place, in: postings.sourceNumber) {
             hasMetLivePosting = true
             give(term, key: postings.place, fragment: .empty, expecting: rowsLeft)
         } else {
@@ -332,11 +374,13 @@ package final class OrderedIndexCursor: @unchecked Sendable {  // Owner: the sha
         page.rowsExamined += 1
         guard scan.predicate?(key, fragment) ?? true else { return }
         if let length = scan.grouping?(term, fragment) { givenGroup.refill(term.prefix(length)) }
-        give(term, key: key, fragment: scan.output == .rows ? fragment : .empty, expecting: expecting)
+        give(term, key: key, fragment: page.rows.count < scan.skipCount ? .empty : fragment, expecting: expecting)
     }
 
     private func give(_ term: ByteView, key: ByteView, fragment: ByteView, expecting: Int) {
-        guard scan.output != .count else { return page.tally += 1 }
+        guard !scan.isCount else {
+            return Self.holds(secondaryTokens, key) ? page.secondaryTally.add(term: term) : page.tally.add(term: term)
+        }
         if page.rows.isEmpty {
             page.rows.reserveCapacity(expecting)
             buffer.reserve(min((term.count + key.count + fragment.count + 32) * expecting, 32 << 10))
@@ -356,7 +400,9 @@ package final class OrderedIndexCursor: @unchecked Sendable {  // Owner: the sha
     }
 
     /// Whether a row is among `tokens`.
-    private func isAsked(_ key: ByteView) -> Bool {
+    private func isAsked(_ key: ByteView) -> Bool { Self.holds(tokens, key) }
+
+    private static func holds(_ tokens: [TokenRange], _ key: ByteView) -> Bool {
         guard key.count >= 8 else { return false }
         let token = Key.token(of: key)
         let place = tokens.prefixCount { $0.last < token }

@@ -15,15 +15,6 @@ package struct OrderedScan: Sendable {
     /// Gives the length of the prefix that the terms of a row's group share; nil if the row cannot stand for its group.
     package typealias Grouping = @Sendable (_ term: ByteView, _ fragment: ByteView) -> Int?
 
-    /// What the caller needs of the rows. Replicas always send them whole.
-    package enum Output: Sendable {
-        case rows
-        /// Rows may come without their fragment. There must be no predicate.
-        case positions
-        /// Rows may be left out, and added to `IndexPage.tally`. There must be no predicate.
-        case count
-    }
-
     /// A page stays within a window of this many ranges.
     package static let windowSize: Int = 1024
 
@@ -51,7 +42,16 @@ package struct OrderedScan: Sendable {
     package var singleKeyFields: UInt32 = 0
     package var predicate: Predicate?
     package var termTest: TermTest?
-    package var output: Output = .rows
+    /// The first so many rows of a page may come without their fragment. The terms must prove the predicate.
+    package var skipCount: Int = 0
+    /// Rows behind so many may come without their fragment too, for `OrderedIndexCursor.readRows` to add those that are needed.
+    ///
+    /// If reading a row is costly, all may. Set it only if there is no predicate.
+    package var eagerCount: Int?
+    /// Whether rows may be left out, and added to `IndexPage.tally`. There must be no predicate.
+    package var isCount: Bool = false
+    /// Makes what replicas need to apply `predicate`, `termTest` and `grouping` themselves; it may give nil.
+    package var program: (@Sendable () -> [UInt8]?)?
     /// Resumes a count: `IndexPage.nextInShards`.
     package var afterInShards: [[UInt8]?] = []
     /// Set it if one row of each group of terms is enough: the scan may then jump to the next group.

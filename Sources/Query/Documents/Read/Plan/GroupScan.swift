@@ -10,7 +10,7 @@ internal import Synchronization
 
 /// Reads the first document for each value of an index field, and some others, by jumping from value to value.
 ///
-/// Shards jump within a page. Replicas do not, so each page begins behind the last value of the one before. If jumping gains
+/// Shards jump within a page, and each page begins behind the last value of the one before. If jumping gains
 /// nothing, an ordinary plan gives all documents, which repeats some but changes no value's first one.
 final class GroupScan: PlanStream {
     /// After so many documents it asks whether a scan of the collection is cheaper.
@@ -26,10 +26,9 @@ final class GroupScan: PlanStream {
     /// - Parameter whole: the same query without groups, not yet opened.
     init(_ request: OrderedScan, _ groups: KeyGroups, _ scan: ScanContext, whole: QueryStream) {
         (self.request, self.scan, self.whole) = (request, scan, whole)
-        self.request?.rowsMax = scan.operation.proxy.isAlone ? 256 : 32
-        self.request?.grouping = { term, fragment in
-            DocumentRow.bytes(in: fragment).flatMap { groups.prefixLength(of: term, document: $0) }
-        }
+        self.request?.rowsMax = 256
+        self.request?.grouping = groups.grouping
+        self.request?.program = { ReplicaProgram.of(scan, appliesFilter: false, keys: nil, groups: groups) }
     }
 
     var isAtEnd: Bool { request == nil && page == nil && !hasGivenUp }
@@ -63,9 +62,10 @@ final class GroupScan: PlanStream {
         extendLifetime(page)
         let ranges: [KeyBounds] = position.withView { last.rest(of: last.ranges, after: $0) }
         var next: OrderedScan = OrderedScan(index: last.index, ranges: ranges, isReversed: last.isReversed)
-        (next.grouping, next.singleKeyFields, next.rowsMax) = (
-            last.grouping, last.singleKeyFields, min(max(4 * groupCount, 8), 1024)
-        )
+        next.grouping = last.grouping
+        next.program = last.program
+        next.singleKeyFields = last.singleKeyFields
+        next.rowsMax = min(max(4 * groupCount, 8), 1024)
         return ranges.isEmpty ? nil : next
     }
 

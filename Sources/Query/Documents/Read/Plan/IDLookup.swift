@@ -11,7 +11,7 @@ final class IDLookup: PlanStream {
     private var ids: ArraySlice<[UInt8]>
     private let scan: ScanContext
     /// Starts small and follows the size of the documents, since rows beyond a page's bytes are read in vain.
-    private var pageSize = 16
+    private var pageSize = 64
 
     init(_ ids: [[UInt8]], _ scan: ScanContext) {
         self.ids = ids[...]

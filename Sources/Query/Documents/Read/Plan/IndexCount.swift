@@ -11,9 +11,12 @@ final class IndexCount: PlanStream {
     private let fold: GroupFold
     private var count: Int = 0
 
-    init(_ request: OrderedScan, _ scan: ScanContext, fold: GroupFold) {
+    init(_ request: OrderedScan, _ scan: ScanContext, keys: KeyFilter?, fold: GroupFold) {
         (self.request, self.scan, self.fold) = (request, scan, fold)
-        self.request?.output = .count
+        self.request?.isCount = true
+        guard let keys else { return }
+        self.request?.termTest = keys.termTest(isReversed: request.isReversed)
+        self.request?.program = { ReplicaProgram.of(scan, appliesFilter: false, keys: keys) }
     }
 
     var isAtEnd: Bool { request == nil && count == 0 }
@@ -23,8 +26,8 @@ final class IndexCount: PlanStream {
         request.bytesMax = scan.operation.pageSize
         let result: OrderedScanResult = try await scan.read(request)
         guard case .page(let page) = result else { return IndexRefusal(result, of: request) }
-        count += page.tally + page.rows.count
-        try scan.note(page, matches: page.tally + page.rows.count)
+        count += page.tally.count + page.rows.count
+        try scan.note(page, matches: page.tally.count + page.rows.count)
         (request.after, request.afterInShards, request.singleKeyFields) = (page.next, page.nextInShards, 0)
         if page.next != nil { self.request = request }
         return nil

@@ -45,10 +45,15 @@ final class IndexStream: PlanStream {
     /// Between how many streams the bytes of a page are divided.
     var share: Int = 1
 
-    init(_ request: OrderedScan, _ scan: ScanContext, appliesFilter: Bool = true) {
+    /// - Parameter keys: the conditions to test on terms.
+    init(_ request: OrderedScan, _ scan: ScanContext, appliesFilter: Bool = true, keys: KeyFilter? = nil) {
         self.request = request
-        if appliesFilter { self.request?.predicate = scan.predicate }
         self.scan = scan
+        let hasFilter: Bool = appliesFilter && !scan.filter.isEmpty
+        if hasFilter { self.request?.predicate = scan.predicate }
+        guard hasFilter || keys != nil else { return }
+        self.request?.termTest = keys?.termTest(isReversed: request.isReversed)
+        self.request?.program = { ReplicaProgram.of(scan, appliesFilter: hasFilter, keys: keys) }
     }
 
     var isAtEnd: Bool { request == nil && page == nil }
@@ -59,24 +64,22 @@ final class IndexStream: PlanStream {
     /// What to read next, for `take`; nil at the end.
     func nextRequest(wanted: Int) -> OrderedScan? {
         guard var request else { return nil }
-        request.rowsMax = skipCount > 0 ? min(skipCount, 4096) : min(max(wanted, 1), 1024)
+        request.skipCount = skipCount
+        request.rowsMax =
+            skipCount > 0 ? min(min(skipCount, 4096) + min(max(wanted - skipCount, 0), 128), 4096) : min(max(wanted, 1), 1024)
         request.bytesMax = scan.operation.pageSize / share
-        if skipCount > 0 { (request.output, request.predicate) = (.positions, nil) }
         return request
     }
 
     @inline(__always)
     func take(_ result: OrderedScanResult, of asked: OrderedScan) async throws(DocumentError) -> IndexRefusal? {
-        guard case .page(let page) = result else { return IndexRefusal(result, of: asked) }
-        var documents: [Document]
-        if skipCount > 0 {
-            documents = Array(repeating: Document(), count: page.rows.count)
-            skipCount -= documents.count
-        } else {
-            let untested: Set<UnsafeRawPointer>
-            (documents, untested) = scan.documents(in: page)
-            if !untested.isEmpty { documents = try await scan.matches(among: documents, untested: untested) }
-        }
+        guard case .page(var page) = result else { return IndexRefusal(result, of: asked) }
+        let skipped: Int = min(skipCount, page.rows.count)
+        skipCount -= skipped
+        page.rows.removeFirst(skipped)
+        var (documents, untested): ([Document], Set<UnsafeRawPointer>) = scan.documents(in: page)
+        if !untested.isEmpty { documents = try await scan.matches(among: documents, untested: untested) }
+        if skipped > 0 { documents.insert(contentsOf: repeatElement(Document(), count: skipped), at: 0) }
         try scan.note(page, matches: documents.count)
         self.page = documents
         guard let next = page.next else {

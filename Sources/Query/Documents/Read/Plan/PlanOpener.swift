@@ -8,7 +8,7 @@ internal import Storage
 
 /// Makes the streams of a query's plans.
 struct PlanOpener {
-    /// A shorter skip is not worth a page of its own.
+    /// A shorter skip is not worth coming back for the documents behind it.
     static let unreadSkipMin: Int = 32
 
     /// A reference, since a `Query` is costly to copy.
@@ -22,10 +22,10 @@ struct PlanOpener {
 
     func newScan() -> ScanContext { ScanContext(collection.table, filter: query.filter, context: query.context, operation) }
 
-    /// Whether the plan only counts terms. In a cluster the replicas must compare their documents.
+    /// Whether the plan only counts terms.
     func counts(_ plan: QueryPlan) -> Bool {
         guard let fold, case .index(let scan) = plan.access, scan.provingFields != nil, scan.groups == nil else { return false }
-        return fold.onlyCounts && operation.proxy.isAlone
+        return fold.onlyCounts
     }
 
     /// The scan of the collection that competes with a plan; nil if none could win, or if its sort might not fit in memory.
@@ -46,7 +46,7 @@ struct PlanOpener {
             let proven: IndexStream = IndexStream(try await request(for: parts.proven), scan, appliesFilter: false)
             proven.skipCount = .max
             guard let rest = parts.rest else { return proven }
-            return ChainedStream([proven, IndexStream(try await request(for: rest), scan)])
+            return ChainedStream([proven, IndexStream(try await request(for: rest), scan, keys: rest.keyFilter)])
         }
         var request: OrderedScan = try await request(for: access)
         if let groups = access.groups {
@@ -57,8 +57,8 @@ struct PlanOpener {
         let isCount: Bool = counts(plan)
         let skips: Bool = query.skip >= Self.unreadSkipMin && plan.isSorted && operation.snapshot == nil
         if isCount || skips { request.singleKeyFields |= access.provingFields ?? 0 }
-        if isCount, let fold { return IndexCount(request, scan, fold: fold) }
-        let stream: IndexStream = IndexStream(request, scan, appliesFilter: !access.provesFilter)
+        if isCount, let fold { return IndexCount(request, scan, keys: access.keyFilter, fold: fold) }
+        let stream: IndexStream = IndexStream(request, scan, appliesFilter: !access.provesFilter, keys: access.keyFilter)
         if skips, access.provingFields != nil { stream.skipCount = query.skip }
         return stream
     }
@@ -68,7 +68,7 @@ struct PlanOpener {
         for branch in plan.scans {
             if case .ids(let ids) = branch.access { streams.append(IDLookup(ids, scan)) }
             guard case .index(let access) = branch.access else { continue }
-            streams.append(IndexStream(try await request(for: access), scan, appliesFilter: false))
+            streams.append(IndexStream(try await request(for: access), scan, appliesFilter: false, keys: access.keyFilter))
             isReversed = access.isReversed
         }
         guard case .union = plan.access else { return streams[0] }
@@ -86,11 +86,6 @@ struct PlanOpener {
         var request: OrderedScan =
             access.ranges.count <= OrderedScan.windowSize ? make() : try await query.context.computeOffShard(make)
         request.singleKeyFields = access.singleValuedFields
-        if let keys = access.keyFilter {
-            request.termTest = TermTest(weight: keys.weight, admits: { keys.admits($0) }) { [isReversed = access.isReversed] in
-                keys.nextBound(after: $0, isReversed: isReversed)
-            }
-        }
         return request
     }
 }

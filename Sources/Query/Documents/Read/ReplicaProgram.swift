@@ -1,0 +1,109 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import BSON
+internal import Bytes
+internal import DocumentQuery
+internal import Environment
+internal import Node
+internal import Storage
+
+/// The part of a query that replicas run: a document `{v, now, collation, filter}` with a `group`, or with `keys` and `groups`.
+///
+/// It has no variables, so a filter or group that uses one stays on the coordinator, as does one that is bound to an index.
+struct ReplicaProgram {
+    private static let version: Value = 1
+    /// A scan of the collection reads so much that a large program is worth parsing for each page. One of an index does not.
+    private static let sizeMax: (collection: Int, index: Int) = (256 << 10, 16 << 10)
+    /// A document whose test takes more units of `Work` is left to the coordinator.
+    private static let rowWorkMax: Int = 2048
+
+    private let fields: Document
+    private let operation: Operation
+    private var context: QueryContext
+
+    /// Nil if this node does not understand it.
+    init?(_ bytes: [UInt8], _ service: DocumentService) {
+        guard let fields = bytes.withView({ try? Document(validating: $0) }), fields["v"] == Self.version,
+            case .date(let now) = fields["now"]
+        else { return nil }
+        self.fields = fields
+        operation = Operation(service, timeLimit: 2_000_000_000)
+        context = operation.context
+        context.now = now
+        // A page ends between two rows, and only a row that takes a slice of its own makes this node refuse it.
+        _ = operation.addShardTime(-Int(Work.slice))
+        guard let collation = fields["collation"]?.asDocument else { return }
+        guard let collator = try? Collation.parse(collation) else { return nil }
+        context.collator = collator
+    }
+
+    private static func bytes(_ context: QueryContext, _ parts: Document) -> [UInt8] {
+        var builder: DocumentBuilder = DocumentBuilder()
+        builder.append("v", version)
+        builder.append("now", .date(context.now))
+        builder.append("collation", (context.collator as? Collation).map { .document($0.specification) } ?? .null)
+        builder.append(contentsOf: parts)
+        return builder.finish().array
+    }
+
+    // MARK: Scans of the collection
+
+    /// What a replica needs to make the scan's sink; empty if that is not possible.
+    static func of(_ scan: ScanContext, _ fold: GroupFold?) -> [UInt8] {
+        guard fold == nil || fold?.source != nil, let context = scan.context else { return [] }
+        let program: [UInt8] = bytes(context, ["filter": .document(scan.filter.source), "group": fold?.source ?? .null])
+        return program.count <= sizeMax.collection && ReplicaProgram(program, scan.operation.service)?.sink != nil ? program : []
+    }
+
+    var sink: DocumentSink? {
+        guard let source = fields["filter"]?.asDocument else { return nil }
+        return try? operation.attempt { () throws(DocumentError) in
+            let fold: GroupFold? =
+                if let group = fields["group"]?.asDocument { try GroupFold(group, context: context) } else { nil }
+            return DocumentSink(try Filter(source, context: context), fold, share: 4, operation)
+        }
+    }
+
+    // MARK: Scans of an index
+
+    /// What a replica needs to leave out the rows that the coordinator would; nil if there is nothing.
+    static func of(_ scan: ScanContext, appliesFilter: Bool, keys: KeyFilter?, groups: KeyGroups? = nil) -> [UInt8]? {
+        guard let context = scan.context else { return nil }
+        // Each replica would draw other documents.
+        let hasFilter: Bool = appliesFilter && scan.filter.source.size <= sizeMax.index && !scan.filter.isRandom
+        guard hasFilter || keys != nil || groups != nil else { return nil }
+        let parts: Document = [
+            "filter": hasFilter ? .document(scan.filter.source) : .null, "keys": keys.map { .document($0.source) } ?? .null,
+            "groups": groups.map { .document($0.source) } ?? .null,
+        ]
+        return bytes(context, parts)
+    }
+
+    func indexProgram(isReversed: Bool) -> IndexProgram {
+        var program: IndexProgram = IndexProgram()
+        program.termTest = fields["keys"]?.asDocument.flatMap(KeyFilter.init(source:))?.termTest(isReversed: isReversed)
+        program.grouping = fields["groups"]?.asDocument.flatMap(KeyGroups.init(source:))?.grouping
+        guard let source = fields["filter"]?.asDocument,
+            let filter = try? operation.attempt({ () throws(DocumentError) in StoredFilter(try Filter(source, context: context)) })
+        else { return program }
+        // The coordinator tests the rows again, and reports an error only if the newest version has it too.
+        program.predicate = { _, fragment in
+            guard let bytes = DocumentRow.bytes(in: fragment) else { return false }
+            if filter.isSimple, bytes.count <= DocumentSink.smallSize { return (try? filter.matches(bytes)) ?? true }
+            return (try? Work.limit(to: Self.rowWorkMax) { try filter.matches(bytes) }) ?? true
+        }
+        return program
+    }
+}
+
+extension KeyFilter {
+    func termTest(isReversed: Bool) -> TermTest {
+        TermTest(weight: weight, admits: { self.admits($0) }) { self.nextBound(after: $0, isReversed: isReversed) }
+    }
+}
+
+extension KeyGroups {
+    var grouping: OrderedScan.Grouping {
+        { term, fragment in DocumentRow.bytes(in: fragment).flatMap { prefixLength(of: term, document: $0) } }
+    }
+}
