@@ -38,6 +38,19 @@ def blocks(page):
     return re.findall(r"^```(\w*)\n(.*?)^```", text, re.DOTALL | re.MULTILINE)
 
 
+def console_steps(text, earlier=()):
+    """Adds a block's commands to the earlier ones. A block may also go on with the last of those."""
+    found = list(earlier)
+    for line in text.splitlines(keepends=True):
+        if line.startswith("$ "):
+            found.append(Step(line[2:].strip()))
+        elif prompt := re.match(r"tholos(:\w+)?> |   \.\.\. ", line):
+            found[-1].typed += line[prompt.end() :]
+        else:
+            found[-1].shown += line
+    return found
+
+
 def steps(page):
     found = []
     for language, text in blocks(page):
@@ -45,13 +58,7 @@ def steps(page):
             found.append(Step(f"'{sys.executable}' -", text, "\n".join(re.findall(r"print\(.*  # (.*)", text))))
             continue
         assert language == "console", f"{page} has a block that is not run"
-        for line in text.splitlines(keepends=True):
-            if line.startswith("$ "):
-                found.append(Step(line[2:].strip()))
-            elif prompt := re.match(r"tholos(:\w+)?> |   \.\.\. ", line):
-                found[-1].typed += line[prompt.end() :]
-            else:
-                found[-1].shown += line
+        found = console_steps(text, found)
     return found
 
 
@@ -71,6 +78,8 @@ class Reader:
             (folder / "tools" / name).symlink_to(ROOT / "tools" / name)
         (folder / "tools/tholos").write_text(LAUNCHER)
         (folder / "tools/tholos").chmod(0o755)
+        (folder / ".build-demo/debug").mkdir(parents=True)
+        (folder / ".build-demo/debug/tholos").symlink_to(folder / "tools/tholos")
         environment = {name: value for name, value in os.environ.items() if not name.startswith("THOLOS_")}
         environment |= {"THOLOS_BINARY": os.path.abspath(BINARY), "THOLOS_CLUSTER_NET": NETWORK, "THOLOS_NUM_SHARDS": "2"}
         # A debug build on a loaded machine can miss the default deadlines.
@@ -121,6 +130,21 @@ def test_the_commands_print_what_the_page_shows(reader, page):
             reader.serve(step)
         else:
             reader.run(step)
+
+
+@pytest.mark.parametrize("page", [page.name for page in PAGES if "```console\ntholos:shop> " in page.read_text()])
+def test_the_shell_prints_what_the_page_shows(reader, page):
+    """The reader has typed the README's first example, and goes on in its keyspace."""
+    first = steps("README.md")[0]
+    reader.run(first)
+    text = "".join(text for language, text in blocks(f"docs/{page}") if language == "console" and text.startswith("tholos:shop> "))
+    (step,) = console_steps(f"$ {first.command} -k shop\n{text}")
+    reader.run(step)
+
+
+def test_the_index_names_every_page():
+    named = "".join((ROOT / "docs" / index).read_text() for index in ["README.md", "architecture.md"])
+    assert [page.name for page in PAGES if page.name != "README.md" and f"]({page.relative_to(ROOT / 'docs')})" not in named] == []
 
 
 def test_the_examples_of_data_modelling_run(reader):
