@@ -40,7 +40,7 @@ struct ProjectionParser {
                 try parsePositional(String(decoding: text.utf8.dropLast(2), as: UTF8.self), field.value)
                 continue
             }
-            if text.utf8.firstRange(of: ".$.".utf8) != nil {
+            if text.utf8.contains(UInt8(ascii: "$")), text.utf8.firstRange(of: ".$.".utf8) != nil {
                 throw DocumentError(31394, "the positional operator must be at the end of a path: \(text.excerpt)")
             }
             let path = try ExpressionPath(text)
