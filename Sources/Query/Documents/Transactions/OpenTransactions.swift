@@ -67,15 +67,22 @@ final class OpenTransactions: Sendable {
         var abortReason: String?
     }
 
+    private struct Ended {
+        let number: Int64
+        let ending: Ending
+        /// Whether its commit met a conflict.
+        let wasOvertaken: Bool
+    }
+
     private struct State {
         var open: [UUID: Entry] = [:]
         /// The last ended transaction of each session, in two generations.
-        var ended: (new: [UUID: (number: Int64, ending: Ending)], old: [UUID: (number: Int64, ending: Ending)]) = ([:], [:])
+        var ended: (new: [UUID: Ended], old: [UUID: Ended]) = ([:], [:])
         var counts: TransactionCounts = TransactionCounts()
 
-        mutating func remember(_ ending: Ending, of id: RetryID) {
+        mutating func remember(_ ending: Ending, of id: RetryID, wasOvertaken: Bool) {
             if ended.new.count >= OpenTransactions.endedCountMax { ended = ([:], ended.new) }
-            ended.new[id.session] = (id.number, ending)
+            ended.new[id.session] = Ended(number: id.number, ending: ending, wasOvertaken: wasOvertaken)
         }
     }
 
@@ -135,6 +142,7 @@ final class OpenTransactions: Sendable {
         if let last, last.number == id.number { return .ended(last.ending) }
         guard step.isStart else { return .unknown }
         let transaction: Transaction = Transaction(id, startedBy: invocation, in: self)
+        transaction.expectsWriters = last?.wasOvertaken == true
         let now: UInt64 = invocation.service.clock.monotonicNanoseconds()
         let ticket = running.add(transaction, shard: invocation.connection.id, now: now, timeLimit: transaction.lifetime)
         state.open[session] = Entry(
@@ -176,7 +184,7 @@ final class OpenTransactions: Sendable {
     func end(_ transaction: Transaction, _ ending: Ending, isConflict: Bool = false) {
         let entry: Entry? = state.withLock { state in
             guard let entry = state.open.removeValue(forKey: transaction.id.session) else { return nil }
-            state.remember(ending, of: transaction.id)
+            state.remember(ending, of: transaction.id, wasOvertaken: isConflict && entry.holder?.step?.isEnd == true)
             if case .committed = ending { state.counts.committed += 1 }
             if case .aborted = ending { state.counts.aborted += 1 }
             if isConflict { state.counts.conflicted += 1 }

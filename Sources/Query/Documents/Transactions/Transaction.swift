@@ -9,6 +9,8 @@ internal import Node
 /// An open transaction: its snapshot, and the writes that it has buffered.
 final class Transaction: @unchecked Sendable {  // Owner: the command that has its turn in the `OpenTransactions`.
     static let sizeMax: Int = 64 << 20
+    /// About how many nanoseconds plain writes take to end that began before an intent.
+    static let drainTime: UInt64 = 20_000_000
     /// Each document and each new unique value beyond the first `freePartitionCount` counts as so many more bytes.
     private static let partitionOverhead: Int = 128
     private static let freePartitionCount: Int = 10_000
@@ -26,8 +28,10 @@ final class Transaction: @unchecked Sendable {  // Owner: the command that has i
     let lifetime: UInt64
     private(set) var snapshot: Snapshot
     let intents: WriteIntents.Holder
-    /// Set when a statement fails because another writer came after the snapshot.
+    /// Set when another writer has come, or probably will come, after the snapshot.
     var isOutdated: Bool = false
+    /// Whether its session's last commit met a conflict, as it does with plain writes that were under way before the intents.
+    var expectsWriters: Bool = false
     /// Set while the query of a write runs.
     var scannedRows: ScannedRows?
     /// What it and its commands draw on.
@@ -75,6 +79,9 @@ final class Transaction: @unchecked Sendable {  // Owner: the command that has i
 
     /// How many partitions its commit writes.
     var partitionCount: Int { written.count + claimCount }
+
+    /// Whether it has written existing documents, but so few that writing them again costs little.
+    var hasFewUpdates: Bool { written.count <= 64 && written.contains { $0.buffer.stored[$0.id]?.document != nil } }
 
     var mayRestart: Bool { restartsLeft > 0 }
 

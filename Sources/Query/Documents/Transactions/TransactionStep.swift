@@ -105,13 +105,20 @@ extension Invocation {
         }
         if let time = transaction.snapshot.time { operation.noteTime(time) }
         do throws(DocumentError) {
-            return try await service.admission.run(self)
+            let reply: Document = try await service.admission.run(self)
+            guard transaction.expectsWriters, transaction.failure == nil, transaction.hasFewUpdates else { return reply }
+            transaction.isOutdated = true
+            guard transaction.restart() else { return reply }
         } catch {
             // Without this, a document that is written all the time would always change between the snapshot and the intent.
             guard error.code == .writeConflict, transaction.restart() else { throw error }
-            operation.proxy.announceIntents(isUrgent: true)
-            return try await runStatement(of: transaction, isFirst: true)
         }
+        operation.proxy.announceIntents(isUrgent: true)
+        if transaction.expectsWriters {
+            transaction.expectsWriters = false
+            await operation.pause(Transaction.drainTime)
+        }
+        return try await runStatement(of: transaction, isFirst: true)
     }
 
     /// As in MongoDB, a transaction may add indexes only to a collection that it has created.
