@@ -9,8 +9,6 @@ internal import Node
 /// An open transaction: its snapshot, and the writes that it has buffered.
 final class Transaction: @unchecked Sendable {  // Owner: the command that has its turn in the `OpenTransactions`.
     static let sizeMax: Int = 64 << 20
-    /// About how many nanoseconds plain writes take to end that began before an intent.
-    static let drainTime: UInt64 = 20_000_000
     /// Each document and each new unique value beyond the first `freePartitionCount` counts as so many more bytes.
     private static let partitionOverhead: Int = 128
     private static let freePartitionCount: Int = 10_000
@@ -110,6 +108,15 @@ final class Transaction: @unchecked Sendable {  // Owner: the command that has i
         heldSize = 0
         claimCount = 0
         return true
+    }
+
+    /// Gives the plain writes that began before its intents the time to end, if it expects some.
+    func awaitEarlierWriters(_ operation: Operation) async {
+        guard expectsWriters else { return }
+        expectsWriters = false
+        // The time that its statement has taken shows how slow the cluster is now.
+        let microseconds: Int64 = 8 * (operation.service.clock.microsecondsSinceEpoch() - startTime)
+        await operation.pause(UInt64(min(max(microseconds, 10_000), 250_000)) * 1000)
     }
 
     /// Call it when a statement has succeeded.

@@ -114,10 +114,7 @@ extension Invocation {
             guard error.code == .writeConflict, transaction.restart() else { throw error }
         }
         operation.proxy.announceIntents(isUrgent: true)
-        if transaction.expectsWriters {
-            transaction.expectsWriters = false
-            await operation.pause(Transaction.drainTime)
-        }
+        await transaction.awaitEarlierWriters(operation)
         return try await runStatement(of: transaction, isFirst: true)
     }
 
