@@ -152,6 +152,17 @@ def test_the_examples_of_data_modelling_run(reader):
     reader.run(Step("./tools/tholos shell --embedded ./data", script, "…(0 rows)…customer_1_placed_-1…customer: 'ada'…"))
 
 
+def test_the_ratios_of_the_benchmarks_follow_from_their_columns():
+    compared = []
+    for table in re.findall(r"(?m)(?:^\|.*\n)+", (ROOT / "docs/benchmarks.md").read_text()):
+        header, _, *rows = [[cell.strip(" *") for cell in line.split("|")] for line in table.splitlines()]
+        for column in range(len(header)):
+            if header[column : column + 3] == ["MongoDB", "Tholos", "ratio"]:
+                compared += [(row[1], *(float(cell.replace(",", "")) for cell in row[column : column + 3])) for row in rows]
+    assert len(compared) >= 10
+    assert [name for name, other, own, ratio in compared if ratio != pytest.approx(own / other, rel=0.02, abs=0.005)] == []
+
+
 def test_other_output_is_noticed():
     assert is_shown("read  16 in\n3 ms", "read 16 … ms")
     assert not is_shown("read 15 in 3 ms", "read 16 … ms")
