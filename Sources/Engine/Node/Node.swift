@@ -31,6 +31,7 @@ package final class Node: Sendable {
     /// Gives those of tracked keyspaces.
     package let clock: HybridClock
     let transactions: TransactionRegistry = TransactionRegistry()
+    let writeTimes: WriteTimes = WriteTimes()
     package let intents: WriteIntents = WriteIntents()
     private let recorder: Mutex<(any ChangeRecorder)?> = Mutex(nil)
     /// Set by the document layer at the start.

@@ -5,6 +5,7 @@ package import Bytes
 /// A request about a node's hybrid clock or its open writes (docs/internals/transactions.md).
 ///
 ///     body = 01 | 02 time (8) keyspace (UTF-8) | 03 storage-id (16) partition (length-prefixed) 2 ballots (16 each) | 04
+///          | 10 key (4)*
 package enum ClockMessage: MessageBody, Hashable {
     /// Asks for a `ClockAnswer` at once.
     case read
@@ -15,11 +16,16 @@ package enum ClockMessage: MessageBody, Hashable {
     case release(TablePartition, ClosedRange<Ballot>)
     /// Asks for a `ClockAnswer` that has the wall clock in place of the hybrid one. It needs `ClusterFeature.clockOffsets`.
     case readWallClock
+    /// Asks for a `WriteTimesAnswer`. It needs `ClusterFeature.historyDeltas`.
+    case writeTimes([UInt32])
 
     package func append(to writer: inout ByteWriter) {
         switch self {
         case .read: writer.append(1)
         case .readWallClock: writer.append(4)
+        case .writeTimes(let keys):
+            writer.append(0x10)
+            for key in keys { writer.appendBigEndian(key) }
         case .close(let time, let keyspace):
             writer.append(2)
             writer.appendBigEndian(time)
@@ -36,6 +42,10 @@ package enum ClockMessage: MessageBody, Hashable {
         switch try reader.readByte() {
         case 1: self = .read
         case 4: self = .readWallClock
+        case 0x10:
+            var keys: [UInt32] = []
+            while !reader.isAtEnd { keys.append(try reader.readBigEndian()) }
+            self = .writeTimes(keys)
         case 2:
             let time: Int64 = try reader.readBigEndian()
             self = .close(time: time, keyspace: String(decoding: try reader.readView(reader.remaining).buffer, as: UTF8.self))
@@ -46,6 +56,23 @@ package enum ClockMessage: MessageBody, Hashable {
             self = .release(partition, first...last)
         default: throw MalformedBytes(offset: reader.offset - 1, expected: "a request about the clock")
         }
+    }
+}
+
+/// The latest time at which a node has accepted a write, for each key of the request.
+///
+///     body = time (8)*
+package struct WriteTimesAnswer: MessageBody, Hashable {
+    package private(set) var times: [Int64] = []
+
+    package init(_ times: [Int64]) { self.times = times }
+
+    package func append(to writer: inout ByteWriter) {
+        for time in times { writer.appendBigEndian(time) }
+    }
+
+    package init(from reader: inout ByteReader) throws(MalformedBytes) {
+        while !reader.isAtEnd { times.append(try reader.readBigEndian()) }
     }
 }
 

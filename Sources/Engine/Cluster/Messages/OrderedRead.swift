@@ -100,6 +100,8 @@ package struct OrderedReadAnswer: MessageBody {
         case multikey = 1
         case notBuilt = 2
         case count = 3
+        /// A page with `IndexPage.isInterrupted`. It needs `ClusterFeature.historyDeltas`.
+        case interruptedPage = 4
     }
 
     package var status: Status

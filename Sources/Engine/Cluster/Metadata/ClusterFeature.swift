@@ -51,10 +51,12 @@ package enum ClusterFeature: String, Sendable {
     case guessedInserts = "unique inserts without a prior read"
     case deletionsOnFullDisks = "conditional deletes on a full disk"
     case transactions = "transactions, snapshot reads and change streams"
+    case historyDeltas = "histories of differences"
     case paxosSurveys = "unique indexes and first transactions while a node is down"
 
     package var level: FeatureLevel {
         switch self {
+        case .historyDeltas: .majorities
         case .paxosSurveys: .majorities
         case .chainedRounds, .readDigests: .replicationChanges
         case .keyLists, .replicaScans: .majorities
@@ -67,6 +69,11 @@ package enum ClusterFeature: String, Sendable {
         case .cappedCollections, .collationRebuilds, .guessedInserts: .replicationChanges
         }
     }
+}
+
+extension TableSchema {
+    /// Whether it is a history that gets records of version 2. Such a history has a second index.
+    package var keepsDeltas: Bool { indexes.count > 1 && collection != nil && name == "$history" }
 }
 
 extension ClusterMetadata {
@@ -83,6 +90,7 @@ extension ClusterMetadata {
         case .dropRole: return .roles
         case .setting: return .clusterSettings
         case .putTable(let table):
+            if table.keepsDeltas { return .historyDeltas }
             if table.collection != nil, table.name == LockRecord.tableName { return .transactions }
             if table.collection != nil, table.columns.contains(where: { $0.name == "position" }) { return .cappedCollections }
             if table.collection != nil || table.folderName != table.name { return .collections }

@@ -131,6 +131,7 @@ final class PaxosStep: @unchecked Sendable {  // Owner: the shard's executor.
         case .propose(let vote), .commit(let vote):
             if let failure = ReplicaService.refusal(of: vote.value.bytes, on: shard) { throw failure }
             if isTracked { time = TrackedKeyspace.latestTimestamp(in: vote.value.bytes, of: table) }
+            if let tracked = shard.tracking(of: table) { node.writeTimes.note(vote.value.bytes, in: tracked) }
         }
         // A write may depend on rows of other tables that have the same partition key.
         let tables: [TableStore] = try message.reads.map { (read) throws(RequestFailure) in

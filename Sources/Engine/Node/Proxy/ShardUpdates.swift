@@ -186,7 +186,8 @@ final class ShardUpdates<Update: PartitionUpdate>: Sendable {
             if !chunk.results.isEmpty, chunk.mutation.count + decision.mutation.count > sizeMax { break }
             chunk.results.append(UpdateResult(isApplied: !decision.mutation.isEmpty, value: decision.value))
             if !update.managesLocks || !update.isDeletion { chunk.endsLocks = false }
-            if tracked != nil {
+            if let tracked {
+                proxy.node.writeTimes.note(decision.mutation, in: tracked)
                 chunk.trackedTime = max(chunk.trackedTime, TrackedKeyspace.latestTimestamp(in: decision.mutation, of: update.table))
                 let partition: TablePartition = TablePartition(update.table.storageID, update.partition)
                 if decision.leavesLock, !proxy.node.environment.planted.contains(.releaseWithLock) {

@@ -194,6 +194,10 @@ extension ReplicaService {
         }
         switch message {
         case .read: reply(nil)
+        case .writeTimes(let keys):
+            let times = node.writeTimes.times(of: keys, on: node)
+            if let failure = staleness(of: RequestTerms(epoch: epoch)) { return answer(.failure, failure.bytes) }
+            answer(.clockAnswer, WriteTimesAnswer(times).bytes)
         case .readWallClock:
             let time: Int64 = node.environment.clock.microsecondsSinceEpoch()
             answer(.clockAnswer, ClockAnswer(clock: time, oldestStart: .max, epoch: epoch).bytes)

@@ -127,11 +127,13 @@ package struct TrackedKeyspace: Sendable {
         var row: ByteWriter = ByteWriter(capacity: 256)
         let deletion: Deletion = Deletion(timestamp: time, localTime: time / 1_000_000)
         var keepsTimestamps: Bool = false
+        var stampedKey = ByteWriter(capacity: 96)
         try MutationReader.forEachEntry(of: mutation) { (table, key, value) throws(MalformedBytes) in
             row.removeAll()
             writer.begin(table: table)
             if keepsTimestamps, table != history.storageID { return writer.add(key: key, value: value) }
-            defer { writer.add(key: key, value: row.view) }
+            stampedKey.removeAll()
+            defer { writer.add(key: stampedKey.count == 0 ? key : stampedKey.view, value: row.view) }
             if value.count > 0, value[0] == EntryHeader.partitionDeletion {
                 return EntryHeader.appendPartitionDeletion(deletion, to: &row)
             }
@@ -156,6 +158,16 @@ package struct TrackedKeyspace: Sendable {
                 guard table == history.storageID, cell.value.count >= Self.historyTimeOffset + 8 else {
                     RowEncoder.append(cell, base: time, to: &row)
                     continue
+                }
+                if let header = HistoryHeader(cell.value), !header.isVersion1 {
+                    let partition = Key.partition(of: key)
+                    HistoryHeader.appendKey(
+                        partition: partition,
+                        table: header.tableID,
+                        time: time,
+                        index: header.index,
+                        to: &stampedKey
+                    )
                 }
                 var stamped: ByteWriter = ByteWriter(capacity: cell.value.count)
                 stamped.append(cell.value.prefix(Self.historyTimeOffset))

@@ -93,6 +93,9 @@ package struct Filter: Sendable {
     /// The dotted paths that are tested, in the order of the filter.
     package var paths: [String] { root.fieldTests.map(\.path.text) }
 
+    /// Whether `paths` has all that decides a match. It does not with `$expr`, `$jsonSchema` or a search.
+    package var testsOnlyPaths: Bool { search == nil && root.testsOnlyFields }
+
     /// The fields that an upsert starts from, ordered by path.
     ///
     /// - Parameter onlyID: leaves out all but `_id` and its subfields, as a replacement needs.

@@ -208,6 +208,15 @@ enum FilterNode: Sendable {
         }
     }
 
+    var testsOnlyFields: Bool {
+        switch self {
+        case .field: true
+        case .and(let children), .or(let children): children.allSatisfy(\.testsOnlyFields)
+        case .not(let child): child.testsOnlyFields
+        case .document: false
+        }
+    }
+
     /// The filter with every operator spelled out, for `explain`.
     var normalized: Value {
         switch self {

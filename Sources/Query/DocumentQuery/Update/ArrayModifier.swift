@@ -110,6 +110,9 @@ struct Push: Sendable {
 
     var addsOrSorts: Bool { !values.isEmpty || !order.isEmpty }
 
+    /// Whether MongoDB reports it as new elements of an array of so many, and not as a new array.
+    func onlyAppends(to count: Int) -> Bool { count > 0 && order.isEmpty && slice == nil && position ?? count >= count }
+
     func apply(to current: [Value], collator: (any Collator)?) throws(DocumentError) -> [Value] {
         var elements = current
         let start = position.map { $0 < 0 ? max(0, current.count + $0) : min($0, current.count) }

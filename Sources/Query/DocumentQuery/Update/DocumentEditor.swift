@@ -123,7 +123,7 @@ struct DocumentEditor {
     }
 
     /// The first field of each name that a child of `node` has.
-    private static func fields(of document: Document, namedIn node: UpdateNode) throws(DocumentError) -> [[UInt8]: Field] {
+    static func fields(of document: Document, namedIn node: UpdateNode) throws(DocumentError) -> [[UInt8]: Field] {
         var (names, found): (Set<[UInt8]>, [[UInt8]: Field]) = ([], [:])
         for child in node.children {
             try charge(16 + child.component.name.utf8.count / 4)

@@ -61,17 +61,26 @@ struct OperatorUpdate: Sendable {
 
     /// Without a filter, the document is one that an upsert is about to insert.
     func apply(to document: Document, matchedBy filter: Filter?) throws(DocumentError) -> Update.Outcome {
-        guard var root else { return (document, false) }
-        if let positionalPath {
-            guard let position = try filter?.matchedPosition(in: document) else {
-                throw DocumentError(.badValue, "the \"$\" in \(positionalPath) needs a filter that matches an element of an array")
-            }
-            root = try UpdateNode(root.operations.map { Self.resolve($0, position: position) })
-        }
+        guard let root = try root(for: document, matchedBy: filter) else { return (document, false) }
         var editor = DocumentEditor(original: document, arrayFilters: arrayFilters, context: context, isInsert: filter == nil)
         let new = try editor.apply(root)
         if let id = document.field("_id"), new.field("_id")?.bytes.equals(id.bytes) != true { throw .immutable(id) }
         return (new, editor.countsAsModified || new != document)
+    }
+
+    /// What `apply` has changed.
+    func difference(from old: Document, to new: Document, matchedBy filter: Filter) throws(DocumentError) -> Document {
+        let difference = try root(for: old, matchedBy: filter)?.difference(from: old, to: new, arrayFilters)
+        return try UpdateDifference.bounded(difference ?? Document(), of: new)
+    }
+
+    /// The operations with the matched position in place of `$`.
+    private func root(for document: Document, matchedBy filter: Filter?) throws(DocumentError) -> UpdateNode? {
+        guard let root, let positionalPath else { return root }
+        guard let position = try filter?.matchedPosition(in: document) else {
+            throw DocumentError(.badValue, "the \"$\" in \(positionalPath) needs a filter that matches an element of an array")
+        }
+        return try UpdateNode(root.operations.map { Self.resolve($0, position: position) })
     }
 
     private static func resolve(_ operation: UpdateOperation, position: Int) -> UpdateOperation {

@@ -52,6 +52,15 @@ package struct Update: Sendable {
         return new == document ? (document, false) : (try replace(document, with: new), true)
     }
 
+    /// The `UpdateDifference` of a document and what `apply` has made of it; nil if change streams report a replacement.
+    package func difference(from old: Document, to new: Document, matchedBy filter: Filter) throws(DocumentError) -> Document? {
+        switch form {
+        case .operators(let operators): try operators.difference(from: old, to: new, matchedBy: filter)
+        case .replacement: nil
+        case .pipeline: try UpdateDifference.between(old, new)
+        }
+    }
+
     /// The document that an upsert inserts: the filter's equalities, then the update.
     ///
     /// It is ready to store.

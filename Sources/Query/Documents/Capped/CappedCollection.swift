@@ -129,7 +129,7 @@ extension Catalog {
         guard collection.history == nil else { return collection }
         let id: UUID = collection.table.id
         let schema: Schema = try await change { [self] (schema) throws(DocumentError) in
-            schema.table(id: id) == nil ? [] : try tracking(collection.namespace.database, in: schema)
+            schema.liveTable(id: id) == nil ? [] : try tracking(collection.namespace.database, in: schema)
         }
         guard let table = Self.table(collection.namespace, in: schema), table.id == id else {
             throw DocumentError(.queryPlanKilled, "\(collection.namespace) was dropped or renamed")

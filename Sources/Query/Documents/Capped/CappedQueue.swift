@@ -182,7 +182,7 @@ final class CappedQueues: Sendable {
         queues.withLock { queues in
             if let known = queues[capped.headTable.id] { return known }
             let (queue, schema): (CappedQueue, Schema) = (CappedQueue(), node.schema)
-            queues = queues.filter { schema.table(id: $0.key) != nil }
+            queues = queues.filter { schema.liveTable(id: $0.key) != nil }
             queues[capped.headTable.id] = queue
             return queue
         }

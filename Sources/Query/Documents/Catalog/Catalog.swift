@@ -236,11 +236,13 @@ final class Catalog: Sendable {
     private func cancelMove(of collection: Collection) async throws(DocumentError) -> Collection {
         let id = collection.table.id
         let schema = try await change { (schema) throws(DocumentError) in
-            guard let table = schema.table(id: id), case let current = try Collection(table, in: schema), current.movingTo != nil
+            guard let table = schema.liveTable(id: id), case let current = try Collection(table, in: schema),
+                current.movingTo != nil
             else { return [] }
             return [.putTable(table.changing(collection: CollectionTables.definition(options: current.options)))]
         }
-        guard let table = schema.table(id: id), case let current = try Collection(table, in: schema), current.movingTo == nil else {
+        guard let table = schema.liveTable(id: id), case let current = try Collection(table, in: schema), current.movingTo == nil
+        else {
             throw DocumentError(.conflictingOperationInProgress, "\(collection.namespace) was renamed during the write")
         }
         return current

@@ -27,6 +27,7 @@ package enum CollectionTables {
     /// An index with the sort keys of another ICU gets none, so that its postings never mix two versions.
     package static let extractors: TermExtractorFactory = { definition in
         if definition == HistoryExtractor.definition { return HistoryExtractor() }
+        if definition == HistoryTableExtractor.definition { return HistoryTableExtractor() }
         if definition == PositionExtractor.definition { return PositionExtractor() }
         if let vectors = VectorExtractor(definition) { return vectors }
         guard let index = IndexDefinition(stored: definition), !index.isOutdated else { return nil }
@@ -169,6 +170,19 @@ package enum CollectionTables {
         )
         return table(database, TrackedKeyspace.historyName, id: id, historyDefinition(horizon: horizon), extra: [write])
             .changing(indexes: [order], nextIndexID: History.indexID + 1)
+    }
+
+    /// A history that gets records of version 2 from now on.
+    static func keepingDeltas(_ history: TableSchema) -> TableSchema {
+        let id = History.tableIndexID
+        let byTable = IndexSchema(
+            id: id,
+            name: "$\(id)",
+            column: documentColumn,
+            part: .whole,
+            definition: HistoryTableExtractor.definition
+        )
+        return history.changing(indexes: history.indexes + [byTable], nextIndexID: id + 1)
     }
 
     static func historyDefinition(horizon: Int64?) -> [UInt8] {

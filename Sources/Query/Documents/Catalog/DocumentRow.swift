@@ -156,13 +156,26 @@ struct RowMutation: ~Copyable {
         if missing > 0 { omitted.append((mutation.bytes.count - tailSize, document)) }
     }
 
-    /// Adds a row that exists only as long as its document does.
-    mutating func putCell(_ document: Document, at key: ByteView, in table: TableSchema) {
+    /// Adds a row that exists only as long as its one cell does.
+    ///
+    /// - Parameters:
+    ///   - value: appends the cell's `size` bytes.
+    ///   - key: appends the row's key.
+    mutating func putCell(size: Int, in table: TableSchema, value: (inout ByteWriter) -> Void, key: (inout ByteWriter) -> Void) {
         RowEncoder.begin(liveness: nil, base: timestamp, to: &row)
-        let cell: Cell = Cell(column: CollectionTables.documentColumn, flags: [], timestamp: timestamp, value: document.bytes)
+        let cell = Cell(column: CollectionTables.documentColumn, flags: [], timestamp: timestamp, value: .empty)
         RowEncoder.append(cell, base: timestamp, to: &row)
-        extendLifetime(document)
-        add(key, table)
+        // A cell ends with the length of its value.
+        row.truncate(to: row.count - 1)
+        row.appendVarint(size)
+        let end = row.count + size
+        value(&row)
+        invariant(row.count == end, "a cell has the size that it announces")
+        key(&row)
+        if storageID != table.storageID { mutation.begin(table: table.storageID) }
+        storageID = table.storageID
+        mutation.add(key: row.view.dropFirst(end), value: row.view.prefix(end))
+        row.removeAll(keepingAtMost: 2 << 20)
     }
 
     mutating func delete(at key: [UInt8], in table: TableSchema) {

@@ -15,7 +15,6 @@ internal import Storage
 struct CatalogEvents: Sendable {
     /// How long the mark of written events is kept, in seconds.
     private static let receiptLifetime: UInt32 = 7 * 86_400
-    private static let droppedPrefix: String = "$dropped."
 
     /// `{id, events, tables}`: the fields of each event, and the hidden names of the dropped collections.
     private let stored: Document
@@ -124,7 +123,7 @@ struct CatalogEvents: Sendable {
                 ])
                 continue
             }
-            let name: String = droppedPrefix + table.id.digits
+            let name: String = DroppedCollections.prefix + table.id.digits
             edits.append(.putTable(table.changing(name: name, nextIndexID: table.nextIndexID + 1)))
             tables.append(.string(name))
             claims.formUnion(CollectionTables.claims(of: table, in: schema).map(\.name))
@@ -146,7 +145,7 @@ struct CatalogEvents: Sendable {
 
     // MARK: Finishing
 
-    /// Writes the pending events of a database, and removes its dropped collections.
+    /// Writes the pending events of a database, and retires its dropped collections.
     static func finish(in database: String, _ catalog: Catalog) async throws(DocumentError) {
         let (schema, proxy): (Schema, StorageProxy) = (catalog.node.schema, catalog.node.proxy)
         let pending: [CatalogEvents] = pending(in: database, schema)
@@ -169,10 +168,11 @@ struct CatalogEvents: Sendable {
         // On a full disk, the drop must make the room for its event.
         if let failure, failure.code != .outOfDiskSpace { throw failure }
         let written: Set<String> = failure == nil ? Set(pending.map(\.id)) : []
+        let isDiskFull = catalog.node.tasks.admissions.contains(where: \.isDiskFull)
+        let end: Int64? = failure == nil && !isDiskFull ? catalog.node.clock.now() : nil
         try await catalog.commit { schema in
-            let drops: [SchemaEdit] = pending.flatMap(\.tables).compactMap { schema.table(database, $0) }.flatMap {
-                Catalog.dropping($0, in: schema)
-            }
+            let dropped: [TableSchema] = pending.flatMap(\.tables).compactMap { schema.table(database, $0) }
+            let drops: [SchemaEdit] = DroppedCollections.retiring(dropped, at: end, in: schema)
             let listed: [CatalogEvents] = Self.pending(in: database, schema)
             let left: [CatalogEvents] = listed.filter { !written.contains($0.id) }
             guard left.count < listed.count, let locks = TrackedKeyspace(database, in: schema)?.locks else { return drops }

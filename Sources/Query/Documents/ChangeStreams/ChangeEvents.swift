@@ -16,7 +16,21 @@ struct ChangeEvents {
 
     init(_ request: ChangeStreamRequest, _ operation: Operation) { (self.request, self.operation) = (request, operation) }
 
-    /// The event of the first entry.
+    /// Whether its event needs an image that it does not have yet.
+    func lacksImages(_ record: HistoryRecord) -> Bool {
+        guard !record.hasImages else { return false }
+        guard record.kind == .update, request.postImage != .stored else { return true }
+        let asks = request.preImage != .off || request.postImage == .whenAvailable || request.postImage == .required
+        return asks && showsImages(of: record)
+    }
+
+    /// The history has every image, but only a CQL table, a collection with the option, or one that is gone, shows them.
+    private func showsImages(of record: HistoryRecord) -> Bool {
+        let table: TableSchema? = operation.service.node.schema.liveTable(id: record.table)
+        return record.isRow || table.map { CollectionTables.options(of: $0)[CollectionOptions.imagesName] != nil } ?? true
+    }
+
+    /// The event of the first entry, which must not lack images.
     mutating func event(ofFirst entries: ArraySlice<ChangeLog.Entry>) async throws(DocumentError) -> Document {
         let entry: ChangeLog.Entry = entries[entries.startIndex]
         let record: HistoryRecord = entry.record
@@ -38,8 +52,10 @@ struct ChangeEvents {
             if request.isExpanded { event.append("collectionUUID", .binary(subtype: 4, record.table.bytes)) }
             if let postImage { event.append("fullDocument", postImage) }
             event.append("ns", ["db": .string(entry.database), "coll": .string(record.collection)])
-            event.append("documentKey", ["_id": (record.after ?? record.before)?["_id"] ?? .null])
-            if record.kind == .update, let before = record.before, let after = record.after {
+            event.append("documentKey", ["_id": record.documentID ?? .null])
+            if let difference = record.difference {
+                event.append("updateDescription", .document(try UpdateDescription.of(difference, isExpanded: request.isExpanded)))
+            } else if record.kind == .update, let before = record.before, let after = record.after {
                 let description: Document = try UpdateDescription.between(before, after, isExpanded: request.isExpanded)
                 event.append("updateDescription", .document(description))
             }
@@ -77,7 +93,6 @@ struct ChangeEvents {
         return event
     }
 
-    /// The history has every image, but only a CQL table, a collection with the option, or one that is gone, shows them.
     private func image(
         _ document: Document?,
         of entry: ChangeLog.Entry,
@@ -85,9 +100,7 @@ struct ChangeEvents {
         option: String
     ) throws(DocumentError) -> Value? {
         guard choice != .off else { return nil }
-        let table: TableSchema? = operation.service.node.schema.table(id: entry.record.table)
-        let isEnabled: Bool = table.map { CollectionTables.options(of: $0)[CollectionOptions.imagesName] != nil } ?? true
-        if isEnabled || choice == .stored || entry.record.isRow, let document { return .document(document) }
+        if choice == .stored || showsImages(of: entry.record), let document { return .document(document) }
         guard choice == .required else { return .null }
         let name: String = ExtendedJSON.quoted("\(entry.database).\(entry.record.collection)")
         throw DocumentError(
@@ -101,7 +114,8 @@ struct ChangeEvents {
         let first: HistoryRecord = entries[entries.startIndex].record
         if let known = current.removeValue(forKey: first.position) { return known }
         // The client need not be allowed to read a collection under its new name.
-        guard let table = operation.service.node.schema.table(id: first.table), table.name.utf8.elementsEqual(first.collection.utf8)
+        guard let table = operation.service.node.schema.liveTable(id: first.table),
+            table.name.utf8.elementsEqual(first.collection.utf8)
         else { return nil }
         let updates: [HistoryRecord] = entries.prefix(Self.lookupCountMax).map(\.record).filter {
             $0.kind == .update && $0.table == first.table
@@ -112,7 +126,7 @@ struct ChangeEvents {
         do throws(DocumentError) {
             rows = try await operation.read(leading: ids.map(DocumentRow.key), of: table, at: .quorum, durable: true)
         } catch {
-            guard operation.service.node.schema.table(id: first.table) == nil else { throw error }
+            guard operation.service.node.schema.liveTable(id: first.table) == nil else { throw error }
             return nil
         }
         // Those of several collections would add up.

@@ -11,11 +11,11 @@ internal import Node
 struct ChangeLog: Sendable {
     struct Entry: Sendable {
         let database: String
-        let record: HistoryRecord
+        var record: HistoryRecord
 
         var position: [UInt8] { record.position }
         /// About the bytes that it takes in memory.
-        var size: Int { 256 + 2 * position.count + (record.before?.size ?? 0) + (record.after?.size ?? 0) }
+        var size: Int { record.size }
 
         /// Whether only a stream with `showExpandedEvents` shows it.
         var isExpanded: Bool { record.kind == .other && record.details?[DefinitionEvents.mark] != nil }
@@ -110,6 +110,18 @@ struct ChangeLog: Sendable {
         }
     }
 
+    /// Gives the first entry its images, and some of the next that are wanted.
+    static func addImages(
+        to entries: inout ArraySlice<Entry>,
+        _ operation: Operation,
+        where isWanted: (HistoryRecord) -> Bool
+    ) async throws(DocumentError) {
+        guard let first = entries.first else { return }
+        var records: ArraySlice<HistoryRecord> = entries.prefix(History.imageCountMax).map(\.record)[...]
+        try await history(of: first.database, in: operation.service.node.schema).addImages(to: &records, operation, where: isWanted)
+        for (index, record) in zip(entries.indices, records) { entries[index].record = record }
+    }
+
     private static func cut(_ page: inout Page, at sizeMax: Int) {
         var size: Int = 0
         for (index, entry) in page.entries.enumerated().dropLast() {
@@ -138,7 +150,7 @@ struct ChangeLog: Sendable {
         return lost("the database \(ExtendedJSON.quoted(database)) has no history: \(causes)")
     }
 
-    private static func lost(_ reason: String) -> DocumentError {
+    static func lost(_ reason: String) -> DocumentError {
         DocumentError(
             286,
             "the change stream cannot resume, since \(reason); read the data again, and open a new stream",

@@ -195,6 +195,7 @@ final class ChangeStream: DocumentStream {
             if entry.record.isRow {
                 try permissions?.requireUnmasked(entry.record.collection, in: entry.database, wasMasked: entry.record.wasMasked)
             }
+            if maker.lacksImages(entry.record) { try await ChangeLog.addImages(to: &entries, operation, where: maker.lacksImages) }
             let event: Document = try await maker.event(ofFirst: entries)
             entries.removeFirst()
             events.append(event)

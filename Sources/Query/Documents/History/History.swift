@@ -2,6 +2,7 @@
 
 internal import BSON
 internal import Bytes
+internal import Cluster
 internal import Model
 internal import Node
 internal import Storage
@@ -9,6 +10,7 @@ internal import Storage
 /// The writes of a tracked database in the order of their timestamps, for snapshots and change streams.
 struct History: Sendable {
     static let indexID: UInt32 = 1
+    static let tableIndexID: UInt32 = 2
 
     let database: String
     let table: TableSchema
@@ -78,30 +80,39 @@ struct History: Sendable {
 
     /// Reads a page of the records behind a position, up to a time that is closed.
     ///
+    /// - Parameter changing: if set, it gives only the records of that table, and may leave out its inserts.
     /// - Returns: also the position of the next page; nil after the last.
     func read(
         after position: [UInt8],
         upTo time: Int64,
+        changing: UUID? = nil,
         _ operation: Operation
     ) async throws(DocumentError) -> (records: [HistoryRecord], next: [UInt8]?) {
         let end: [UInt8] = Self.position(after: time)
         guard position.lexicographicallyPrecedes(end) else { return ([], nil) }
-        var scan: OrderedScan = OrderedScan(index: Self.indexID, ranges: [KeyBounds(lower: position + [0], upper: end)])
-        scan.bytesMax = operation.pageSize
-        let result: OrderedScanResult = try await operation.reading { (proxy) throws(ProxyError) in
-            try await proxy.scanIndex(scan, of: table, at: .quorum)
+        // The index by time also serves while the index by table is being built.
+        let prefixes: [[UInt8]] = changing.flatMap { table.keepsDeltas ? [$0.bytes, []] : nil } ?? [[]]
+        for prefix in prefixes {
+            let range = KeyBounds(lower: prefix + position + [0], upper: prefix + end)
+            var scan = OrderedScan(index: prefix.isEmpty ? Self.indexID : Self.tableIndexID, ranges: [range])
+            scan.bytesMax = operation.pageSize
+            let result: OrderedScanResult = try await operation.reading { (proxy) throws(ProxyError) in
+                try await proxy.scanIndex(scan, of: table, at: .quorum)
+            }
+            guard case .page(let page) = result else { continue }
+            var records: [HistoryRecord] = []
+            for row in page.rows {
+                let id = row.position.dropFirst(prefix.count + HistoryRecord.orderSize)
+                if let record = try HistoryRecord(row.fragment, of: id.buffer), changing ?? record.table == record.table {
+                    records.append(record)
+                }
+                extendLifetime(row)
+            }
+            if page.next != nil { operation.notePage(size: page.rows.reduce(0) { $0 + $1.byteCount }) }
+            return (records, page.next.map { Array($0.dropFirst(prefix.count)) })
         }
-        guard case .page(let page) = result else {
-            let name: String = ExtendedJSON.quoted(database)
-            throw DocumentError(.temporarilyUnavailable, "the index of the history of \(name) is being rebuilt; try again")
-        }
-        var records: [HistoryRecord] = []
-        for row in page.rows {
-            guard let stored = withExtendedLifetime(row, { ScanContext.document(in: row.fragment) }) else { continue }
-            records.append(try HistoryRecord(position: row.position.array, stored: stored))
-        }
-        if page.next != nil { operation.notePage(size: page.rows.reduce(0) { $0 + $1.byteCount }) }
-        return (records, page.next)
+        let name: String = ExtendedJSON.quoted(database)
+        throw DocumentError(.temporarilyUnavailable, "the index of the history of \(name) is being rebuilt; try again")
     }
 }
 
@@ -114,11 +125,28 @@ extension Catalog {
         let name: Namespace = try Namespace(database: database, collection: "tmp.\(newID().digits)")
         let keyspace: [SchemaEdit] = try creating(name, in: schema).edits.dropLast()
         guard TrackedKeyspace(database, in: schema) == nil, !keyspace.contains(where: \.putsLocks) else { return keyspace }
-        let collections: [TableSchema] = schema.tables.filter { $0.keyspace == database && $0.needsHistory }
-        let tables: [TableSchema] =
-            [CollectionTables.history(of: database, id: newID()), CollectionTables.locks(of: database, id: newID())]
-            + collections.map { $0.changing(nextIndexID: $0.nextIndexID + 1) }
-        return keyspace + tables.map(SchemaEdit.putTable)
+        var history = CollectionTables.history(of: database, id: newID())
+        if node.proxy.isEnabled(.historyDeltas) { history = CollectionTables.keepingDeltas(history) }
+        return keyspace + [.putTable(history), .putTable(CollectionTables.locks(of: database, id: newID()))]
+            + Self.fencingWrites(to: database, in: schema)
+    }
+
+    /// Makes the histories of version 1 go on in version 2, once all nodes can read that.
+    func upgradeHistories() async throws(DocumentError) {
+        let plan: @Sendable (Schema) -> [SchemaEdit] = { schema in
+            let old = schema.keyspaceNames.compactMap { TrackedKeyspace($0, in: schema)?.history }.filter { !$0.keepsDeltas }
+            // No record of version 1 may follow one of version 2 for the same document.
+            return old.prefix(1).flatMap {
+                [.putTable(CollectionTables.keepingDeltas($0))] + Self.fencingWrites(to: $0.keyspace, in: schema)
+            }
+        }
+        while node.proxy.isEnabled(.historyDeltas), !plan(node.schema).isEmpty { try await commit { plan($0) } }
+    }
+
+    private static func fencingWrites(to database: String, in schema: Schema) -> [SchemaEdit] {
+        schema.tables.filter { $0.keyspace == database && $0.needsHistory }.map {
+            .putTable($0.changing(nextIndexID: $0.nextIndexID + 1))
+        }
     }
 }
 

@@ -33,7 +33,7 @@ extension DocumentService {
         from position: [UInt8]?
     ) async throws(DocumentError) -> (mutations: [UUID: [UInt8]], next: [UInt8]?)? {
         guard let history = History(database, in: node.schema), history.horizon <= start else { return nil }
-        let page = try await history.read(after: position ?? History.position(after: start), upTo: end, Operation(self))
+        let page = try await history.readWithImages(after: position ?? History.position(after: start), upTo: end, Operation(self))
         guard History(database, in: node.schema).map({ $0.horizon <= start }) == true else { return nil }
         var mutations: [UUID: [UInt8]] = [:]
         for record in page.records where record.kind != .other && !record.isRow {

@@ -1,9 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import BSON
+internal import Cluster
 internal import Environment
 internal import Model
 internal import Node
+internal import Storage
 internal import Synchronization
 
 /// Bounds the histories by age and size (docs/internals/history-retention.md).
@@ -61,6 +63,9 @@ final class HistoryTrim: Sendable {
     }
 
     private func runPass(_ service: DocumentService) async {
+        if service.node.proxy.isFirstLiveNode {
+            await attempt(service) { () async throws(DocumentError) in try await service.catalog.upgradeHistories() }
+        }
         let (node, tables): (Node, [TableSchema]) = (service.node, service.historyTables)
         let ages: [UUID: UInt64] = note(tables, at: service.clock.monotonicNanoseconds())
         guard !tables.isEmpty else { return }
@@ -68,6 +73,9 @@ final class HistoryTrim: Sendable {
         let histories: [History] = tables.compactMap { History($0.keyspace, in: node.schema) }
         let limit: Int = service.historySpace ?? .max
         let isFull: Bool = tables.reduce(0) { $0 + usage.size(of: $1) } > limit
+        await attempt(service) { () async throws(DocumentError) in
+            try await Self.removeDroppedCollections(room: limit - tables.reduce(0) { $0 + usage.size(of: $1) }, service)
+        }
         let cut: (table: UUID, time: Int64)? = isFull ? Self.cut(histories, usage, limit: limit) : nil
         var steps: [(old: TableSchema, edits: [SchemaEdit])] = []
         for table in tables where steps.count < Self.batchMax && !Task.isCancelled {
@@ -113,6 +121,24 @@ final class HistoryTrim: Sendable {
             guard !error.isTransient, error.code != .interrupted, error.code != .queryPlanKilled else { return }
             service.settings.notice("Cannot trim the history of documents yet, and will retry: \(error.shortMessage)")
         }
+    }
+
+    /// Removes the dropped collections that no record needs, and the largest ones while they take more than `room` bytes.
+    private static func removeDroppedCollections(room: Int, _ service: DocumentService) async throws(DocumentError) {
+        let schema = service.node.schema
+        let kept = schema.tables.filter { $0.retirementTime != nil }
+        guard !kept.isEmpty else { return }
+        let usage = await DiskUsage(of: service.node, only: kept)
+        var room = service.node.tasks.admissions.contains(where: \.isDiskFull) ? -1 : room
+        let due = kept.sorted { usage.size(of: $0) < usage.size(of: $1) }.filter { table in
+            guard let history = History(table.keyspace, in: schema), history.horizon < table.retirementTime ?? 0 else {
+                return true
+            }
+            room -= usage.size(of: table)
+            return room < 0
+        }
+        guard !due.isEmpty else { return }
+        try await service.catalog.commit { schema in DroppedCollections.removing(due.compactMap { schema.table(id: $0.id) }) }
     }
 
     /// The horizon for the largest history with which all fit into three quarters of the limit; nil if they do already.
@@ -170,7 +196,9 @@ final class HistoryTrim: Sendable {
         try await service.catalog.change { schema in
             steps.flatMap { (old, edits) -> [SchemaEdit] in
                 // Another node may have taken a step, or a client may have created a collection.
-                guard schema.table(id: old.id)?.collection == old.collection else { return [] }
+                guard let current = schema.table(id: old.id), current.collection == old.collection,
+                    current.keepsDeltas == old.keepsDeltas
+                else { return [] }
                 if case .dropTable = edits.first, Catalog.hasCollections(old.keyspace, in: schema) { return [] }
                 return edits
             }

@@ -17,7 +17,7 @@ extension DocumentService {
         let schema = try await catalog.change { [catalog] schema in
             var tables = CollectionTables.missingTables(in: schema, newID: catalog.newID)
             var drops: [SchemaEdit] = []
-            if all, let table = schema.table(id: id) {
+            if all, let table = schema.liveTable(id: id) {
                 var claims: [TableSchema] = CollectionTables.claims(of: table, in: schema)
                 // Without its head, a capped collection counts its documents again.
                 let head: TableSchema = CappedCollection.headTable(of: table, id: catalog.newID())
@@ -32,7 +32,7 @@ extension DocumentService {
             }
             return drops + tables.map(SchemaEdit.putTable)
         }
-        guard let table = schema.table(id: id), !table.isDocumentView else { return }
+        guard let table = schema.liveTable(id: id), !table.isDocumentView else { return }
         let build = IndexBuild(collection: try Collection(table, in: schema), operation: Operation(self))
         var violations: [String] = []
         indexMaintenance.catalog.wake(self)

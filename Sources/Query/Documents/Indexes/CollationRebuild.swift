@@ -158,7 +158,7 @@ struct CollationRebuild: Sendable {
     }
 
     private func reloaded(from schema: Schema) throws(DocumentError) -> CollationRebuild? {
-        guard let table = schema.table(id: collection.table.id) else { return nil }
+        guard let table = schema.liveTable(id: collection.table.id) else { return nil }
         return CollationRebuild(collection: try Collection(table, in: schema), service: service)
     }
 

@@ -35,7 +35,7 @@ struct ExpiryPass {
                 // The scan's copy may be out of date, so the write decides again.
                 DocumentChange(id: DocumentRow.id(of: document), isDeletion: true) { (current) throws(DocumentError) in
                     // The index may have been changed since, or the collection replaced by another of its name.
-                    guard node.schema.table(id: id)?.indexes.contains(index.schema) == true, let current,
+                    guard node.schema.liveTable(id: id)?.indexes.contains(index.schema) == true, let current,
                         try expired.matches(current),
                         try definition.partialFilter?.matches(current) ?? true
                     else {

@@ -49,7 +49,7 @@ struct IndexBuild {
         let unique: [Collection.Index] = checked.filter { $0.definition.isUnique && !$0.isUniquenessChecked }
         guard !pending.isEmpty || !unique.isEmpty else { return }
         try await operation.service.catalog.change { [collection] (schema) throws(DocumentError) in
-            guard let table = schema.table(id: collection.table.id),
+            guard let table = schema.liveTable(id: collection.table.id),
                 (pending + unique).allSatisfy({ index in table.indexes.contains { $0.id == index.schema.id } })
             else { throw Self.aborted(collection.namespace) }
             let complete: [UInt8] = CollectionTables.claimsDefinition(isComplete: true)
@@ -72,7 +72,7 @@ struct IndexBuild {
         let isRemoved: Collected<Bool> = Collected(false)
         try await operation.service.catalog.change { (schema) throws(DocumentError) in
             isRemoved.change { $0 = false }
-            guard let table = schema.table(id: id) else { return [] }
+            guard let table = schema.liveTable(id: id) else { return [] }
             let indexes = try Collection(table, in: schema).indexes.filter { ids.contains($0.schema.id) && isUnconfirmed($0) }
             isRemoved.change { $0 = !indexes.isEmpty }
             return indexes.isEmpty ? [] : Catalog.removing(indexes.map(\.schema), from: table, in: schema)
@@ -117,7 +117,8 @@ struct IndexBuild {
     private func waitForPostings(of index: Collection.Index, at level: Consistency) async throws(DocumentError) {
         let (node, probe) = (operation.service.node, OrderedScan(index: index.schema.id, ranges: []))
         for attempt in 0... {
-            guard let table = node.schema.table(id: collection.table.id), table.indexes.contains(where: { $0.id == probe.index })
+            guard let table = node.schema.liveTable(id: collection.table.id),
+                table.indexes.contains(where: { $0.id == probe.index })
             else { throw Self.aborted(collection.namespace) }
             // A replica with another ICU will never build it.
             if CollationRebuild.hasVotes(on: probe.index, of: table) { return }

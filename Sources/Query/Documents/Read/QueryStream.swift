@@ -111,7 +111,7 @@ final class QueryStream: FoldableStream {
         guard left > 0 else { return nil }
         let skip = max(query.skip - position, 0)
         let wanted = min(left, min(wanted, .max - skip) + skip)
-        if input == nil { try await open(wanted: wanted) }
+        if input == nil { try await open(wanted: wanted) } else { try checkNotDropped() }
         var hasEnded = true
         defer {
             if time != nil { time?.last = operation.activeTime }
@@ -121,6 +121,14 @@ final class QueryStream: FoldableStream {
         position += batch.count
         hasEnded = batch.count >= left
         return skip == 0 && batch.count <= left ? batch : Array(batch.prefix(left).dropFirst(skip))
+    }
+
+    /// The rows of a dropped collection stay for its history, so no read of them fails.
+    private func checkNotDropped() throws(DocumentError) {
+        guard case .collection(let collection) = source, collection.history != nil, view == nil,
+            operation.service.node.schema.table(id: collection.table.id)?.isDroppedCollection == true
+        else { return }
+        throw DocumentError(ProxyError.tableDropped)
     }
 
     func first() async throws(DocumentError) -> Document? {
@@ -299,8 +307,8 @@ final class QueryStream: FoldableStream {
 
     /// It does not refer to the query's stream, which keeps it.
     private func snapshotWrapper(order: SortOrder?) -> ((any DocumentStream) -> any DocumentStream)? {
-        guard let view, let plan, case .collection(let collection) = source else { return nil }
-        return { [query, operation] in SnapshotStream($0, of: plan, order: order, query, in: collection, view, operation) }
+        guard let view, let plan, let scan, case .collection(let collection) = source else { return nil }
+        return { [query] in SnapshotStream($0, of: plan, order: order, query, in: collection, view, scan) }
     }
 
     private func sorted(_ input: any DocumentStream, by order: SortOrder?) -> any DocumentStream {

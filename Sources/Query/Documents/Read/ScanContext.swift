@@ -26,6 +26,8 @@ final class ScanContext: Sendable {
     let matchCount = Atomic(0)
     /// The pages that replicas have filtered or grouped themselves.
     let replicaPages = Atomic(0)
+    /// Whether an index was read in several steps, between which a document could move from its unread part to the part before.
+    let isPiecemeal: Atomic<Bool> = Atomic(false)
     /// The first error of the filter on a shard, where it cannot be thrown.
     private let failure = Mutex<DocumentError?>(nil)
     /// The keys of the page's rows that took too long to test on a shard.
@@ -109,6 +111,7 @@ final class ScanContext: Sendable {
     }
 
     func note(_ page: IndexPage, matches: Int) throws(DocumentError) {
+        if page.next != nil || page.isInterrupted { isPiecemeal.store(true, ordering: .relaxed) }
         if page.keysUnread > 0 { keysUnread.add(page.keysUnread, ordering: .relaxed) }
         try note(keys: page.keysExamined, documents: page.rowsExamined, matches: matches)
     }

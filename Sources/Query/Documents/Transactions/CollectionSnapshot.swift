@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import BSON
+internal import Bytes
 internal import DocumentQuery
 internal import Environment
 internal import Model
@@ -17,17 +18,19 @@ final class CollectionSnapshot {
 
     let namespace: Namespace
     let table: TableSchema
-    /// The documents that others have written, as the snapshot has them.
+    /// Those documents that others have written and that a read has needed, as the snapshot has them.
     let changes: Overlay = Overlay()
     let writes: Overlay = Overlay()
-    /// The time up to which `changes` is complete.
-    private var knownTime: Int64
+    /// That of the snapshot.
+    var time: Int64
+    /// For some keys, the time up to which `changes` has all documents that were written with that key. For others it is `time`.
+    private var knownTimes: [WriteKey: Int64] = [:]
     /// It does not count as the request's own, since a new snapshot would not need it.
     private let changesMemory: MemoryReservation
     private let writesMemory: MemoryReservation
 
     init(_ collection: Collection, at time: Int64, _ operation: Operation) {
-        (namespace, table, knownTime) = (collection.namespace, collection.table, time)
+        (namespace, table, self.time) = (collection.namespace, collection.table, time)
         changesMemory = MemoryReservation(operation.pool.memory, .stages)
         writesMemory = MemoryReservation(operation.budget, .stages)
     }
@@ -40,13 +43,12 @@ final class CollectionSnapshot {
         var stored: [[UInt8]: DocumentRow] = [:]
         if !wanted.isEmpty {
             let fragments: [[UInt8]?] = try await operation.read(leading: wanted.map(DocumentRow.key), of: table, at: .quorum)
-            var latest: Int64 = 0
-            for (id, fragment) in zip(wanted, fragments) {
-                let row: DocumentRow = try DocumentRow(fragment)
-                (stored[id], latest) = (row, max(latest, row.version))
+            let rows: [DocumentRow] = try fragments.map { (fragment) throws(DocumentError) in try DocumentRow(fragment) }
+            for (id, row) in zip(wanted, rows) { stored[id] = row }
+            if rows.contains(where: { $0.version > time }) {
+                _ = try await catchUp(on: [], asking: [], operation)
+                try await rewind(Array(zip(wanted, rows)), operation)
             }
-            // A later version without a row in the history has the same document.
-            if latest > knownTime { try await catchUp(atLeastTo: latest, operation) }
         }
         return ids.prefix { stored[$0] != nil || !needsRead($0) }.map { id in
             if let entry = overlaid(id) { return Row(document: entry.document) }
@@ -56,25 +58,122 @@ final class CollectionSnapshot {
 
     private func overlaid(_ id: [UInt8]) -> Overlay.Entry? { writes.entries[id] ?? changes.entries[id] }
 
-    /// Completes `changes`, so that it has every write that a read may have seen so far.
-    func catchUp(atLeastTo version: Int64 = 0, _ operation: Operation) async throws(DocumentError) {
-        operation.service.node.clock.raise(to: version)
-        let sizeMax: Int = operation.service.workspace.stageMemory
-        knownTime = try await History.read(namespace, after: knownTime, operation) { (records) throws(DocumentError) in
-            for record in records {
-                if record.replaces(namespace) { throw Snapshot.replaced(namespace) }
-                guard record.kind != .other, record.table == table.id, changes.entries[record.id] == nil else { continue }
-                changes.put(record.before?.detached, at: record.id)
-            }
-            guard changes.size <= sizeMax else {
-                throw DocumentError(
-                    .snapshotTooOld,
-                    "the documents of \(namespace) that have changed since the snapshot take over \(sizeMax) bytes "
-                        + "(document_stage_memory); read at a later time"
-                )
-            }
-            try reserve()
+    /// Adds to `changes` all documents that a scan may have read or missed because of writes since the snapshot.
+    ///
+    /// As a rule there are none, and finding that out takes no read.
+    ///
+    /// - Parameters:
+    ///   - paths: the fields that decide whether and where the scan finds a document; nil if any may.
+    ///   - ids: the documents that it has found.
+    func findChanges(of paths: [String]?, among ids: [[UInt8]], _ operation: Operation) async throws(DocumentError) {
+        var keys: Set<WriteKey> = [paths == nil ? .anyChange(in: table.id) : .anyField(of: table.id)]
+        for path in paths ?? [] {
+            let name = Array(path.utf8.prefix { $0 != UInt8(ascii: ".") })
+            keys.insert(.field(name.withView(Revision.hash), of: table.id))
         }
+        let ids = ids.filter { changes.entries[$0] == nil }
+        let documentKeys: [WriteKey] = ids.map { id in .document(id.withView { Token(partitionKey: $0) }, of: table.id) }
+        let isWritten = try await catchUp(on: keys.sorted(), asking: documentKeys, operation)
+        try await lookUp(zip(ids, isWritten).compactMap { $1 ? $0 : nil }, operation)
+    }
+
+    /// Adds to `changes` the documents that were written with some keys, and tells whether documents may have been written.
+    ///
+    /// It also looks for a drop, and for records of version 1, which no lookup of a document finds.
+    private func catchUp(
+        on keys: [WriteKey],
+        asking documents: [WriteKey],
+        _ operation: Operation
+    ) async throws(DocumentError) -> [Bool] {
+        let history = try History(reachingBackTo: time, for: namespace, operation)
+        let catalog = WriteKey.anyWrite(to: history.table.id)
+        let followed = keys + [catalog, .version1Record(of: table.id)]
+        let asked = followed + [.anyWrite(to: table.id)] + documents
+        let times: [Int64] =
+            try await DocumentError.translating { () throws(ProxyError) in
+                try await operation.proxy.writeTimes(of: asked, in: namespace.database)
+            } ?? asked.map { _ in .max }
+        // Keys share their slots with those of other tables.
+        let tableTime = times[followed.count]
+        var stale = Set(
+            zip(followed, times).compactMap { $1 > knownTimes[$0] ?? time && ($0 == catalog || tableTime > time) ? $0 : nil }
+        )
+        if !stale.isEmpty {
+            let present = try await history.closePresent(operation)
+            if stale.remove(catalog) != nil {
+                try await history.requireSame(namespace, after: knownTimes[catalog] ?? time, upTo: present, operation)
+                knownTimes[catalog] = present
+            }
+            if !stale.isEmpty { try await readChanges(with: stale, upTo: present, in: history, operation) }
+        }
+        return times.suffix(documents.count).map { min($0, tableTime) > time }
+    }
+
+    private func readChanges(
+        with keys: Set<WriteKey>,
+        upTo present: Int64,
+        in history: History,
+        _ operation: Operation
+    ) async throws(DocumentError) {
+        let start = keys.map { knownTimes[$0] ?? time }.min() ?? time
+        let takesAll = keys.contains(.anyChange(in: table.id))
+        try await history.forEachPage(changing: table.id, after: start, upTo: present, for: namespace, operation) {
+            (records) async throws(DocumentError) in
+            var ids: Set<[UInt8]> = []
+            for record in records where changes.entries[record.id] == nil {
+                if record.isVersion1 {
+                    changes.put(record.before?.detached, at: record.id)
+                } else if takesAll || record.changedFields?.contains(where: { keys.contains(.field($0, of: table.id)) }) != false {
+                    ids.insert(record.id)
+                }
+            }
+            try checkSize(operation)
+            try await lookUp(ids.sorted { $0.lexicographicallyPrecedes($1) }, operation)
+        }
+        for key in keys { knownTimes[key] = present }
+    }
+
+    /// Adds those of some documents to `changes` that have changed.
+    private func lookUp(_ ids: [[UInt8]], _ operation: Operation) async throws(DocumentError) {
+        var rest = ids.filter { changes.entries[$0] == nil }[...]
+        while !rest.isEmpty {
+            let fragments = try await operation.read(leading: rest.prefix(256).map(DocumentRow.key), of: table, at: .quorum)
+            let rows: [DocumentRow] = try fragments.map { (fragment) throws(DocumentError) in try DocumentRow(fragment) }
+            try await rewind(Array(zip(rest, rows)), operation)
+            rest = rest.dropFirst(rows.count)
+        }
+    }
+
+    /// Undoes the writes since the snapshot. A later version without a record in the history has the same document.
+    private func rewind(_ rows: [(id: [UInt8], stored: DocumentRow)], _ operation: Operation) async throws(DocumentError) {
+        var rest = rows.filter { $0.stored.version > time && changes.entries[$0.id] == nil }[...]
+        while !rest.isEmpty {
+            let history = try History(reachingBackTo: time, for: namespace, operation)
+            let found: [History.Rewound]
+            do throws(DocumentError) {
+                found = try await history.documents(Array(rest), of: table.id, at: time, operation)
+            } catch {
+                _ = try History(reachingBackTo: time, for: namespace, operation)
+                throw error.code == 286 ? Snapshot.replaced(namespace) : error
+            }
+            // It may have been trimmed during the read.
+            _ = try History(reachingBackTo: time, for: namespace, operation)
+            for (row, rewound) in zip(rest, found) where rewound.hasChanged { changes.put(rewound.document?.detached, at: row.id) }
+            try checkSize(operation)
+            rest = rest.dropFirst(found.count)
+        }
+    }
+
+    private func checkSize(_ operation: Operation) throws(DocumentError) {
+        let sizeMax: Int = operation.service.workspace.stageMemory
+        guard changes.size <= sizeMax else {
+            throw DocumentError(
+                .snapshotTooOld,
+                "the documents of \(namespace) that have changed since the snapshot take over \(sizeMax) bytes "
+                    + "(document_stage_memory); read at a later time"
+            )
+        }
+        try reserve()
     }
 
     /// Draws on the budget for what the overlays hold now.

@@ -15,9 +15,11 @@ final class Overlay {
         let sequence: Int
     }
 
+    private typealias Posting = (term: [UInt8], id: [UInt8])
+
     /// The terms of one index, for the changes up to `logCount`.
     private final class Postings {
-        var sorted: [(term: [UInt8], id: [UInt8])] = []
+        var sorted: [Posting] = []
         var terms: [[UInt8]: [[UInt8]]] = [:]
         /// The documents that have too many terms, or that the index cannot hold. Every query gets them.
         var others: Set<[UInt8]> = []
@@ -25,8 +27,10 @@ final class Overlay {
         var multikeyFields: [[UInt8]: UInt32] = [:]
         var logCount: Int = 0
 
-        func position(of term: [UInt8], _ id: [UInt8] = []) -> Int {
-            sorted.prefixCount { $0.term == term ? $0.id.lexicographicallyPrecedes(id) : $0.term.lexicographicallyPrecedes(term) }
+        func position(of term: [UInt8], _ id: [UInt8] = []) -> Int { sorted.prefixCount { Self.precedes($0, (term, id)) } }
+
+        static func precedes(_ a: Posting, _ b: Posting) -> Bool {
+            a.term == b.term ? a.id.lexicographicallyPrecedes(b.id) : a.term.lexicographicallyPrecedes(b.term)
         }
     }
 
@@ -90,32 +94,42 @@ final class Overlay {
     private func postings(of index: Collection.Index) throws(DocumentError) -> Postings {
         let found: Postings = postings[index.schema.id] ?? Postings()
         postings[index.schema.id] = found
-        while found.logCount < log.count {
-            let id: [UInt8] = log[found.logCount]
-            var terms: [IndexTerm]? = []
-            var multikeyFields: UInt32 = 0
-            if let document = entries[id]?.document {
-                terms = try? index.definition.terms(of: document)
-                multikeyFields = index.definition.extractTerms(from: document) { _ in }
+        guard found.logCount < log.count else { return found }
+        // Nothing changes before the last charge, so that it can be repeated.
+        var changed: [[UInt8]: (terms: [[UInt8]]?, multikeyFields: UInt32)] = [:]
+        for id in log[found.logCount...] where changed[id] == nil {
+            try charge(256)
+            guard let document = entries[id]?.document else {
+                changed[id] = ([], 0)
+                continue
             }
-            try charge(64 + found.sorted.count / 64)
+            let terms: [[UInt8]]? = (try? index.definition.terms(of: document))?.map(\.bytes)
+            changed[id] = (
+                terms?.count ?? .max <= Self.termCountMax ? terms : nil, index.definition.extractTerms(from: document) { _ in }
+            )
+        }
+        let isFew = changed.count <= Self.unindexedCountMax
+        try charge(found.sorted.count * (isFew ? changed.count : 1024) / 64)
+        if !isFew { found.sorted.removeAll { changed[$0.id] != nil } }
+        var added: [Posting] = []
+        for (id, (terms, multikeyFields)) in changed {
             found.multikeyFields[id] = multikeyFields == 0 ? nil : multikeyFields
-            found.others.remove(id)
-            for term in found.terms.removeValue(forKey: id) ?? [] {
-                found.sorted.remove(at: found.position(of: term, id))
+            if terms == nil { found.others.insert(id) } else { found.others.remove(id) }
+            for term in found.terms.updateValue(terms ?? [], forKey: id) ?? [] {
+                if isFew { found.sorted.remove(at: found.position(of: term, id)) }
                 size -= Self.overhead + term.count
             }
-            if let terms = terms?.map(\.bytes), terms.count <= Self.termCountMax {
-                found.terms[id] = terms
-                for term in terms {
-                    found.sorted.insert((term, id), at: found.position(of: term, id))
-                    size += Self.overhead + term.count
-                }
-            } else {
-                found.others.insert(id)
-            }
-            found.logCount += 1
+            added += (terms ?? []).map { ($0, id) }
         }
+        size += added.reduce(0) { $0 + Self.overhead + $1.term.count }
+        if isFew {
+            for posting in added { found.sorted.insert(posting, at: found.position(of: posting.term, posting.id)) }
+        } else {
+            // The sort takes linear time for the part that is in order.
+            found.sorted += added
+            found.sorted.sort(by: Postings.precedes)
+        }
+        found.logCount = log.count
         return found
     }
 }

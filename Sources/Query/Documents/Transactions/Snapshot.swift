@@ -67,9 +67,8 @@ final class Snapshot: @unchecked Sendable {  // Owner: the command that reads it
         guard !missing.contains(namespace) else { return }
         try await begin(in: namespace.database, operation)
         if let time, databases.contains(namespace.database) {
-            _ = try await History.read(namespace, after: time, operation) { (records) throws(DocumentError) in
-                if records.contains(where: { $0.replaces(namespace) }) { throw Self.replaced(namespace) }
-            }
+            let history = try History(reachingBackTo: time, for: namespace, operation)
+            try await history.requireSame(namespace, after: time, upTo: history.closePresent(operation), operation)
         }
         missing.insert(namespace)
     }
@@ -104,11 +103,16 @@ final class Snapshot: @unchecked Sendable {  // Owner: the command that reads it
         )
         for database in databases { try await History.start(database, operation).close(present, operation) }
         for view in collections.values.sorted(by: { $0.namespace.description < $1.namespace.description }) {
-            try await view.catchUp(atLeastTo: present, operation)
+            let own = try History(reachingBackTo: view.time, for: view.namespace, operation)
+            try await own.forEachPage(changing: nil, after: view.time, upTo: present, for: view.namespace, operation) {
+                (records) throws(DocumentError) in
+                if records.contains(where: { $0.table == view.table.id || $0.replaces(view.namespace) }) { throw unavailable }
+            }
             guard view.changes.entries.isEmpty else { throw unavailable }
         }
         guard missing.allSatisfy({ Catalog.table($0, in: operation.service.node.schema) == nil }) else { throw unavailable }
         time = present
+        for view in collections.values { view.time = present }
     }
 
     static func tooOld(_ time: Int64, _ history: History) -> DocumentError {
@@ -127,40 +131,59 @@ final class Snapshot: @unchecked Sendable {  // Owner: the command that reads it
 }
 
 extension History {
-    /// Passes the pages of a database's history from a snapshot's time to the present, and returns the time that it has reached.
-    static func read(
-        _ namespace: Namespace,
-        after time: Int64,
-        _ operation: Operation,
-        _ body: ([HistoryRecord]) throws(DocumentError) -> Void
-    ) async throws(DocumentError) -> Int64 {
-        func current() throws(DocumentError) -> History {
-            guard let history = History(namespace.database, in: operation.service.node.schema) else {
-                throw Snapshot.replaced(namespace)
-            }
-            guard history.horizon <= time else { throw Snapshot.tooOld(time, history) }
-            return history
+    /// The history of a collection's database. Throws unless it has all writes after a snapshot's time.
+    init(reachingBackTo time: Int64, for namespace: Namespace, _ operation: Operation) throws(DocumentError) {
+        guard let history = History(namespace.database, in: operation.service.node.schema) else {
+            throw Snapshot.replaced(namespace)
         }
-        let history: History = try current()
-        let present: Int64 = try await history.currentTime(operation)
-        guard present > time else { return time }
-        if !operation.service.planted.contains(.overlayWithoutClose) { try await history.close(present, operation) }
-        var position: [UInt8]? = Self.position(after: time)
-        while let start = position {
+        guard history.horizon <= time else { throw Snapshot.tooOld(time, history) }
+        self = history
+    }
+
+    /// Closes a time that no visible write is above, and returns it.
+    func closePresent(_ operation: Operation) async throws(DocumentError) -> Int64 {
+        let present = try await currentTime(operation)
+        if !operation.service.planted.contains(.overlayWithoutClose) { try await close(present, operation) }
+        return present
+    }
+
+    /// Throws if a collection was dropped or renamed between two closed times.
+    func requireSame(
+        _ namespace: Namespace,
+        after start: Int64,
+        upTo end: Int64,
+        _ operation: Operation
+    ) async throws(DocumentError) {
+        try await forEachPage(changing: table.id, after: start, upTo: end, for: namespace, operation) {
+            (records) throws(DocumentError) in
+            if records.contains(where: { $0.replaces(namespace) }) { throw Snapshot.replaced(namespace) }
+        }
+    }
+
+    /// Passes on the pages of `read` between two closed times.
+    func forEachPage(
+        changing: UUID?,
+        after start: Int64,
+        upTo end: Int64,
+        for namespace: Namespace,
+        _ operation: Operation,
+        _ body: ([HistoryRecord]) async throws(DocumentError) -> Void
+    ) async throws(DocumentError) {
+        var next: [UInt8]? = Self.position(after: start)
+        while let position = next {
             try operation.checkDeadline()
             let page: (records: [HistoryRecord], next: [UInt8]?)
             do {
-                page = try await history.read(after: start, upTo: present, operation)
+                page = try await read(after: position, upTo: end, changing: changing, operation)
             } catch {
-                _ = try current()
+                _ = try History(reachingBackTo: start, for: namespace, operation)
                 throw error
             }
             // It may have been trimmed during the read.
-            _ = try current()
-            try body(page.records)
-            position = page.next
+            _ = try History(reachingBackTo: start, for: namespace, operation)
+            try await body(page.records)
+            next = page.next
         }
-        return present
     }
 }
 

@@ -2,12 +2,15 @@
 
 internal import BSON
 internal import Bytes
+internal import Cluster
 internal import DocumentQuery
 internal import Environment
+internal import Node
+internal import Synchronization
 
 /// Turns the matches of an ordinary plan into those of a snapshot.
 ///
-/// After each page it learns which documents have changed. It drops those from the page, and merges in their states in the
+/// After each page it learns which of the documents that it depends on have changed. It drops those from the page, and merges in their states in the
 /// snapshot. Of the transaction's own writes it has those that were made before its first page.
 final class SnapshotStream: DocumentStream {
     private typealias Match = (key: [UInt8], document: Document)
@@ -18,7 +21,8 @@ final class SnapshotStream: DocumentStream {
     private let order: SortOrder?
     private let query: Query
     private let collection: Collection
-    private let operation: Operation
+    private let scan: ScanContext
+    private var operation: Operation { scan.operation }
     /// The matches from the overlays that have not been given yet, the next one last.
     private var pending: [Match] = []
     /// How much of the overlays' logs it has taken; nil before the first page.
@@ -37,11 +41,11 @@ final class SnapshotStream: DocumentStream {
         _ query: Query,
         in collection: Collection,
         _ view: CollectionSnapshot,
-        _ operation: Operation
+        _ scan: ScanContext
     ) {
         (self.input, self.plan, self.order, self.query) = (input, plan, order, query)
-        (self.collection, self.view, self.operation) = (collection, view, operation)
-        (seed, lease) = (operation.service.random.next(), MemoryLease("the snapshot read", query.context))
+        (self.collection, self.view, self.scan) = (collection, view, scan)
+        (seed, lease) = (scan.operation.service.random.next(), MemoryLease("the snapshot read", query.context))
     }
 
     func next(wanted: Int) async throws(DocumentError) -> [Document]? {
@@ -49,7 +53,12 @@ final class SnapshotStream: DocumentStream {
         // Pages grow while their documents are dropped.
         let page: [Document]? = try await input.next(wanted: max(wanted, droppedCount))
         let isLast: Bool = page == nil || (input as? any PlanStream)?.isAtEnd == true
-        if !operation.service.planted.contains(.scanWithoutOverlay) { try await view.catchUp(operation) }
+        let found: [(id: [UInt8], document: Document)] = try await query.context.compactMap(page ?? []) {
+            (DocumentRow.id(of: $0), $0)
+        }
+        if !operation.service.planted.contains(.scanWithoutOverlay) {
+            try await view.findChanges(of: decidingPaths, among: found.map(\.id).filter { !isWritten($0) }, operation)
+        }
         try await takeOverlays()
         let stored: [(match: Match, hash: UInt128)] = try await query.context.compactMap(page ?? []) { document in
             let id: [UInt8] = DocumentRow.id(of: document)
@@ -64,9 +73,31 @@ final class SnapshotStream: DocumentStream {
             }
             documents.append(match.document)
         }
+        // A query with a limit should not need another page because the last document of this one has changed.
+        if !isLast, !pending.isEmpty, let (id, document) = found.last, stored.last?.hash != hash(id) {
+            let end: [UInt8] = try await operation.run { () throws(DocumentError) in try key(of: document, id) }
+            while documents.count < wanted, let next = pending.last, order == nil || !end.lexicographicallyPrecedes(next.key) {
+                documents.append(pending.removeLast().document)
+            }
+        }
         if isLast { (self.input, given) = (nil, []) }
         try await lease.wait(for: 48 * given.count + 128 * pending.count)
         return documents
+    }
+
+    /// The fields whose changes can hide a match of the snapshot from the plan; nil if those of any can.
+    private var decidingPaths: [String]? {
+        guard query.filter.testsOnlyPaths else { return nil }
+        var paths = query.filter.paths
+        // Nodes of earlier releases do not tell whether a page was interrupted.
+        guard query.hint != nil || scan.isPiecemeal.load(ordering: .relaxed) || !operation.proxy.isEnabled(.historyDeltas) else {
+            return paths
+        }
+        for case let index? in plan.scans.map(\.indexScan?.index) {
+            guard !index.isWildcard, !index.isText, index.partialFilter?.testsOnlyPaths != false else { return nil }
+            paths += index.keyPattern.map(\.name) + (index.partialFilter?.paths ?? [])
+        }
+        return paths
     }
 
     private func takePending(count: Int) -> [Document] {

@@ -43,6 +43,8 @@ final class Transaction: @unchecked Sendable {  // Owner: the command that has i
     private(set) var buffers: [WriteBuffer] = []
     /// The written documents, in the order of their first writes.
     var written: [(buffer: WriteBuffer, id: [UInt8])] = []
+    /// How many writes it has made, also to the same document.
+    var writeCount: Int = 0
     /// The bytes of the written documents, each in the larger of its old and its new state.
     var size: Int = 0
     /// The bytes of the old documents and of the unique values that the buffers hold.
@@ -104,6 +106,7 @@ final class Transaction: @unchecked Sendable {  // Owner: the command that has i
         buffers = []
         buffersByName = [:]
         written = []
+        writeCount = 0
         size = 0
         heldSize = 0
         claimCount = 0
@@ -128,7 +131,7 @@ final class Transaction: @unchecked Sendable {  // Owner: the command that has i
             let claims = index.claims.flatMap({ schema.table(id: $0.id) })
         else { return false }
         return CollectionTables.definition(of: claims)["complete"] == true
-            && schema.table(id: collection.table.id)?.indexes.contains(index.schema) == true
+            && schema.liveTable(id: collection.table.id)?.indexes.contains(index.schema) == true
     }
 
     /// The partition keys of the documents that probably have some unique values; nil where none is known.

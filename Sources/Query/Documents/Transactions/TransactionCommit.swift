@@ -19,7 +19,7 @@ struct TransactionCommit {
 
     /// Throws only if nothing was or will be written.
     func run(in home: String) async throws(DocumentError) -> GroupOutcome {
-        // A mutation has the new document, and the history row with the old and the new.
+        // A mutation has the new document, and history rows with at most the old and the new.
         let memory: MemoryReservation = MemoryReservation(transaction.budget, .documents)
         defer { withExtendedLifetime(memory) {} }
         try memory.hold(3 * transaction.size + 256 * transaction.partitionCount)
@@ -35,7 +35,7 @@ struct TransactionCommit {
                 try charge(
                     64 + ((buffer.stored[id]?.document?.size ?? 0) + (buffer.view.writes.entries[id]?.document?.size ?? 0)) / 16
                 )
-                if let part = part(of: id, at: position, in: buffer) { parts.append(part) }
+                if let part = try part(of: id, in: buffer) { parts.append(part) }
                 position += 1
             }
         }
@@ -55,27 +55,25 @@ struct TransactionCommit {
         return outcome
     }
 
-    /// Nil for a document that the transaction has inserted and deleted.
-    private func part(of id: [UInt8], at position: Int, in buffer: WriteBuffer) -> GroupPart? {
+    /// Nil for a document that gets no record: the transaction has inserted and deleted it, and only its net change is known.
+    private func part(of id: [UInt8], in buffer: WriteBuffer) throws(DocumentError) -> GroupPart? {
         let (collection, key): (Collection, [UInt8]) = (buffer.collection, DocumentRow.key(id))
         let after: Document? = buffer.view.writes.entries[id]?.document
-        guard let row = buffer.stored[id], row.document != nil || after != nil else { return nil }
-        var mutation: RowMutation = RowMutation(timestamp: now, capacity: (row.document?.size ?? 0) + 2 * (after?.size ?? 0))
+        guard let row = buffer.stored[id] else { return nil }
+        let revisions = try buffer.log.revisions(of: id, from: row.document, to: after, in: collection)
+        guard !revisions.isEmpty else { return nil }
+        var mutation = RowMutation(timestamp: now, capacity: revisions.reduce(after?.size ?? 0) { $0 + $1.revision.size })
         if let after {
             mutation.put(after, at: key, in: collection.table)
         } else {
             mutation.delete(row, at: key, in: collection)
         }
-        mutation.record(
-            after == nil ? .delete : row.document == nil ? .insert : buffer.replaced.contains(id) ? .replace : .update,
-            before: row.document,
-            after: after,
-            details: ["lsid": .document(transaction.lsid), "txnNumber": .int64(transaction.id.number)],
-            group: (transaction.id.groupID, position),
-            wallTime: operation.service.node.wallTime,
-            besides: key,
-            in: collection
-        )
+        let details: Document = ["lsid": .document(transaction.lsid), "txnNumber": .int64(transaction.id.number)]
+        let wallTime = operation.service.node.wallTime
+        for (index, revision) in revisions {
+            let group = (transaction.id.groupID, index)
+            mutation.record(revision, details: details, group: group, wallTime: wallTime, besides: key, in: collection)
+        }
         return Self.part(RowKey(collection.table, key), at: row.version, mutation.bytes)
     }
 

@@ -233,7 +233,8 @@ final class TransactionWriter {
             transaction.heldSize += storedSize + 2 * id.count
         }
         transaction.size += max(storedSize, new?.size ?? 0)
-        if change.isReplacement || current == nil { buffer.replaced.insert(id) }
+        transaction.heldSize += buffer.log.add(plan.revision, of: id, at: transaction.writeCount, in: buffer.collection)
+        transaction.writeCount += 1
         buffer.view.writes.put(new, at: id)
         if !plan.lost.isEmpty || !plan.gained.isEmpty { try await record(plan, of: id) }
         try transaction.reserve()
@@ -347,7 +348,9 @@ final class TransactionWriter {
         }
         // A newer claim does not name the document that had the value in the snapshot. That one would be among the changed.
         guard let latest = rows.map(\.version).max(), latest > transaction.snapshot.time ?? .max else { return }
-        try await buffer.view.catchUp(atLeastTo: latest, operation)
+        let indexed = gains.flatMap { $0.claim.index.definition.keyPattern.map(\.name) }
+        let isPartial = gains.contains { $0.claim.index.definition.partialFilter != nil }
+        try await buffer.view.findChanges(of: isPartial ? nil : indexed, among: [], operation)
         guard !buffer.view.changes.entries.isEmpty else { return }
         transaction.isOutdated = true
         throw .writeConflict("a unique value of \(namespace) has been taken or given up since the transaction's snapshot")

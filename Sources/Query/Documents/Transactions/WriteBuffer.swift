@@ -21,8 +21,8 @@ final class WriteBuffer {
     let view: CollectionSnapshot
     /// The stored rows of the written documents, by partition key. The commit requires their versions.
     var stored: [[UInt8]: DocumentRow] = [:]
-    /// The documents that were replaced as a whole.
-    var replaced: Set<[UInt8]> = []
+    /// What the history gets.
+    var log: RevisionLog = RevisionLog()
     /// The unique values that documents have and their stored rows have not, and the reverse, each with its document.
     var gained: [Term: [UInt8]] = [:]
     var lost: [Term: [UInt8]] = [:]

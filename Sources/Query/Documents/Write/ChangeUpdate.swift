@@ -86,8 +86,8 @@ struct ChangeUpdate: Sendable {
     var key: [UInt8] { target.rows[0].key }
     var needsClaims: Bool { !isClaimed && plan?.gained.isEmpty == false }
 
-    /// The version whose document need not be copied. A history row has it.
-    private var knownVersion: Int64? { target.collection.history == nil ? plan?.version : nil }
+    /// The version whose document need not be copied.
+    private var knownVersion: Int64? { plan?.version }
 
     var compareAndSet: CompareAndSet<StorageProxy.Boxed> {
         var update = CompareAndSet<StorageProxy.Boxed>(target.rows, isDeletion: target.change.isDeletion) { fragments, timestamp in
@@ -213,24 +213,12 @@ struct ChangeUpdate: Sendable {
         } else {
             mutation.delete(row, at: key, in: collection)
         }
-        if collection.history != nil {
-            let after: Document? = if case .put(let document) = plan.effect { document } else { nil }
-            let kind: HistoryRecord.Kind = change.kind(before: row.document, after: after)
-            let (before, position): (Document?, Int64?) = (row.document, placement?.position)
+        if let revision = plan.revision {
             let now: Int64 = target.operation.service.node.wallTime
-            mutation.record(
-                kind,
-                before: before,
-                after: after,
-                position: position,
-                group: group,
-                wallTime: now,
-                besides: key,
-                in: collection
-            )
-            if let evictionIndex, let group {
-                let eviction: (id: [UInt8], index: Int) = (group.id, evictionIndex)
-                mutation.record(.delete, before: after, after: nil, group: eviction, wallTime: now, besides: key, in: collection)
+            mutation.record(revision, position: placement?.position, group: group, wallTime: now, besides: key, in: collection)
+            if let evictionIndex, let group, case .put(let document) = plan.effect {
+                let eviction = Revision(deleting: document, in: collection)
+                mutation.record(eviction, group: (group.id, evictionIndex), wallTime: now, besides: key, in: collection)
             }
             target.operation.noteTime(timestamp)
         }

@@ -39,17 +39,12 @@ struct DocumentChange: Sendable {
     var isReplacement: Bool = false
     /// Whether the statement goes on with another choice if this one fails or does not match.
     var isTentative: Bool = false
+    /// The statement that it belongs to, which tells the history what an update has set.
+    var statement: WriteStatement?
     /// Gets the current document.
     ///
     /// It may be called more than once, on any shard.
     var decide: @Sendable (Document?) throws(DocumentError) -> (Effect, WriteResult)
-}
-
-extension DocumentChange {
-    /// What its history row calls it.
-    func kind(before: Document?, after: Document?) -> HistoryRecord.Kind {
-        after == nil ? .delete : before == nil ? .insert : isReplacement ? .replace : .update
-    }
 }
 
 /// A change as it was decided for one version of its document.
@@ -60,6 +55,8 @@ final class PlannedChange: Sendable {
     /// The terms of unique indexes that the document gains, and that it loses.
     let gained: [Claim]
     let lost: [Claim]
+    /// What the history gets, if there is one and the document changes.
+    let revision: Revision?
 
     var keepsDocument: Bool { if case .keep = effect { true } else { false } }
 
@@ -94,6 +91,11 @@ final class PlannedChange: Sendable {
             let (had, has) = (Set(before), Set(after))
             gained += after.filter { !had.contains($0) }
             lost += before.filter { !has.contains($0) }
+        }
+        if case .keep = effect {
+            revision = nil
+        } else {
+            revision = try Revision(from: row.document, to: new, by: change, version: row.version, in: collection)
         }
         (version, self.effect, self.result, self.gained, self.lost) = (row.version, effect, result, gained, lost)
     }

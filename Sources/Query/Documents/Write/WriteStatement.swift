@@ -52,12 +52,19 @@ final class WriteStatement: Sendable {
         in namespace: Namespace,
         inserting: (@Sendable () throws(DocumentError) -> Document)? = nil
     ) -> DocumentChange {
-        DocumentChange(id: id, isDeletion: isDeletion, isReplacement: isReplacement) { [self] (current) throws(DocumentError) in
+        DocumentChange(id: id, isDeletion: isDeletion, isReplacement: isReplacement, statement: self) {
+            [self] (current) throws(DocumentError) in
             if let current, try query.filter.matches(current) { return try apply(to: current) }
             guard let new = try inserting?() else { return (.keep, WriteResult()) }
             guard current == nil else { throw .duplicateID(of: new, in: namespace) }
             return (.put(new), WriteResult(count: 1, upsertedID: new["_id"], image: image == .after ? try project(new) : nil))
         }
+    }
+
+    /// The `UpdateDifference` of a document that it has updated; nil if that counts as a replacement.
+    func difference(from old: Document, to new: Document) throws(DocumentError) -> Document? {
+        guard case .update(let update, _) = action else { return nil }
+        return try update.difference(from: old, to: new, matchedBy: query.filter)
     }
 
     private func apply(to current: Document) throws(DocumentError) -> (DocumentChange.Effect, WriteResult) {

@@ -70,6 +70,7 @@ struct LocalIndexScan: Sendable {
     /// Reads the rows behind the skipped ones that have come without their fragments.
     private func addFragments(to page: IndexPage, on node: Node, completion: @escaping @Sendable (Outcome) -> Void) {
         var complete: IndexPage = page
+        complete.isInterrupted = true
         var lacking: [[IndexRow]] = Array(repeating: [], count: node.shards.count)
         complete.rows = Array(page.rows.prefix(scan.skipCount))
         for row in page.rows.dropFirst(scan.skipCount) {

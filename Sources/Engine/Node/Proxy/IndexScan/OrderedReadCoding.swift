@@ -44,14 +44,14 @@ extension OrderedScan {
 }
 
 extension OrderedReadAnswer {
-    init(_ result: OrderedScanResult, to request: OrderedReadRequest) {
+    init(_ result: OrderedScanResult, to request: OrderedReadRequest, tellsInterruption: Bool) {
         switch result {
         case .notBuilt: self.init(Status.notBuilt)
         case .multikey(let fields):
             self.init(.multikey)
             multikeyFields = fields
         case .page(let page):
-            self.init(request.isCount ? .count : .page)
+            self.init(request.isCount ? .count : page.isInterrupted && tellsInterruption ? .interruptedPage : .page)
             multikeyFields = page.multikeyFields
             keysExamined = page.keysExamined
             rowsExamined = page.rowsExamined
@@ -81,6 +81,7 @@ extension OrderedReadAnswer {
         if status == .notBuilt { return .notBuilt }
         if status == .multikey { return .multikey(fields: multikeyFields) }
         var page = IndexPage()
+        page.isInterrupted = status == .interruptedPage
         page.multikeyFields = multikeyFields
         page.keysExamined = keysExamined
         page.rowsExamined = rowsExamined

@@ -95,6 +95,7 @@ struct ReplicaPageMerge: Sendable {
                 )
             else { return nil }
             page.multikeyFields |= other.multikeyFields
+            page.isInterrupted = page.isInterrupted || other.isInterrupted
         }
         return page
     }

@@ -89,6 +89,8 @@ package struct IndexPage: Sendable {
     package var rowsExamined = 0
     /// The multikey fields (`TermList.multikeyFields`) of the data that was scanned.
     package var multikeyFields: UInt32 = 0
+    /// Whether writes could come between the reads of its rows, so that it may lack a row whose term moved meanwhile.
+    package var isInterrupted: Bool = false
 
     package init() {}
 
@@ -104,6 +106,7 @@ package struct IndexPage: Sendable {
             secondaryTally.add(page.secondaryTally)
             rowsExamined += page.rowsExamined
             multikeyFields |= page.multikeyFields
+            isInterrupted = isInterrupted || page.isInterrupted
             rows += page.rows
             guard let end = page.next else { continue }
             if next?.withView({ known in end.withView { scan.precedes($0, known) } }) ?? true { next = end }

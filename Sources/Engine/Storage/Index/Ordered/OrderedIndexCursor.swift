@@ -88,6 +88,7 @@ package final class OrderedIndexCursor: @unchecked Sendable {  // Owner: the sha
             (extracted[row.key.withView { FirstTerms.hash($0) }], extractedRow) = ((timestamp, row.firstTerm), row)
         }
         isStopped = false
+        if position.count > 0 { page.isInterrupted = true }
         let (window, end) = withPosition { scan.window(after: $0) }
         let wanted = WantedColumns([terms.column], now: now)
         let source = Source(table: table, terms: terms, wanted: wanted, isMultikey: fields != 0, windowEnd: end)

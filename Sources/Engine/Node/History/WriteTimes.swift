@@ -1,0 +1,139 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Bytes
+internal import Cluster
+internal import Environment
+package import Model
+internal import Storage
+import Synchronization
+
+/// A hash of something that tracked writes change. Nodes send these to each other, so the function must not change.
+package struct WriteKey: Hashable, Comparable, Sendable {
+    /// Keys of documents have this bit. They get slots of their own, since they are many.
+    fileprivate static let documentBit: UInt32 = 1 << 31
+
+    let rawValue: UInt32
+
+    package static func < (a: WriteKey, b: WriteKey) -> Bool { a.rawValue < b.rawValue }
+
+    private static func mixing(_ table: UUID, _ salt: UInt64) -> UInt32 {
+        let mixed = (table.high ^ table.low ^ salt) &* 0x9E37_79B9_7F4A_7C15
+        return UInt32(truncatingIfNeeded: ((mixed ^ mixed >> 32) &* 0xD6E8_FEB8_6659_FD93) >> 33)
+    }
+
+    /// Any record of a history, whose table has the id `history`.
+    package static func anyRecord(in history: UUID) -> WriteKey { WriteKey(rawValue: mixing(history, 1 << 16)) }
+
+    /// Any record of a table. The events of the catalog have the history's own table.
+    package static func anyWrite(to table: UUID) -> WriteKey { WriteKey(rawValue: mixing(table, 2 << 16)) }
+
+    /// Any write to a table but an insert.
+    package static func anyChange(in table: UUID) -> WriteKey { WriteKey(rawValue: mixing(table, 3 << 16)) }
+
+    /// A delete, or another change that does not list its fields.
+    package static func anyField(of table: UUID) -> WriteKey { WriteKey(rawValue: mixing(table, 4 << 16)) }
+
+    /// A record of version 1.
+    package static func version1Record(of table: UUID) -> WriteKey { WriteKey(rawValue: mixing(table, 5 << 16)) }
+
+    /// A change that lists the field with this hash.
+    package static func field(_ hash: UInt16, of table: UUID) -> WriteKey { WriteKey(rawValue: mixing(table, UInt64(hash))) }
+
+    /// Any write of the document with this token.
+    package static func document(_ token: Token, of table: UUID) -> WriteKey {
+        WriteKey(rawValue: mixing(table, token.biased) | documentBit)
+    }
+}
+
+/// The latest time at which this node has accepted a tracked write, for each `WriteKey` (docs/internals/transactions.md).
+///
+/// Keys share slots, so a time may be too late, and is never too early. Use it on any thread.
+final class WriteTimes: @unchecked Sendable {  // The slots are atomic.
+    private static let sharedCount: Int = 1 << 13
+    private static let documentCount: Int = 1 << 15
+
+    private let slots: UnsafeMutablePointer<Atomic<Int64>> = .allocate(capacity: sharedCount + documentCount)
+    /// Writes up to this time may be unknown, because they came before a start or went to other replicas.
+    private let floor: Mutex<(epoch: UInt64?, time: Int64)> = Mutex((nil, 0))
+
+    init() {
+        for index in 0..<Self.sharedCount + Self.documentCount { (slots + index).initialize(to: Atomic(0)) }
+    }
+
+    deinit { slots.deallocate() }
+
+    private func slot(of key: WriteKey) -> Int {
+        let hash = Int(key.rawValue)
+        return key.rawValue < WriteKey.documentBit ? hash % Self.sharedCount : Self.sharedCount + hash % Self.documentCount
+    }
+
+    private func raise(_ key: WriteKey, to time: Int64) {
+        slots[slot(of: key)].max(time, ordering: .sequentiallyConsistent)
+    }
+
+    /// Notes the history rows of a mutation, also those in its locks. Call it before the mutation is accepted or visible.
+    ///
+    /// - Parameter lockTime: the timestamp of the lock that holds the mutation.
+    func note(_ mutation: [UInt8], in tracked: TrackedKeyspace, lockTime: Int64? = nil) {
+        let history = tracked.history.storageID
+        let locks = lockTime == nil ? tracked.locks.storageID : nil
+        // Storage refuses a malformed mutation.
+        try? MutationReader.forEachEntry(of: mutation) { (storageID, key, fragment) throws(MalformedBytes) in
+            guard storageID == history || storageID == locks, let value = try TrackedKeyspace.value(in: fragment) else { return }
+            if storageID == history, let header = HistoryHeader(value) {
+                note(header, token: Key.token(of: key), in: tracked.history.id, at: lockTime ?? header.time)
+            } else if storageID == locks, case .part(_, let part)? = try? LockRecord(decoding: value.array) {
+                note(part, in: tracked, lockTime: try RowFragment(fragment).base)
+            }
+        }
+    }
+
+    private func note(_ header: HistoryHeader, token: Token, in history: UUID, at time: Int64) {
+        let table = header.tableID
+        raise(.anyRecord(in: history), to: time)
+        raise(.anyWrite(to: table), to: time)
+        raise(.document(token, of: table), to: time)
+        if header.isVersion1 { raise(.version1Record(of: table), to: time) }
+        guard header.kind != .insert else { return }
+        raise(.anyChange(in: table), to: time)
+        guard let fields = header.changedFields else { return raise(.anyField(of: table), to: time) }
+        for offset in stride(from: 0, to: fields.count, by: 2) {
+            raise(.field(fields.loadBigEndian(offset, as: UInt16.self), of: table), to: time)
+        }
+    }
+
+    /// The time of each key. A change of the schema or of the replicas counts as a write of all keys.
+    func times(of keys: [UInt32], on node: Node) -> [Int64] {
+        let epoch = node.schemaEpoch &+ (node.coordinator?.view.epoch ?? 0)
+        let least = floor.withLock { floor in
+            if floor.epoch != epoch { floor = (epoch, max(floor.time, node.clock.now())) }
+            return floor.time
+        }
+        return keys.map { max(least, slots[slot(of: WriteKey(rawValue: $0))].load(ordering: .sequentiallyConsistent)) }
+    }
+}
+
+extension StorageProxy {
+    /// Tells for each key whether it has changed after a closed time, without a read and without waiting for any write.
+    ///
+    /// A time is above the closed one if a later write with that key was visible anywhere before the call. Sometimes it is without
+    /// such a write. Returns nil if the cluster has nodes that cannot tell.
+    ///
+    /// - Parameter keyspace: any that has the same replicas as the keys' tables.
+    package func writeTimes(of keys: [WriteKey], in keyspace: String) async throws(ProxyError) -> [Int64]? {
+        guard isAlone || isEnabled(.historyDeltas) else { return nil }
+        let hashes = keys.map(\.rawValue)
+        let result: (answers: [NodeID: WriteTimesAnswer], view: ClusterView)? =
+            isAlone
+            ? nil : try await askMajorities(.clock, ClockMessage.writeTimes(hashes).bytes, in: keyspace, timeout: Self.closeTimeout)
+        var times = node.writeTimes.times(of: hashes, on: node)
+        for (id, answer) in result?.answers ?? [:] {
+            guard answer.times.count == times.count else {
+                throw .replicaRead(.malformed(id, MalformedBytes(offset: 0, expected: "a time for each key")))
+            }
+            for index in times.indices { times[index] = max(times[index], answer.times[index]) }
+        }
+        node.clock.raise(to: times.max() ?? 0)
+        return times
+    }
+}

@@ -1,0 +1,56 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Cluster
+internal import Model
+internal import Node
+
+/// Keeps the rows of dropped collections as long as the history needs them: its records have no documents of their own.
+enum DroppedCollections {
+    static let prefix: String = "$dropped."
+    /// The key in a table's `extensions` of a time after its drop, in microseconds.
+    private static let mark: String = "dropped"
+    /// Each table takes memory on every node, so a database keeps only its latest ones.
+    private static let countMax: Int = 100
+
+    /// The edits that end the drops of some tables, whose writes are all before `time`.
+    ///
+    /// - Parameter time: nil deletes their rows at once.
+    static func retiring(_ tables: [TableSchema], at time: Int64?, in schema: Schema) -> [SchemaEdit] {
+        let tables = tables.filter { $0.retirementTime == nil }
+        guard let time, let database = tables.first?.keyspace, TrackedKeyspace(database, in: schema)?.history.keepsDeltas == true
+        else { return tables.flatMap { Catalog.dropping($0, in: schema) } }
+        let surplus = kept(in: database, schema).dropLast(max(countMax - tables.count, 0))
+        return removing(surplus)
+            + tables.flatMap { table in
+                var options = table.options
+                options.extensions[mark] = String(time)
+                return Catalog.dropping(table, in: schema).dropLast() + [SchemaEdit.putTable(table.changing(options: options))]
+            }
+    }
+
+    /// Those of a database, the oldest first.
+    static func kept(in database: String, _ schema: Schema) -> [TableSchema] {
+        let tables = schema.keyspaces[database]?.tables.values.filter { $0.retirementTime != nil } ?? []
+        return tables.sorted { ($0.retirementTime ?? 0, $0.name) < ($1.retirementTime ?? 0, $1.name) }
+    }
+
+    static func removing(_ tables: some Sequence<TableSchema>) -> [SchemaEdit] {
+        tables.map { .dropTable(keyspace: $0.keyspace, name: $0.name) }
+    }
+
+    fileprivate static func time(of table: TableSchema) -> Int64? {
+        table.isDroppedCollection ? table.options.extensions[mark].flatMap { Int64($0) } : nil
+    }
+}
+
+extension TableSchema {
+    var isDroppedCollection: Bool { collection != nil && name.utf8.starts(with: DroppedCollections.prefix.utf8) }
+
+    /// For a dropped collection whose event is in the history, a time after that event.
+    var retirementTime: Int64? { DroppedCollections.time(of: self) }
+}
+
+extension Schema {
+    /// The table with an id, unless it is a dropped collection that only the history needs.
+    func liveTable(id: UUID) -> TableSchema? { table(id: id).flatMap { $0.isDroppedCollection ? nil : $0 } }
+}
