@@ -17,6 +17,8 @@ struct ChainWorld: ExplorableWorld {
         case showBeforeSync
         /// A batch goes on although the two replicas have different rows.
         case batchWithoutDigest
+        /// The own replica accepts a batch's value without promising, whatever has happened since it looked.
+        case batchWithoutPromise
     }
 
     enum Step {
@@ -46,6 +48,7 @@ struct ChainWorld: ExplorableWorld {
         let request: PaxosRequest
         let replica: Int
         var concludes = false
+        var isFinal = false
     }
 
     private struct Proposer: Hashable {
@@ -167,8 +170,11 @@ struct ChainWorld: ExplorableWorld {
     // MARK: Replicas
 
     @discardableResult
-    private mutating func serve(_ request: PaxosRequest, at index: Int) -> PaxosAnswer {
-        let transition = PaxosAcceptor.answer(request, state: replicas[index].current.state)
+    private mutating func serve(_ request: PaxosRequest, at index: Int, isFinal: Bool = false) -> PaxosAnswer {
+        var transition = PaxosAcceptor.answer(request, state: replicas[index].current.state)
+        if case .commit(let vote) = request {
+            transition = PaxosAcceptor.commit(vote, state: replicas[index].current.state, isFinal: isFinal)
+        }
         if let state = transition.state { replicas[index].current.state = state }
         if let row = transition.mutation {
             if seen.updateValue(row[1], forKey: row[0]) ?? row[1] != row[1] {
@@ -182,9 +188,10 @@ struct ChainWorld: ExplorableWorld {
     }
 
     private mutating func deliver(_ flight: Flight) {
-        var answer = serve(flight.request, at: flight.replica)
+        if batch != nil, flight.replica == 0, !flight.isFinal { return takeOwnStep(flight.request) }
+        var answer = serve(flight.request, at: flight.replica, isFinal: flight.isFinal)
         switch (flight.request, answer) {
-        case (.prepare, .promised) where flight.replica == 0 && (rounds.hasVolatilePromise || batch != nil),
+        case (.prepare, .promised) where flight.replica == 0 && rounds.hasVolatilePromise,
             (.propose, .accepted) where flight.replica == 0 && bug == .concludeBeforeAcceptSync:
             return hear(answer, from: 0)
         case (.propose(let vote), .accepted) where flight.concludes:
@@ -195,6 +202,25 @@ struct ChainWorld: ExplorableWorld {
         replicas[flight.replica].answers.append(answer)
         // The spare does nothing that plain rounds do not.
         if flight.replica == 2 { sync(2) }
+    }
+
+    /// In a batch, the own replica first only looks, and later promises, decides and accepts in one step.
+    private mutating func takeOwnStep(_ request: PaxosRequest) {
+        let before = replicas[0].current
+        let answer = serve(.prepare(Self.batchBallot, isRead: false), at: 0)
+        guard case .propose = request else {
+            replicas[0].current = before
+            return vote(answer, from: 0)
+        }
+        if bug == .batchWithoutPromise {
+            replicas[0].current.state.promised = nil
+        } else if digest(of: answer) != batch?.votes[0] {
+            replicas[0].current = before
+            return vote(.rejected(Self.batchBallot, by: Self.batchBallot), from: 0)
+        }
+        batchValue = [before.row[0] + 1, 20]
+        let accepted = serve(.propose(batchVote), at: 0)
+        if bug == .concludeBeforeAcceptSync { vote(accepted, from: 0) } else { replicas[0].answers.append(accepted) }
     }
 
     private mutating func sync(_ index: Int) {
@@ -234,7 +260,9 @@ struct ChainWorld: ExplorableWorld {
     }
 
     private mutating func send(_ request: PaxosRequest, to ids: [NodeID]) {
-        let new = ids.map { Flight(request: request, replica: Int($0.uuid.low)) }
+        var isFinal = false
+        if case .commit = request { isFinal = replicas[1].durable.state.committed?.ballot.micros == 20 }
+        let new = ids.map { Flight(request: request, replica: Int($0.uuid.low), isFinal: isFinal) }
         if case .propose = request, rounds.hasVolatilePromise, ids != [Self.nodes[0]], bug != .proposeBeforePromiseSync,
             replicas[0].current != replicas[0].durable
         {
@@ -244,25 +272,30 @@ struct ChainWorld: ExplorableWorld {
         }
     }
 
-    private mutating func vote(_ answer: PaxosAnswer, from index: Int) {
-        var vote: UInt64 = 0
+    private func digest(of answer: PaxosAnswer) -> UInt64 {
         switch answer {
-        case .promised(_, let promise) where promise.accepted == nil:
-            vote = bug == .batchWithoutDigest ? 1 : promise.digest.high
-            if index == 0 { batchValue = [promise.read[0] + 1, 20] }
-        case .accepted, .committed: vote = 1
-        default: break
+        case .promised(_, let promise) where promise.accepted == nil: bug == .batchWithoutDigest ? 1 : promise.digest.high
+        case .accepted, .committed: 1
+        default: 0
         }
+    }
+
+    private var batchVote: PaxosVote {
+        PaxosVote(ballot: Self.batchBallot, value: PaxosValue(origin: Self.batchBallot, bytes: batchValue))
+    }
+
+    private mutating func vote(_ answer: PaxosAnswer, from index: Int) {
+        let vote = digest(of: answer)
         if batch?.take([vote]).outcome == .applied { acknowledge() }
         sendBatch()
     }
 
     private mutating func sendBatch() {
         guard let (round, isOwn) = batch?.next else { return }
-        let vote = PaxosVote(ballot: Self.batchBallot, value: PaxosValue(origin: Self.batchBallot, bytes: batchValue))
+        let vote = batchVote
         let request: PaxosRequest =
             round == .prepare ? .prepare(vote.ballot, isRead: false) : round == .commit ? .commit(vote) : .propose(vote)
-        flights.append(Flight(request: request, replica: isOwn ? 0 : 1, concludes: round == .conclude))
+        flights.append(Flight(request: request, replica: isOwn ? 0 : 1, concludes: round == .conclude, isFinal: round == .commit))
     }
 
     private mutating func acknowledge() {

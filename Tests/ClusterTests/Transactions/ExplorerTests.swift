@@ -61,8 +61,8 @@ import Testing
     @Test(arguments: ChainWorld.Bug.allCases)
     func aBugOfChainsIsFound(bug: ChainWorld.Bug) {
         let world = ChainWorld(
-            isBatch: bug == .batchWithoutDigest,
-            isRivalLater: false,
+            isBatch: bug == .batchWithoutDigest || bug == .batchWithoutPromise,
+            isRivalLater: bug == .batchWithoutPromise,
             widens: bug == .proposeBeforePromiseSync,
             bug: bug
         )

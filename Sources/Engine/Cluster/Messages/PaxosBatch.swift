@@ -3,10 +3,15 @@
 package import Bytes
 package import Model
 
-/// One round of Paxos for many partitions of a collection, under one ballot. The answer is `PaxosVotes`.
+/// One round of Paxos for many partitions of a database's collections. The answer is `PaxosVotes`.
 ///
-///     body = round (1) timeout (varint, microseconds) storage-id (16) index-fence (varint) ballot (16) count (varint) item*
-///     item = partition (length-prefixed) payload (length-prefixed)
+///     body    = round (1) timeout (varint, microseconds) storage-id (16) index-fence (varint) ballot (16) count (varint) item*
+///               [time (8) is-tracked (1) [coordinator (16)] change*]
+///     item    = partition (length-prefixed) payload (length-prefixed)
+///     change  = flags (1) [storage-id (16) index-fence (varint)] [ballot (16)]
+///     flags   = 01 has another table than the item before, 02 has another ballot, 04 is final
+///
+/// The part in brackets, which has a `change` for each item, needs `ClusterFeature.mixedBatches`.
 package struct PaxosBatch: MessageBody {
     package enum Round: UInt8, Sendable {
         case prepare = 1
@@ -18,70 +23,123 @@ package struct PaxosBatch: MessageBody {
         case unawaitedCommit
         /// Asks only which partitions have no row. It has no payloads, and changes nothing.
         case probe
+        /// Ends the open writes of the items' ballots. It has no payloads and no answer.
+        case release
     }
 
     package struct Item: Sendable {
-        package let partition: [UInt8]
+        package var partition: TablePartition
+        package var ballot: Ballot
+        /// As `PaxosMessage.indexFence`; the highest refuses nothing.
+        package var indexFence: UInt32 = .max
         /// The value. In a prepare, a mutation without values, whose keys are the rows to read.
-        package var payload: [UInt8]
+        package var payload: [UInt8] = []
+        /// Whether the value leaves no lock, and the rest of a majority has applied it.
+        ///
+        /// A replica that commits it then needs no copy of it, and no open write up to its ballot. A release ends those too.
+        package var isFinal: Bool = false
 
-        package init(partition: [UInt8], payload: [UInt8]) { (self.partition, self.payload) = (partition, payload) }
+        package init(_ partition: TablePartition, ballot: Ballot) { (self.partition, self.ballot) = (partition, ballot) }
     }
 
     package static let countMax: Int = 256
 
     package let round: Round
     package let timeout: UInt64
-    package let storageID: UUID
-    /// As `PaxosMessage.indexFence`; the highest refuses nothing.
-    package let indexFence: UInt32
-    package let ballot: Ballot
-    /// Of different partitions.
-    package let items: [Item]
+    /// At least one, and of different partitions.
+    package private(set) var items: [Item]
+    /// Set in a tracked keyspace. A replica that promises opens writes, and adds its clock to its votes.
+    package var coordinator: NodeID?
+    /// The latest timestamp of the hybrid clock in the values, which the replica's clock must reach first.
+    package var time: Int64 = 0
 
-    package init(_ round: Round, _ items: [Item], of storageID: UUID, ballot: Ballot, indexFence: UInt32, timeout: UInt64) {
-        (self.round, self.items, self.storageID) = (round, items, storageID)
-        (self.ballot, self.indexFence, self.timeout) = (ballot, indexFence, timeout)
+    package init(_ round: Round, _ items: [Item], timeout: UInt64) {
+        invariant(!items.isEmpty, "a batch has an item")
+        (self.round, self.items, self.timeout) = (round, items, timeout)
     }
 
     package func append(to writer: inout ByteWriter) {
-        writer.reserve(items.reduce(64) { $0 + $1.partition.count + $1.payload.count + 6 })
+        writer.reserve(items.reduce(96) { $0 + $1.partition.key.count + $1.payload.count + 8 })
         writer.append(round.rawValue)
         writer.appendVarint(timeout)
-        writer.appendUUID(storageID)
-        writer.appendVarint(UInt64(indexFence))
-        writer.append(ballot)
+        items[0].appendTable(to: &writer)
+        writer.append(items[0].ballot)
         writer.appendVarint(items.count)
         for item in items {
-            item.partition.withView { writer.appendLengthPrefixed($0) }
+            item.partition.key.withView { writer.appendLengthPrefixed($0) }
             item.payload.withView { writer.appendLengthPrefixed($0) }
+        }
+        guard coordinator != nil || items.indices.contains(where: { flags(at: $0) != 0 }) else { return }
+        writer.appendBigEndian(time)
+        writer.append(coordinator == nil ? 0 : 1)
+        if let coordinator { writer.appendUUID(coordinator.uuid) }
+        for index in items.indices {
+            let flags: UInt8 = flags(at: index)
+            writer.append(flags)
+            if flags & 1 != 0 { items[index].appendTable(to: &writer) }
+            if flags & 2 != 0 { writer.append(items[index].ballot) }
         }
     }
 
+    private func flags(at index: Int) -> UInt8 {
+        let last: Int = max(index - 1, 0)
+        let hasSameTable: Bool =
+            items[index].partition.storageID == items[last].partition.storageID && items[index].indexFence == items[last].indexFence
+        return (hasSameTable ? 0 : 1) | (items[index].ballot == items[last].ballot ? 0 : 2) | (items[index].isFinal ? 4 : 0)
+    }
+
     package init(from reader: inout ByteReader) throws(MalformedBytes) {
-        guard let round = Round(rawValue: try reader.readByte()) else {
-            throw MalformedBytes(offset: 0, expected: "a round of Paxos")
+        guard let round = Round(rawValue: try reader.readByte()), round != .propose else {
+            throw MalformedBytes(offset: 0, expected: "a round of Paxos that another node may ask for")
         }
         self.round = round
         timeout = try reader.readVarint()
-        storageID = try reader.readUUID()
-        indexFence = UInt32(try reader.readCount(max: Int(UInt32.max)))
-        ballot = try reader.readBallot()
-        var items: [Item] = []
+        var (storageID, fence): (UUID, UInt32) = try Self.readTable(from: &reader)
+        var ballot: Ballot = try reader.readBallot()
         let count: Int = try reader.readCount(max: Self.countMax)
+        guard count > 0 else { throw MalformedBytes(offset: reader.offset, expected: "an item") }
+        items = []
         items.reserveCapacity(count)
         for _ in 0..<count {
             let partition: ByteView = try reader.readLengthPrefixed()
             guard Key.isPartition(partition) else {
                 throw MalformedBytes(offset: reader.offset, expected: "the partition part of a key")
             }
-            items.append(Item(partition: partition.array, payload: try reader.readLengthPrefixed().array))
+            var item: Item = Item(TablePartition(storageID, partition.array), ballot: ballot)
+            item.indexFence = fence
+            item.payload = try reader.readLengthPrefixed().array
+            items.append(item)
         }
-        self.items = items
+        guard !reader.isAtEnd else { return }
+        time = try reader.readBigEndian()
+        if try reader.readByte() != 0 { coordinator = NodeID(try reader.readUUID()) }
+        for index in items.indices {
+            let flags: UInt8 = try reader.readByte()
+            guard flags < 8 else { throw MalformedBytes(offset: reader.offset - 1, expected: "the flags of an item") }
+            if flags & 1 != 0 { (storageID, fence) = try Self.readTable(from: &reader) }
+            if flags & 2 != 0 { ballot = try reader.readBallot() }
+            items[index].partition = TablePartition(storageID, items[index].partition.key)
+            items[index].indexFence = fence
+            items[index].ballot = ballot
+            items[index].isFinal = flags & 4 != 0
+        }
+    }
+
+    private static func readTable(from reader: inout ByteReader) throws(MalformedBytes) -> (UUID, UInt32) {
+        (try reader.readUUID(), UInt32(try reader.readCount(max: Int(UInt32.max))))
+    }
+}
+
+extension PaxosBatch.Item {
+    fileprivate func appendTable(to writer: inout ByteWriter) {
+        writer.appendUUID(partition.storageID)
+        writer.appendVarint(UInt64(indexFence))
     }
 }
 
 /// A replica's answer to each item of a `PaxosBatch`, in 8 bytes: 0 refuses it. A promise is a hash of the last commit and the rows.
+///
+/// The promises of a tracked keyspace are followed by the replica's clock.
 package struct PaxosVotes: MessageBody {
     package let votes: [UInt64]
 

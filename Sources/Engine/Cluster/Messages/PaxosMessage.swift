@@ -10,7 +10,7 @@ package import Model
 ///            [flags (1) [digest (16)] [coordinator (16)] [index-fence of a prepare]]
 ///     read = `ReadRequest`, length-prefixed
 ///     flags = 01 uses the reserve, 02 has a coordinator, 04 concludes, 08 is unawaited, 10 has a digest,
-///             20 is a prepare with a fence and without a coordinator
+///             20 is a prepare with a fence and without a coordinator, 40 is final
 package struct PaxosMessage: MessageBody {
     /// The most runs of keys that a conditional write reads: a row for each statement of the largest batch, and the static row.
     package static let readsMax = 65_536
@@ -34,6 +34,8 @@ package struct PaxosMessage: MessageBody {
     package var concludes: Bool = false
     /// Whether nobody waits for the commit, so that its sync may be put off.
     package var isUnawaited: Bool = false
+    /// For a commit, as `PaxosBatch.Item.isFinal`. It needs `ClusterFeature.mixedBatches`.
+    package var isFinal: Bool = false
     /// The `digest` of a promise that the coordinator has. A replica whose promise has the same answers with an `abridged` one.
     package var knownDigest: ReadAnswer.Digest?
 
@@ -60,7 +62,7 @@ package struct PaxosMessage: MessageBody {
         request.encode(to: &writer)
         // The flag follows a proposal's fence, and the highest fence refuses nothing.
         var flags: UInt8 = (usesReserve ? 1 : 0) | (coordinator == nil ? 0 : 2)
-        flags |= (concludes ? 4 : 0) | (isUnawaited ? 8 : 0) | (knownDigest == nil ? 0 : 16)
+        flags |= (concludes ? 4 : 0) | (isUnawaited ? 8 : 0) | (knownDigest == nil ? 0 : 16) | (isFinal ? 64 : 0)
         if case .prepare = request, coordinator == nil, indexFence != nil { flags |= 32 }
         if case .propose = request, indexFence != nil || flags != 0 { writer.appendVarint(UInt64(indexFence ?? .max)) }
         if flags != 0 { writer.append(flags) }
@@ -88,8 +90,9 @@ package struct PaxosMessage: MessageBody {
         if case .propose = request, !reader.isAtEnd { indexFence = UInt32(try reader.readCount(max: Int(UInt32.max))) }
         guard !reader.isAtEnd else { return }
         let flags: UInt8 = try reader.readByte()
-        guard (1...63).contains(flags) else { throw MalformedBytes(offset: reader.offset - 1, expected: "the flags of a step") }
+        guard (1...127).contains(flags) else { throw MalformedBytes(offset: reader.offset - 1, expected: "the flags of a step") }
         (usesReserve, concludes, isUnawaited) = (flags & 1 != 0, flags & 4 != 0, flags & 8 != 0)
+        isFinal = flags & 64 != 0
         if flags & 16 != 0 { knownDigest = ReadAnswer.Digest(high: try reader.readBigEndian(), low: try reader.readBigEndian()) }
         if flags & 2 != 0 { coordinator = NodeID(try reader.readUUID()) }
         if case .prepare = request, flags & 32 != 0 || coordinator != nil && !reader.isAtEnd {

@@ -31,6 +31,7 @@ package struct FeatureLevel: Hashable, Comparable, Sendable {
 package enum ClusterFeature: String, Sendable {
     case collections = "document collections"
     case chainedRounds = "chained rounds of Paxos"
+    case mixedBatches = "batched rounds of Paxos for transactions, and commits without a copy"
     case roles = "roles and users"
     case documentRoles = "SCRAM-SHA-1, custom roles and the roles clusterMonitor, clusterAdmin, backup and restore"
     case columnMasks = "column masks"
@@ -57,7 +58,7 @@ package enum ClusterFeature: String, Sendable {
     package var level: FeatureLevel {
         switch self {
         case .historyDeltas: .majorities
-        case .paxosSurveys: .majorities
+        case .paxosSurveys, .mixedBatches: .majorities
         case .chainedRounds, .readDigests: .replicationChanges
         case .keyLists, .replicaScans: .majorities
         case .clockOffsets: .majorities

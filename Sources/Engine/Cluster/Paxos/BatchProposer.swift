@@ -2,43 +2,59 @@
 
 /// The first attempt of many writes, which go through one chain (`ThriftyRounds`) together.
 ///
-/// A write stays in the batch only while a `PaxosProposer` would have nothing else to do: neither promise shows an unfinished value,
+/// A write stays in the batch only while a `PaxosProposer` would have nothing else to do: neither replica shows an unfinished value,
 /// both show the same last commit and rows, and nobody refuses. The driver sends `next` for the `open` writes, and passes on the votes.
+///
+/// The own replica's first step only looks, and promises nothing. It promises and accepts in one step once the partner has promised,
+/// if it still has the same commit and rows.
 package struct BatchProposer: Hashable, Sendable {
     package enum Outcome: Sendable {
         /// A majority has applied it.
         case applied
-        /// It was not accepted anywhere, and never will be.
+        /// It can be sent again: it was not accepted anywhere and never will be, or it is a follow-up.
         case untouched
         case unknown
     }
 
-    private static let steps: [(round: PaxosBatch.Round, isOwn: Bool)] = [
+    private typealias Step = (round: PaxosBatch.Round, isOwn: Bool)
+
+    private static let writeSteps: [Step] = [
         (.prepare, true), (.prepare, false), (.propose, true), (.conclude, false), (.commit, true),
     ]
+    private static let followUpSteps: [Step] = [(.commit, true), (.commit, false)]
 
     /// The positions of the writes that have no outcome.
     package private(set) var open: [Int]
-    private var step: Int = 0
     /// The last votes for them.
-    private var previous: [UInt64] = []
+    package private(set) var votes: [UInt64] = []
+    private let areFollowUps: Bool
+    private var step: Int = 0
 
-    package init(count: Int) { open = Array(0..<count) }
+    /// - Parameter areFollowUps: whether the values need only be committed (`PaxosVote.init(following:with:)`).
+    package init(count: Int, areFollowUps: Bool = false) { (open, self.areFollowUps) = (Array(0..<count), areFollowUps) }
+
+    private var steps: [Step] { areFollowUps ? Self.followUpSteps : Self.writeSteps }
 
     /// The round, and whether it is for the own replica or the partner; nil at the end.
-    package var next: (round: PaxosBatch.Round, isOwn: Bool)? { open.isEmpty ? nil : Self.steps[step] }
+    package var next: (round: PaxosBatch.Round, isOwn: Bool)? { open.isEmpty ? nil : steps[step] }
+
+    /// Whether the next round is the last, after which a majority has applied the values.
+    package var isCompleting: Bool { step == steps.count - 1 }
 
     /// Takes a vote for each open write, or nil after a failure or a timeout, and returns the writes that end.
-    package mutating func take(_ votes: [UInt64]?) -> (positions: [Int], outcome: Outcome) {
-        let (round, isOwn): (PaxosBatch.Round, Bool) = Self.steps[step]
-        guard let votes, votes.count == open.count else {
-            return (exchange(&open, with: []), round == .prepare ? .untouched : .unknown)
+    package mutating func take(_ new: [UInt64]?) -> (positions: [Int], outcome: Outcome) {
+        let (round, isOwn): Step = steps[step]
+        guard let new, new.count == open.count else {
+            return (exchange(&open, with: []), round == .prepare || areFollowUps ? .untouched : .unknown)
         }
-        guard round != .commit else { return (exchange(&open, with: []), .applied) }
-        let expected: [UInt64] = round == .prepare && !isOwn ? previous : votes
-        let stays: (Int) -> Bool = { votes[$0] != 0 && votes[$0] == expected[$0] }
+        guard !isCompleting else { return (exchange(&open, with: []), .applied) }
+        let expected: [UInt64] = round == .prepare && !isOwn ? votes : new
+        let stays: (Int) -> Bool = { new[$0] != 0 && new[$0] == expected[$0] }
         let all: [Int] = open
-        (open, previous, step) = (all.indices.filter(stays).map { all[$0] }, all.indices.filter(stays).map { votes[$0] }, step + 1)
+        let staying: [Int] = all.indices.filter(stays)
+        open = staying.map { all[$0] }
+        votes = staying.map { new[$0] }
+        step += 1
         return (all.indices.filter { !stays($0) }.map { all[$0] }, round == .conclude ? .unknown : .untouched)
     }
 }

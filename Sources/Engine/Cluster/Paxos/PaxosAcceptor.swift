@@ -89,8 +89,12 @@ package enum PaxosAcceptor {
 
     /// Takes a decided value in; its mutation is applied even if a later one is known, for it may be
     /// missing here.
-    package static func commit(_ vote: PaxosVote, state: PaxosState) -> PaxosTransition {
+    ///
+    /// - Parameter isFinal: whether the rest of a majority has applied the value. No proposer will have to bring it to a majority
+    ///   then, so the state names it without its bytes. Every majority's reads have it, whoever else is told only that name.
+    package static func commit(_ vote: PaxosVote, state: PaxosState, isFinal: Bool = false) -> PaxosTransition {
         let mutation = vote.value.isEmpty ? nil : vote.value.bytes
+        let vote = isFinal ? PaxosVote(ballot: vote.ballot, value: PaxosValue(origin: vote.value.origin, bytes: [])) : vote
         var next = state
         if let accepted = state.accepted, accepted.ballot <= vote.ballot { next.accepted = nil }
         next.promised = max(state.promised ?? vote.ballot, vote.ballot)

@@ -17,7 +17,7 @@ extension PaxosProposer {
     private var latestAccepted: PaxosVote? { promises.reduce(nil) { Self.later($0, $1.promise.accepted) } }
 
     /// The latest proposal that the promises show, accepted or committed.
-    private var latestVote: PaxosVote? { Self.later(latestAccepted, latestCommit) }
+    package var latestVote: PaxosVote? { Self.later(latestAccepted, latestCommit) }
 
     private static func later(_ a: PaxosVote?, _ b: PaxosVote?) -> PaxosVote? {
         guard let first = a?.ballot, let second = b?.ballot else { return a ?? b }
@@ -104,8 +104,9 @@ extension PaxosProposer {
 
     private mutating func usePromises(_ moment: PaxosMoment) {
         if let first = ambiguous.first, let commit = latestCommit {
-            if isAmbiguous(commit.value) {
-                commitOwn(commit, moment)
+            // The commit may name the value without its bytes.
+            if let own = ambiguous.first(where: { $0.origin == commit.value.origin }) {
+                commitOwn(PaxosVote(ballot: commit.ballot, value: own), moment)
                 return
             }
             if commit.ballot > first.origin {

@@ -251,6 +251,8 @@ package struct PaxosProposer: Sendable {
     /// How many attempts others' later ballots ended so far.
     package var contention: Int { contended }
 
+    package var isDeciding: Bool { if case .deciding = phase { true } else { false } }
+
     package var isOver: Bool {
         if case .over = phase { return true }
         return false

@@ -57,7 +57,7 @@ package struct PaxosState: Hashable, Sendable {
     /// Accepted, and not known to be decided.
     package var accepted: PaxosVote?
     /// The last that was decided, as far as known here; its mutation is applied here. The bytes are
-    /// kept, since whoever proposes next must first bring it to a majority.
+    /// kept, since whoever proposes next must first bring it to a majority, unless a majority is known to have applied them.
     package var committed: PaxosVote?
 
     package init() {}

@@ -23,7 +23,7 @@ package struct GroupMachine: Hashable, Sendable {
     /// How often the current round has been repeated. The driver pauses before a repetition.
     package private(set) var repetitions: Int = 0
     /// The partitions that may have a lock of the group, as far as this machine knows.
-    private let locked: [TablePartition]
+    private var locked: [TablePartition] = []
     private let failuresMax: Int
     private let waitsMax: Int
     private var failures: Int = 0
@@ -32,7 +32,7 @@ package struct GroupMachine: Hashable, Sendable {
 
     /// Commits a group of one part or more. Only one machine may ever do that for an id.
     package init(committing parts: [TablePartition], failuresMax: Int = 3, waitsMax: Int = 100) {
-        (locked, self.failuresMax, self.waitsMax) = (parts, failuresMax, waitsMax)
+        (self.failuresMax, self.waitsMax) = (failuresMax, waitsMax)
         steps = parts.map(GroupStep.lock)
     }
 
@@ -46,6 +46,13 @@ package struct GroupMachine: Hashable, Sendable {
         guard let first = steps.first else { return }
         for case .locked(let time) in replies { floor = max(floor, time) }
         if replies.contains(.failed) { failures += 1 }
+        if case .lock = first {
+            // A step that has found a conflict or another lock has written nothing, but an earlier attempt of it may have.
+            let known: Set<TablePartition> = repetitions == 0 ? [] : Set(locked)
+            for case (.lock(let part), let reply) in zip(steps, replies) where reply != .conflict && reply != .wait {
+                if !known.contains(part) { locked.append(part) }
+            }
+        }
         let open: [GroupStep] = zip(steps, replies).filter { $1 == .failed || $1 == .wait }.map(\.0)
         let isHopeless: Bool = failures > failuresMax || (replies.contains(.wait) && repetitions >= waitsMax)
         // Nobody else decides to commit, so before `decide` is sent an abort needs no receipt.

@@ -31,8 +31,13 @@ package struct OpenWrites: Hashable, Sendable {
         package let clock: Int64
         /// Nil if the write was read from the disk.
         package let coordinator: NodeID?
-        /// When it was opened, on the monotonic clock.
-        package let since: UInt64
+        /// When it was opened, on the monotonic clock; later if its value is so large that its coordinator needs time.
+        package var since: UInt64
+        /// Whether it is known to be in a group's home, which has no data.
+        package var isHome: Bool = false
+
+        /// Whether a close must wait for it. The parts of a group have open writes of their own, so only a drain waits for a home.
+        package func blocks(_ time: Int64, isDrain: Bool) -> Bool { clock < time && (isDrain || !isHome) }
 
         package init(ballot: Ballot, clock: Int64, coordinator: NodeID? = nil, since: UInt64 = 0) {
             (self.ballot, self.clock, self.coordinator, self.since) = (ballot, clock, coordinator, since)
@@ -62,8 +67,19 @@ package struct OpenWrites: Hashable, Sendable {
         return writes.filter { ballots.contains($0.ballot) }
     }
 
+    /// Changes the writes of a partition, and returns them as they were.
+    package mutating func update(_ partition: TablePartition, _ change: (inout Write) -> Void) -> [Write] {
+        guard let old = partitions[partition] else { return [] }
+        var writes: [Write] = old
+        for index in writes.indices { change(&writes[index]) }
+        partitions[partition] = writes
+        return old
+    }
+
     /// How many writes may get a timestamp of `time` or earlier.
-    package func count(blocking time: Int64) -> Int { partitions.values.reduce(0) { $0 + $1.count { $0.clock < time } } }
+    package func count(blocking time: Int64, isDrain: Bool = true) -> Int {
+        partitions.values.reduce(0) { $0 + $1.count { $0.blocks(time, isDrain: isDrain) } }
+    }
 }
 
 extension Ballot {

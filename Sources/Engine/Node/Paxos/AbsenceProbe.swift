@@ -38,14 +38,10 @@ private struct AbsenceProbe: Sendable {
         _ results: ShardedBatch<Bool>
     ) {
         let timeout: UInt64 = proxy.limit(Self.timeout)
-        let batch: PaxosBatch = PaxosBatch(
-            .probe,
-            indices.map { PaxosBatch.Item(partition: partitions[$0], payload: []) },
-            of: table.storageID,
-            ballot: Ballot(micros: 0, tag: 0),
-            indexFence: .max,
-            timeout: timeout / 1000
-        )
+        let items: [PaxosBatch.Item] = indices.map {
+            PaxosBatch.Item(TablePartition(table.storageID, partitions[$0]), ballot: Ballot(micros: 0, tag: 0))
+        }
+        let batch: PaxosBatch = PaxosBatch(.probe, items, timeout: timeout / 1000)
         coordinator.runLocally(batch, group.view, owner: shard, timeout: timeout) { own in
             guard let own, own.contains(1) else { return results.finish(indices) { _ in false } }
             coordinator.send(batch, to: group.partner, group.view, owner: shard) { other in

@@ -7,11 +7,15 @@ internal import Model
 /// Groups the items of a request by the chain of replicas that can take them in a `PaxosBatch`.
 struct BatchChains {
     struct Group: Sendable {
+        /// That of the first item, and unless the group `isMixed` of all.
         let table: TableSchema
         let view: ClusterView
         let partner: NodeID
         let spare: NodeID
+        let areFollowUps: Bool
         var indices: [Int] = []
+
+        var isMixed: Bool { view.featureLevel >= ClusterFeature.mixedBatches.level }
     }
 
     private(set) var groups: [Group] = []
@@ -21,18 +25,23 @@ struct BatchChains {
     private let coordinator: Coordinator
     private let shard: Shard
     private let options: UpdateOptions
-    /// The last item's table, and for each range of its ring that was met, the place in `groups`.
+    /// The last item's table and kind, and for each range of its ring that was met, the place in `groups`.
     private var table: TableSchema?
+    private var isFollowUp: Bool = false
     private var placement: ClusterView.Placement?
     private var places: [Int: Int?] = [:]
+    private let silent: [NodeID]
 
     init(_ coordinator: Coordinator, _ shard: Shard, _ options: UpdateOptions) {
-        (self.coordinator, self.shard, self.options) = (coordinator, shard, options)
+        (self.coordinator, self.shard, self.options, silent) = (coordinator, shard, options, coordinator.silentNodes)
     }
 
-    mutating func add(_ index: Int, at token: Token, of table: TableSchema) {
-        if self.table !== table {
-            (self.table, placement, places) = (table, coordinator.placement(of: table.keyspace, owner: shard), [:])
+    /// All items must be of one keyspace.
+    mutating func add(_ index: Int, at token: Token, of table: TableSchema, isFollowUp: Bool = false) {
+        if self.table !== table || self.isFollowUp != isFollowUp {
+            (self.table, self.isFollowUp) = (table, isFollowUp)
+            placement = placement ?? coordinator.placement(of: table.keyspace, owner: shard)
+            places.removeAll(keepingCapacity: true)
         }
         guard let range = placement?.map.index(of: token) else { return others.append(index) }
         var place: Int?? = places[range]
@@ -55,14 +64,16 @@ struct BatchChains {
             // Another thread may have changed the ring since the first item.
             route.view.placement(of: table.keyspace)?.map === placement?.map,
             route.savesSyncs(of: table, at: options.commit, on: shard),
-            let chain = route.chain(silent: coordinator.silentNodes, on: shard)
+            let (partner, spare) = route.chain(silent: silent, on: shard)
         else { return nil }
-        if let place = groups.firstIndex(where: { $0.table === table && $0.view === route.view && ($0.partner, $0.spare) == chain })
-        {
-            return place
+        let new: Group = Group(table: table, view: route.view, partner: partner, spare: spare, areFollowUps: isFollowUp)
+        guard new.isMixed || shard.trackedKeyspaces[table.keyspace] == nil else { return nil }
+        let place: Int? = groups.firstIndex {
+            ($0.isMixed || $0.table === table) && $0.view === new.view
+                && ($0.partner, $0.spare, $0.areFollowUps) == (partner, spare, new.areFollowUps)
         }
-        groups.append(Group(table: table, view: route.view, partner: chain.0, spare: chain.1))
-        return groups.count - 1
+        if place == nil { groups.append(new) }
+        return place ?? groups.count - 1
     }
 }
 
@@ -82,7 +93,7 @@ extension Coordinator {
         _ view: ClusterView,
         owner: Shard,
         timeout: UInt64,
-        decide: (@Sendable (Int) -> Bool)? = nil,
+        proposal: PaxosBatchStep.Proposal? = nil,
         onTimeout: (@Sendable () -> Void)? = nil,
         done: @escaping @Sendable ([UInt64]?) -> Void
     ) {
@@ -93,9 +104,11 @@ extension Coordinator {
             onTimeout?()
             once.call(nil)
         }
-        PaxosBatchStep(batch, RequestTerms(epoch: view.epoch), replica, isOwn: true, decide: decide).start { result in
-            requests.remove(number)
-            owner.executor.yield { once.call(try? result.get().votes) }
+        PaxosBatchStep(batch, RequestTerms(epoch: view.epoch), replica, isOwn: true, proposal: proposal).start { result in
+            owner.run { _ in
+                requests.remove(number)
+                owner.executor.yield { once.call(try? result.get().votes) }
+            }
         }
     }
 }

@@ -6,171 +6,276 @@ internal import Environment
 internal import Model
 internal import Storage
 
-/// Runs updates that have the same table and replicas through a `BatchProposer`, one batch after the other.
+/// Runs updates that have the same replicas through a `BatchProposer`, one batch after the other.
 final class BatchDriver<Update: PartitionUpdate>: @unchecked Sendable {  // Owner: the shard's executor.
-    /// Fewer updates gain too little.
-    private static var countMin: Int { 4 }
-    /// A larger value goes alone.
-    private static var valueSizeMax: Int { 16 << 10 }
-    /// How long a prepare is waited for, in nanoseconds. The updates then go alone, and ask the spare too.
+    /// The bytes of a batch's values. A value that does not fit goes alone.
+    private static var sizeMax: Int { 4 << 20 }
+    /// How long the partner's promises and its other votes are waited for, in nanoseconds. The updates then go alone.
     private static var prepareTimeout: UInt64 { 500_000_000 }
+    private static var partnerTimeout: UInt64 { 1_000_000_000 }
+
+    /// An update of the current batch.
+    private struct Member {
+        let index: Int
+        /// As in the prepare.
+        let item: PaxosBatch.Item
+        var decision: UpdateDecision<Update.Value>?
+    }
 
     private let source: ShardUpdates<Update>
     private let coordinator: Coordinator
-    private let view: ClusterView
-    private let table: TableSchema
-    private let partner: NodeID
-    private let spare: NodeID
-    /// The updates that have not been tried, and those that must go alone afterwards.
-    private var waiting: ArraySlice<Int> = []
-    private var alone: [Int] = []
+    private let group: BatchChains.Group
+    private let tracked: TrackedKeyspace?
+    /// The updates that have not been tried.
+    private var waiting: ArraySlice<Int>
     /// Whether the values are decided, and the client waits no longer for their second commit.
     private var missesWriteConcern: Bool = false
 
     private var proposer: BatchProposer = BatchProposer(count: 0)
-    private var ballot: Ballot = Ballot(micros: 0, tag: 0)
-    /// By position in the current batch.
-    private var indices: [Int] = []
-    private var prepares: [PaxosBatch.Item] = []
-    private var decisions: [UpdateDecision<Update.Value>?] = []
+    private var members: [Member] = []
+    private var size: Int = 0
+    /// In a tracked keyspace: the own replica's open write, and the batch's number in `TransactionRegistry`.
+    private var opened: (write: OpenWrites.Write, registration: UInt64)?
+    /// The latest clock of the promises, and the latest timestamp of the values.
+    private var clock: Int64 = 0
+    private var time: Int64 = 0
 
     private init(_ source: ShardUpdates<Update>, _ coordinator: Coordinator, _ group: BatchChains.Group) {
-        (self.source, self.coordinator, view, table) = (source, coordinator, group.view, group.table)
-        (partner, spare, waiting) = (group.partner, group.spare, group.indices[...])
+        (self.source, self.coordinator, self.group, waiting) = (source, coordinator, group, group.indices[...])
+        tracked = source.shard.trackedKeyspaces[group.table.keyspace]
     }
 
     /// Starts the updates that can share their rounds, and returns the others.
     static func start(_ indices: ArraySlice<Int>, of source: ShardUpdates<Update>, _ coordinator: Coordinator) -> ArraySlice<Int> {
         let (shard, options): (Shard, UpdateOptions) = (source.shard, source.options)
-        guard indices.count >= countMin, case let keyspace = source.updates[0].table.keyspace,
-            shard.trackedKeyspaces[keyspace] == nil, options.queues, coordinator.refusal(shard) == nil
+        guard let first = indices.first, indices.count > 1 || source.updates[first].followUp != nil, options.queues,
+            coordinator.refusal(shard) == nil
         else { return indices }
         var chains: BatchChains = BatchChains(coordinator, shard, options)
         var tokens: TokenSet = TokenSet(capacity: indices.count)
+        var others: [Int] = []
         for index in indices {
-            let token: Token = source.updates[index].partition.withView { Key.token(of: $0) }
+            let update: Update = source.updates[index]
+            let token: Token = update.partition.withView { Key.token(of: $0) }
             // The updates of one partition must keep their order.
-            guard !tokens.contains(token) else { return indices }
-            tokens.insert(token)
-            chains.add(index, at: token, of: source.updates[index].table)
+            guard tokens.insertIfNew(token, of: update.table) else { return indices }
+            if source.proxy.expectsLargeRows(in: update.table, on: shard) {
+                others.append(index)
+            } else {
+                chains.add(index, at: token, of: update.table, isFollowUp: update.followUp != nil)
+            }
         }
-        let drivers: [BatchDriver] = chains.groups.map { BatchDriver(source, coordinator, $0) }
-        var others: [Int] = chains.others
-        // A batch does not show which replicas are the fastest.
+        others += chains.others
         let now: Int64 = Int64(coordinator.node.environment.clock.monotonicNanoseconds() / 1000)
-        if let first = drivers.first, shard.paxosStatistics.callsForRace(at: now) { others.append(first.waiting.removeFirst()) }
-        for driver in drivers {
-            let fits: Bool = driver.waiting.count >= countMin && !source.proxy.expectsLargeRows(in: driver.table, on: shard)
-            if fits { driver.startBatch() } else { others += driver.waiting }
+        for (place, group) in chains.groups.enumerated() {
+            let driver: BatchDriver = BatchDriver(source, coordinator, group)
+            // A batch does not show which replicas are the fastest.
+            if place == 0, !group.areFollowUps, shard.paxosStatistics.callsForRace(at: now) {
+                others.append(driver.waiting.removeFirst())
+            }
+            if driver.waiting.count > 1 || group.areFollowUps { driver.startBatch() } else { others += driver.waiting }
         }
-        return others[...]
+        return others.sorted()[...]
     }
 
     private var shard: Shard { source.shard }
+    private var node: Node { coordinator.node }
 
     private func startBatch() {
-        let environment: Environment = coordinator.node.environment
-        guard !waiting.isEmpty, environment.clock.monotonicNanoseconds() < source.proxy.deadline else {
-            return source.runAlone((alone + waiting).sorted()[...], coordinator)
+        if let registration = opened.take()?.registration { node.transactions.end(registration) }
+        guard !waiting.isEmpty, node.environment.clock.monotonicNanoseconds() < source.proxy.deadline else {
+            return source.runAlone(waiting, coordinator)
         }
-        (indices, prepares) = ([], [])
+        let wall: Int64 = max(node.environment.clock.microsecondsSinceEpoch(), 0)
+        let ballot: Ballot = Ballot(micros: UInt64(wall), tag: node.environment.random.next())
+        if tracked != nil, !group.areFollowUps {
+            opened = (node.newOpenWrite(ballot, of: group.view.local), node.transactions.begin(at: wall))
+        }
+        (members, size, clock, time) = ([], 0, opened?.write.clock ?? 0, 0)
+        var alone: [Int] = []
         var keys: MutationWriter = MutationWriter()
-        while indices.count < PaxosBatch.countMax, let index = waiting.popFirst() {
-            let partition: [UInt8] = source.updates[index].partition
-            guard let rows = try? source.updates[index].rowKeys(),
-                shard.paxosQueues.enterIfFree(TablePartition(table.storageID, partition))
-            else {
-                alone.append(index)
-                continue
-            }
-            keys.removeAll()
-            for row in rows {
-                keys.begin(table: row.table.storageID)
-                row.key.withView { keys.add(key: $0, value: .empty) }
-            }
-            indices.append(index)
-            prepares.append(PaxosBatch.Item(partition: partition, payload: keys.bytes.array))
+        while members.count < PaxosBatch.countMax, size < Self.sizeMax, let index = waiting.popFirst() {
+            let member: Member? = group.areFollowUps ? followUp(index, wall: wall) : write(index, ballot, &keys)
+            if let member { members.append(member) } else { alone.append(index) }
         }
-        (proposer, decisions) = (BatchProposer(count: indices.count), Array(repeating: nil, count: indices.count))
-        ballot = Ballot(micros: UInt64(max(environment.clock.microsecondsSinceEpoch(), 0)), tag: environment.random.next())
+        proposer = BatchProposer(count: members.count, areFollowUps: group.areFollowUps)
+        source.runAlone(alone[...], coordinator)
         proceed()
     }
 
-    /// Decides on the own replica's rows, which count if the partner has the same. Returns whether there is a value to propose.
-    private func decide(_ position: Int) -> Bool {
-        guard !proposer.open.isEmpty else { return false }
-        let timestamp: Int64 = coordinator.node.clock.limiting(Int64(ballot.micros))
-        decisions[position] = try? source.updates[indices[position]].decide(.shard(shard), timestamp: timestamp)
-        if !(1...Self.valueSizeMax).contains(decisions[position]?.mutation.count ?? 0) { decisions[position] = nil }
-        return decisions[position] != nil
+    private func write(_ index: Int, _ ballot: Ballot, _ keys: inout MutationWriter) -> Member? {
+        let update: Update = source.updates[index]
+        var item: PaxosBatch.Item = PaxosBatch.Item(TablePartition(update.table.storageID, update.partition), ballot: ballot)
+        guard var rows = try? update.rowKeys(), shard.paxosQueues.enterIfFree(item.partition) else { return nil }
+        if let write = opened?.write, let tracked = shard.tracking(of: update.table) {
+            // Closes wait from now on, so the timestamp need only be above the clock as it is now.
+            shard.openWrites.open(write, in: item.partition, of: update.table.keyspace, shard, node)
+            if !update.managesLocks { rows.append(tracked.lockRow(of: item.partition)) }
+        }
+        keys.removeAll()
+        for row in rows {
+            keys.begin(table: row.table.storageID)
+            row.key.withView { keys.add(key: $0, value: .empty) }
+        }
+        item.payload = keys.bytes.array
+        if source.options.fencesIndexes { item.indexFence = update.table.nextIndexID }
+        return Member(index: index, item: item)
+    }
+
+    /// Nil if the follow-up is large, or so old that it could bring back what was deleted.
+    private func followUp(_ index: Int, wall: Int64) -> Member? {
+        let update: Update = source.updates[index]
+        guard let followUp = update.followUp, followUp.decision.mutation.count <= Self.sizeMax,
+            followUp.ballot.micros >= PaxosStore.floor(of: update.table, now: wall / 1_000_000)
+        else { return nil }
+        size += followUp.decision.mutation.count
+        time = max(time, TrackedKeyspace.latestTimestamp(in: followUp.decision.mutation, of: update.table))
+        let ballot: Ballot = PaxosVote(following: followUp.ballot, with: []).ballot
+        let item: PaxosBatch.Item = PaxosBatch.Item(TablePartition(update.table.storageID, update.partition), ballot: ballot)
+        return Member(index: index, item: item, decision: followUp.decision)
+    }
+
+    /// Decides on the own replica's rows, if they are still those that the partner has. It may be called again.
+    private func value(at offset: Int, digest: UInt64) -> [UInt8]? {
+        guard offset < proposer.open.count, digest == proposer.votes[offset] else { return nil }
+        let position: Int = proposer.open[offset]
+        size -= members[position].decision.take()?.mutation.count ?? 0
+        guard let decision = decide(members[position]), !decision.mutation.isEmpty, size + decision.mutation.count <= Self.sizeMax
+        else { return nil }
+        size += decision.mutation.count
+        members[position].decision = decision
+        return decision.mutation
+    }
+
+    private func decide(_ member: Member) -> UpdateDecision<Update.Value>? {
+        let update: Update = source.updates[member.index]
+        let wall: Int64 = node.clock.limiting(Int64(member.item.ballot.micros))
+        guard opened != nil, let tracked = shard.tracking(of: update.table) else {
+            return try? update.decide(.shard(shard), timestamp: wall)
+        }
+        guard source.order?.isPostponed(member.index) != true else { return nil }
+        let planted: PlantedBugs = node.environment.planted
+        let timestamp: Int64 =
+            planted.contains(.promiseWithoutClock) ? wall : max(source.order?.timestamp(of: member.index) ?? wall, clock + 1)
+        guard let decision = try? tracked.decide(update, .shard(shard), timestamp: timestamp, wallTime: wall, planted: planted)
+        else { return nil }
+        time = max(time, TrackedKeyspace.latestTimestamp(in: decision.mutation, of: update.table))
+        node.clock.raise(to: time)
+        return decision
     }
 
     private func proceed() {
         guard let (round, isOwn) = proposer.next else { return startBatch() }
+        if proposer.isCompleting { commitAtSpare() }
+        switch (round, isOwn) {
+        case (.propose, _):
+            guard let order = source.order, opened != nil else { return runLocally(round) }
+            let wall: Int64 = node.clock.limiting(Int64(members[0].item.ballot.micros))
+            order.arrive(proposer.open.map { members[$0].index }, clock: max(clock, wall), on: shard) { [self] in runLocally(round)
+            }
+        case (_, true): runLocally(round)
+        case (.conclude, _) where time != 0:
+            // A majority's clocks must cover a write before it is visible.
+            node.clock.raise(to: time) { [self] failure in
+                shard.run { [self] _ in if failure == nil { askPartner(round) } else { take(nil) } }
+            }
+        default: askPartner(round)
+        }
+    }
+
+    private func askPartner(_ round: PaxosBatch.Round) {
+        let limit: UInt64 = round == .prepare ? Self.prepareTimeout : Self.partnerTimeout + UInt64(size) * 500
+        let batch: PaxosBatch = batch(round, timeout: source.proxy.limit(limit))
+        coordinator.send(batch, to: group.partner, group.view, owner: shard) { [self] votes in
+            var votes: [UInt64]? = votes
+            if round == .prepare, opened != nil { clock = max(clock, Int64(clamping: min(votes?.popLast() ?? 0, .max / 4))) }
+            take(votes)
+        }
+    }
+
+    private func runLocally(_ round: PaxosBatch.Round) {
         let timeout: UInt64 = source.proxy.limit(round == .prepare ? Self.prepareTimeout : coordinator.options.writeTimeout)
-        let batch: PaxosBatch = batch(round, timeout: timeout)
-        guard isOwn else { return coordinator.send(batch, to: partner, view, owner: shard) { [self] in take($0) } }
-        if round == .commit { commitAtSpare() }
-        let limit: UInt64 = min(timeout, round == .commit ? source.options.commitTimeout ?? .max : .max)
-        let decide: @Sendable (Int) -> Bool = { [self] in self.decide($0) }
+        let limit: UInt64 = min(timeout, proposer.isCompleting ? source.options.commitTimeout ?? .max : .max)
+        let ballot: Ballot = members[0].item.ballot
+        let proposal: PaxosBatchStep.Proposal = PaxosBatchStep.Proposal(opened: opened?.write) { [self] offset, digest in
+            // After a timeout, the step may still go on.
+            members.first?.item.ballot == ballot ? value(at: offset, digest: digest) : nil
+        }
         coordinator.runLocally(
-            batch,
-            view,
+            batch(round, timeout: timeout),
+            group.view,
             owner: shard,
             timeout: limit,
-            decide: round == .prepare ? decide : nil,
+            proposal: round == .propose ? proposal : nil,
             onTimeout: { [self] in missesWriteConcern = limit < timeout },
             done: { [self] in take($0) }
         )
     }
 
-    private func batch(_ round: PaxosBatch.Round, timeout: UInt64) -> PaxosBatch {
-        let items: [PaxosBatch.Item] = proposer.open.map {
-            round == .prepare
-                ? prepares[$0] : PaxosBatch.Item(partition: prepares[$0].partition, payload: decisions[$0]?.mutation ?? [])
+    private func batch(_ round: PaxosBatch.Round, of positions: [Int]? = nil, timeout: UInt64) -> PaxosBatch {
+        let items: [PaxosBatch.Item] = (positions ?? proposer.open).map { position in
+            var item: PaxosBatch.Item = members[position].item
+            guard round != .prepare, round != .propose else { return item }
+            item.payload = members[position].decision?.mutation ?? []
+            guard round != .conclude else { return item }
+            item.indexFence = .max
+            item.isFinal = group.isMixed && proposer.isCompleting && members[position].decision?.leavesLock == false
+            return item
         }
-        let isFenced: Bool = source.options.fencesIndexes && round != .commit && round != .unawaitedCommit
-        return PaxosBatch(
-            round,
-            items,
-            of: table.storageID,
-            ballot: ballot,
-            indexFence: isFenced ? table.nextIndexID : .max,
-            timeout: timeout / 1000
-        )
+        var batch: PaxosBatch = PaxosBatch(round, items, timeout: timeout / 1000)
+        batch.coordinator = tracked == nil ? nil : group.view.local
+        batch.time = time
+        return batch
     }
 
+    /// The spare gets no lock, only the write that ends it.
     private func commitAtSpare() {
-        let batch: PaxosBatch = batch(.unawaitedCommit, timeout: coordinator.options.writeTimeout)
-        coordinator.send(batch, to: spare, view, owner: shard) { [coordinator, spare] votes in
-            guard votes == nil else { return }
-            for item in batch.items {
-                coordinator.hints.keep(item.payload, for: spare, since: Int64(batch.ballot.micros / 1_000_000)) { _ in }
+        let positions: [Int] = proposer.open.filter { members[$0].decision?.leavesLock == false }
+        guard !positions.isEmpty else { return }
+        let batch: PaxosBatch = batch(.unawaitedCommit, of: positions, timeout: coordinator.options.writeTimeout)
+        let keepHints: @Sendable ([UInt64]?) -> Void = { [coordinator, spare = group.spare] votes in
+            for item in batch.items where votes == nil {
+                coordinator.hints.keep(item.payload, for: spare, since: Int64(item.ballot.micros / 1_000_000)) { _ in }
             }
         }
+        guard coordinator.isReachable(group.spare) else { return keepHints(nil) }
+        coordinator.send(batch, to: group.spare, group.view, owner: shard, done: keepHints)
     }
 
     private func take(_ votes: [UInt64]?) {
-        // A replica that has failed would hold up the next batch too.
-        if votes == nil { alone += exchange(&waiting, with: []) }
         let (positions, outcome): ([Int], BatchProposer.Outcome) = proposer.take(votes)
-        let ended: [Int] = positions.map { indices[$0] }
-        for position in positions {
-            if let next = shard.paxosQueues.leave(TablePartition(table.storageID, prepares[position].partition)) {
-                shard.executor.execute(next)
-            }
-        }
-        if outcome == .untouched {
-            alone += ended
-        } else if !ended.isEmpty {
+        release(positions, after: outcome)
+        for position in positions where !group.areFollowUps { shard.leaveQueue(of: members[position].item.partition) }
+        let ended: [Int] = positions.map { members[$0].index }
+        // A replica that has failed would hold up the next batch too.
+        let alone: [Int] = (outcome == .untouched ? ended : []) + (votes == nil ? exchange(&waiting, with: []) : [])
+        if outcome != .untouched, !ended.isEmpty {
             source.batch.finish(ended[...]) { offset in
-                guard outcome == .applied || missesWriteConcern, let decision = decisions[positions[offset]] else {
-                    return .failure(source.updates[ended[offset]].failure(.paxos(.unknown(received: 1, required: 2))))
+                let member: Member = members[positions[offset]]
+                guard outcome == .applied || missesWriteConcern, let decision = member.decision else {
+                    return .failure(source.updates[member.index].failure(.paxos(.unknown(received: 1, required: 2))))
                 }
                 let unconfirmed: ProxyError? = missesWriteConcern ? .paxos(.appliedUnconfirmed(received: 1, required: 2)) : nil
-                return .success(UpdateResult(isApplied: true, value: decision.value, unconfirmed: unconfirmed, ballot: ballot))
+                return .success(
+                    UpdateResult(isApplied: true, value: decision.value, unconfirmed: unconfirmed, ballot: member.item.ballot)
+                )
             }
         }
+        source.runAlone(alone[...], coordinator)
         proceed()
+    }
+
+    /// Ends the open writes that the last commit has not ended. Those of an unknown outcome stay until they are settled.
+    private func release(_ positions: [Int], after outcome: BatchProposer.Outcome) {
+        guard tracked != nil, outcome == .applied || outcome == .untouched && !group.areFollowUps else { return }
+        let items: [PaxosBatch.Item] = positions.compactMap { position in
+            var item: PaxosBatch.Item = PaxosBatch.Item(members[position].item.partition, ballot: members[position].item.ballot)
+            item.isFinal = outcome == .applied
+            return item.isFinal && members[position].decision?.leavesLock != false ? nil : item
+        }
+        for item in items { shard.openWrites.release(item, shard, node) }
+        guard !items.isEmpty, !group.areFollowUps else { return }
+        let batch: PaxosBatch = PaxosBatch(.release, items, timeout: coordinator.options.writeTimeout / 1000)
+        coordinator.send(InternodeMessage(.paxosBatch, epoch: 0, body: batch.bytes), to: group.partner, group.view)
     }
 }

@@ -8,16 +8,41 @@ internal import Storage
 
 /// A replica's work for a `PaxosBatch`. A run of items takes one turn of their shard, and one log record.
 final class PaxosBatchStep: Sendable {
+    /// What the coordinator's own replica needs to promise and accept in one step. The items' payloads are those of the prepare.
+    struct Proposal: Sendable {
+        /// In a tracked keyspace, the write that the coordinator has opened in memory for each item.
+        let opened: OpenWrites.Write?
+        /// Gets an item's index and the hash of its last commit and rows, in the turn in which they are read. Nil refuses it.
+        let value: @Sendable (Int, UInt64) -> [UInt8]?
+    }
+
     private typealias Vote = Result<UInt64, RequestFailure>
 
-    /// What a run writes and answers.
+    /// What a run answers and writes.
+    private struct Run: Sendable {
+        let votes: [UInt64]
+        let mutation: [UInt8]
+        let timing: WriteTiming
+        /// The write that each promise opens, and the indices of their items.
+        let opened: (write: OpenWrites.Write, keyspace: String, indices: [Int])?
+    }
+
+    /// The parts of its mutation.
     private struct Plan: ~Copyable {
-        var votes: [UInt64] = []
         var states: MutationWriter
         var interim: MutationWriter
-        /// The decided values, which the states follow in the end.
+        /// The decided values or the open writes, which the states follow in the end.
         var record: [UInt8] = []
         var row: ByteWriter = ByteWriter(capacity: 1024)
+    }
+
+    /// What the items of one table share.
+    private struct Table {
+        let schema: TableSchema
+        let rows: TableStore
+        let tracked: TrackedKeyspace?
+        /// Follows the partition in the key of a state, or in a probe of the document's row.
+        let suffix: [UInt8]
     }
 
     /// A run starts again when its blocks have come from the disk.
@@ -26,34 +51,37 @@ final class PaxosBatchStep: Sendable {
     private let batch: PaxosBatch
     private let terms: RequestTerms
     private let service: ReplicaService
-    /// Whether this node has made the values, which then need no check.
+    /// Whether this node is the coordinator. Its values need no check, and its prepare promises nothing.
     private let isOwn: Bool
-    private let decide: (@Sendable (Int) -> Bool)?
+    private let proposal: Proposal?
 
-    /// - Parameter decide: for the coordinator's own prepare, which is answered before its sync. It is called in the turn in which
-    ///   an item's rows are read, and tells whether to promise.
-    init(
-        _ batch: PaxosBatch,
-        _ terms: RequestTerms,
-        _ service: ReplicaService,
-        isOwn: Bool = false,
-        decide: (@Sendable (Int) -> Bool)? = nil
-    ) {
-        (self.batch, self.terms, self.service, self.isOwn, self.decide) = (batch, terms, service, isOwn, decide)
+    init(_ batch: PaxosBatch, _ terms: RequestTerms, _ service: ReplicaService, isOwn: Bool = false, proposal: Proposal? = nil) {
+        (self.batch, self.terms, self.service, self.isOwn, self.proposal) = (batch, terms, service, isOwn, proposal)
     }
+
+    private var node: Node { service.node }
 
     /// On any thread.
     func start(done: @escaping @Sendable (Result<PaxosVotes, RequestFailure>) -> Void) {
-        let votes: ShardedBatch<Vote> = ShardedBatch(count: batch.items.count) { votes in
+        let tellsClock: Bool = batch.round == .prepare && batch.coordinator != nil && !isOwn
+        let votes: ShardedBatch<Vote> = ShardedBatch(count: batch.items.count) { [node] votes in
             done(
-                Result { () throws(RequestFailure) in PaxosVotes(try votes.map { (vote) throws(RequestFailure) in try vote.get() })
+                Result { () throws(RequestFailure) in
+                    let cast: [UInt64] = try votes.map { (vote) throws(RequestFailure) in try vote.get() }
+                    return PaxosVotes(tellsClock ? cast + [UInt64(max(node.clock.now(), 0))] : cast)
                 }
             )
         }
-        votes.start(on: service.node, keyAt: { batch.items[$0].partition }) { [self] in run($0[...], on: $1, $2) }
+        let begin: @Sendable (String?) -> Void = { [self] failure in
+            if let failure { return done(.failure(RequestFailure(.unknown, ProxyError.clock(failure).description))) }
+            votes.start(on: node, keyAt: { batch.items[$0].partition.key }) { [self] in run($0[...], on: $1, $2) }
+        }
+        // A snapshot must be later than any visible write, so the clock covers a write before it is committed.
+        if batch.time == 0 { begin(nil) } else { node.clock.raise(to: batch.time, done: begin) }
     }
 
     private func run(_ indices: ArraySlice<Int>, on shard: Shard, _ votes: ShardedBatch<Vote>) {
+        guard batch.round != .release else { return indices.forEach { shard.openWrites.release(batch.items[$0], shard, node) } }
         guard !service.isExpired(terms) else { return }
         let (own, rest): (ArraySlice<Int>, ArraySlice<Int>) = (indices.prefix(Self.runLength), indices.dropFirst(Self.runLength))
         shard.store.read { [self] () throws(RequestFailure) in
@@ -61,19 +89,25 @@ final class PaxosBatchStep: Sendable {
         } done: { [self] result in
             switch result {
             case .failure(let failure): votes.finish(indices) { _ in .failure(failure) }
-            case .success(let (cast, mutation, timing)):
-                write(mutation, timing, on: shard) { [batch] failure in
-                    for (index, vote) in zip(own, cast) where failure == nil && batch.round.commits && vote != 0 {
-                        shard.openPromises.noteCommit(
-                            batch.ballot,
-                            in: TablePartition(batch.storageID, batch.items[index].partition)
-                        )
+            case .success(let run):
+                if let (write, keyspace, indices) = run.opened {
+                    for index in indices {
+                        shard.openWrites.open(write, in: batch.items[index].partition, of: keyspace, shard, node)
                     }
-                    votes.finish(own) { offset in failure.map { .failure($0) } ?? .success(cast[offset]) }
+                }
+                write(run.mutation, run.timing, on: shard) { [self] failure in
+                    for (index, vote) in zip(own, run.votes) where failure == nil && batch.round.commits && vote != 0 {
+                        shard.openPromises.noteCommit(batch.items[index].ballot, in: batch.items[index].partition)
+                        if batch.items[index].isFinal, batch.coordinator != nil {
+                            shard.openWrites.release(batch.items[index], shard, node)
+                        }
+                    }
+                    votes.finish(own) { offset in failure.map { .failure($0) } ?? .success(run.votes[offset]) }
                 }
                 guard !rest.isEmpty else { return }
                 // Decisions may take long. Other runs follow at once, to share the sync.
-                if decide == nil { run(rest, on: shard, votes) } else { shard.executor.yield { self.run(rest, on: shard, votes) } }
+                guard proposal != nil else { return self.run(rest, on: shard, votes) }
+                shard.executor.yield { self.run(rest, on: shard, votes) }
             }
         }
     }
@@ -94,21 +128,27 @@ final class PaxosBatchStep: Sendable {
         }
     }
 
-    private func plan(_ indices: ArraySlice<Int>, on shard: Shard) throws(RequestFailure) -> ([UInt64], [UInt8], WriteTiming) {
-        if let failure = service.staleness(of: terms) { throw failure }
-        let table: TableSchema = try shard.paxosTable(batch.storageID, fence: batch.indexFence)
-        // A replica of a tracked keyspace would have to raise its clock. The coordinator tries again, or keeps a hint.
-        guard shard.tracking(of: table) == nil else { throw .untracked }
-        guard table.collection != nil, shard.store.syncsInGroups || batch.round == .unawaitedCommit else {
+    private func table(of item: PaxosBatch.Item, on shard: Shard) throws(RequestFailure) -> Table {
+        let id: UUID = item.partition.storageID
+        let schema: TableSchema = try shard.paxosTable(id, fence: item.indexFence)
+        let tracked: TrackedKeyspace? = shard.tracking(of: schema)
+        // This replica would have to raise its clock. The coordinator tries again, or keeps a hint.
+        guard tracked == nil || batch.coordinator != nil || batch.round == .probe else { throw .untracked }
+        guard schema.collection != nil, shard.store.syncsInGroups || batch.round == .unawaitedCommit else {
             throw RequestFailure(.unknown, "batched rounds need a collection and commitlog_sync: group")
         }
-        guard let rows = shard.store.table(storageID: batch.storageID),
-            let states = shard.store.table(storageID: PaxosStore.table.storageID)
-        else { throw .unknownTable(batch.storageID) }
-        prefetch(indices, rows: rows, states: states)
-        let now: Int64 = service.node.environment.clock.secondsSinceEpoch()
-        let suffix: [UInt8] = batch.round == .probe ? [Key.clustered, Key.endRow] : PaxosStore.key([], batch.storageID)
-        var (key, failure): ([UInt8], RequestFailure?) = ([], nil)
+        guard let rows = shard.store.table(storageID: id) else { throw .unknownTable(id) }
+        let suffix: [UInt8] = batch.round == .probe ? [Key.clustered, Key.endRow] : PaxosStore.key([], id)
+        return Table(schema: schema, rows: rows, tracked: tracked, suffix: suffix)
+    }
+
+    private func plan(_ indices: ArraySlice<Int>, on shard: Shard) throws(RequestFailure) -> Run {
+        if let failure = service.staleness(of: terms) { throw failure }
+        guard let states = shard.store.table(storageID: PaxosStore.table.storageID) else {
+            throw .unknownTable(PaxosStore.table.storageID)
+        }
+        prefetch(indices, states: states, on: shard)
+        let now: Int64 = node.environment.clock.secondsSinceEpoch()
         let size: Int = indices.reduce(0) { $0 + batch.items[$1].payload.count + 192 }
         var plan: Plan = Plan(
             states: MutationWriter(capacity: size),
@@ -117,50 +157,66 @@ final class PaxosBatchStep: Sendable {
         if batch.round.commits { plan.record.reserveCapacity(2 * size) }
         plan.states.begin(table: PaxosStore.table.storageID)
         plan.interim.begin(table: PaxosStore.table.storageID)
+        let opening: OpenWrites.Write? = proposal?.opened ?? opening()
+        var (votes, opened, key): ([UInt64], [Int], [UInt8]) = ([], [], [])
+        var failure: RequestFailure?
+        var table: Table = try table(of: batch.items[indices[indices.startIndex]], on: shard)
         for index in indices {
-            if !isOwn, batch.round != .prepare, let refusal = ReplicaService.refusal(of: batch.items[index].payload, on: shard) {
-                throw refusal
+            let item: PaxosBatch.Item = batch.items[index]
+            if item.partition.storageID != table.schema.storageID || item.indexFence < table.schema.nextIndexID {
+                table = try self.table(of: item, on: shard)
             }
+            if !isOwn, batch.round.commits, let refusal = ReplicaService.refusal(of: item.payload, on: shard) { throw refusal }
             key.removeAll(keepingCapacity: true)
-            key += batch.items[index].partition
-            key += suffix
+            key += item.partition.key
+            key += table.suffix
             // It goes on after a read that must wait for the disk, so that the blocks are read together.
             do throws(StorageError) {
-                let length: Int = key.count - suffix.count
+                let length: Int = item.partition.key.count
                 guard batch.round != .probe else {
-                    plan.votes.append(
-                        try key.withView { (key) throws(StorageError) in try rows.get(key, partitionLength: length) == nil ? 1 : 0 }
+                    votes.append(
+                        try key.withView { (key) throws(StorageError) in
+                            try table.rows.get(key, partitionLength: length) == nil ? 1 : 0
+                        }
                     )
                     continue
                 }
                 let stored: PaxosState = try PaxosStore.read(key, partitionLength: length, in: states, now: now)
                 let vote: UInt64 = try vote(on: index, stored, at: key, of: table, now: now, shard, &plan)
-                plan.votes.append(vote)
+                votes.append(vote)
+                guard vote != 0, let opening, table.tracked != nil else { continue }
+                plan.record += OpenWriteStore.opening(opening, in: item.partition)
+                opened.append(index)
             } catch {
                 failure = failure ?? RequestFailure(error)
             }
         }
         if let failure { throw failure }
         plan.states.dropEmptyGroup()
-        if !plan.states.isEmpty { shard.openPromises.noteState(of: batch.storageID) }
         plan.record.append(contentsOf: plan.states.bytes.view.buffer)
         let timing: WriteTiming =
             switch batch.round {
-            case .prepare where decide != nil: .unsynced
             case .conclude: .hiddenUntilDurable(interim: plan.interim.bytes.array)
             case .unawaitedCommit where shard.store.syncsInGroups: .unhurried
             default: .prompt
             }
-        return (plan.votes, plan.record, timing)
+        return Run(votes: votes, mutation: plan.record, timing: timing, opened: opening.map { ($0, table.schema.keyspace, opened) })
+    }
+
+    /// The write that a partner's promises open in a tracked keyspace. All items of a prepare have one ballot.
+    private func opening() -> OpenWrites.Write? {
+        guard batch.round == .prepare, !isOwn, let coordinator = batch.coordinator else { return nil }
+        return node.newOpenWrite(batch.items[0].ballot, of: coordinator)
     }
 
     /// The items are all over the memtables, so their cache misses must overlap.
-    private func prefetch(_ indices: ArraySlice<Int>, rows: TableStore, states: TableStore) {
+    private func prefetch(_ indices: ArraySlice<Int>, states: TableStore, on shard: Shard) {
         let round: PaxosBatch.Round = batch.round
-        for index in indices {
-            batch.items[index].partition.withView { key in
+        for index in indices where round != .propose {
+            let rows: TableStore? = round == .conclude ? nil : shard.store.table(storageID: batch.items[index].partition.storageID)
+            batch.items[index].partition.key.withView { key in
                 if round != .probe { states.prefetch(key) }
-                if round != .propose, round != .conclude { rows.prefetch(new: key, forWrite: round.commits) }
+                rows?.prefetch(new: key, forWrite: round.commits)
             }
         }
     }
@@ -170,58 +226,70 @@ final class PaxosBatchStep: Sendable {
         on index: Int,
         _ stored: PaxosState,
         at key: [UInt8],
-        of table: TableSchema,
+        of table: Table,
         now: Int64,
         _ shard: Shard,
         _ plan: inout Plan
     ) throws(StorageError) -> UInt64 {
         let item: PaxosBatch.Item = batch.items[index]
-        var stored: PaxosState = stored
-        // Nobody inquires about the values of a batch, but its promise vouches for the last commit.
-        if batch.round == .prepare, let commit = stored.committed { shard.recentProposals.note(commit) }
-        let (floor, lifetime): (UInt64, Int64) = (PaxosStore.floor(of: table, now: now), PaxosStore.lifetime(of: table))
-        let proposal: PaxosVote = PaxosVote(ballot: batch.ballot, value: PaxosValue(origin: batch.ballot, bytes: item.payload))
+        var (stored, state): (PaxosState, PaxosState) = (stored, stored)
+        let floor: UInt64 = PaxosStore.floor(of: table.schema, now: now)
+        func vote(for value: [UInt8]) -> PaxosVote {
+            PaxosVote(ballot: item.ballot, value: PaxosValue(origin: item.ballot, bytes: value))
+        }
         func add(_ state: PaxosState, to writer: inout MutationWriter, _ row: inout ByteWriter) {
             row.removeAll()
-            PaxosStore.append(state, after: stored, lifetime: lifetime, now: now, to: &row)
+            PaxosStore.append(state, after: stored, lifetime: PaxosStore.lifetime(of: table.schema), now: now, to: &row)
             key.withView { writer.add(key: $0, value: row.view) }
         }
-        var state: PaxosState = stored
         switch batch.round {
-        case .prepare:
-            guard stored.accepted == nil,
-                let next = PaxosAcceptor.prepare(batch.ballot, isRead: false, state: stored, floor: floor).state,
-                let digest = try digest(ofRows: item, after: stored.committed?.ballot, on: shard), decide?(index) != false
+        case .prepare, .propose:
+            // Nobody inquires about the values of a batch, but its promise vouches for the last commit.
+            if let commit = stored.committed { shard.recentProposals.note(commit) }
+            // A lock holds until a later decision, whatever the rows say, and only `PaxosDriver` knows that.
+            guard stored.accepted == nil, table.tracked?.isLock(stored.committed?.value.bytes ?? []) != true,
+                var next = PaxosAcceptor.prepare(item.ballot, isRead: false, state: stored, floor: floor).state,
+                let digest = try digest(ofRows: item, after: stored.committed?.ballot, on: shard)
             else { return 0 }
-            add(next, to: &plan.states, &plan.row)
-            shard.openPromises.note(next, of: TablePartition(batch.storageID, item.partition))
-            return digest
-        case .propose, .conclude:
-            guard let next = PaxosAcceptor.propose(proposal, state: stored, floor: floor).state else { return 0 }
-            guard batch.round == .conclude else {
-                add(next, to: &plan.states, &plan.row)
-                return 1
+            if let proposal {
+                guard let value = proposal.value(index, digest),
+                    let accepted = PaxosAcceptor.propose(vote(for: value), state: next, floor: floor).state
+                else { return 0 }
+                next = accepted
+                if let tracked = table.tracked { node.writeTimes.note(value, in: tracked) }
+            } else if isOwn {
+                return digest
             }
+            add(next, to: &plan.states, &plan.row)
+            shard.openPromises.note(next, of: item.partition)
+            return digest
+        case .conclude:
+            guard let next = PaxosAcceptor.propose(vote(for: item.payload), state: stored, floor: floor).state else { return 0 }
             add(next, to: &plan.interim, &plan.row)
-            (state, stored.accepted) = (next, proposal)
+            (state, stored.accepted) = (next, next.accepted)
         case .commit, .unawaitedCommit: break
-        case .probe: invariantFailure("a probe has reached the state of Paxos")
+        case .probe, .release: invariantFailure("a round without a step has reached the state of Paxos")
         }
-        if let next = PaxosAcceptor.commit(proposal, state: state).state { add(next, to: &plan.states, &plan.row) }
+        if let next = PaxosAcceptor.commit(vote(for: item.payload), state: state, isFinal: item.isFinal).state {
+            add(next, to: &plan.states, &plan.row)
+            shard.openPromises.noteState(of: item.partition.storageID)
+        }
+        if let tracked = table.tracked { node.writeTimes.note(item.payload, in: tracked) }
         plan.record += item.payload
         return 1
     }
 
     /// Never 0; nil if the rows are not of the item's partition, or of no table here.
     private func digest(ofRows item: PaxosBatch.Item, after commit: Ballot?, on shard: Shard) throws(StorageError) -> UInt64? {
-        try item.payload.withView { (view) throws(StorageError) in
+        let partition: [UInt8] = item.partition.key
+        return try item.payload.withView { (view) throws(StorageError) in
             var (reader, digest): (MutationReader, UInt64) = (MutationReader(view), commit.map { $0.micros ^ $0.tag } ?? 0)
             while let group = try? reader.nextGroup() {
                 guard group.count == 1, let table = shard.store.table(storageID: group.storageID),
                     let key = try? reader.nextEntry().key,
-                    key.count > item.partition.count, item.partition.withView({ key.hasPrefix($0) })
+                    key.count > partition.count, partition.withView({ key.hasPrefix($0) })
                 else { return nil }
-                digest = Checksum.xxh3(try table.get(key, partitionLength: item.partition.count) ?? .empty, seed: digest)
+                digest = Checksum.xxh3(try table.get(key, partitionLength: partition.count) ?? .empty, seed: digest)
             }
             return max(digest, 1)
         }

@@ -43,6 +43,8 @@ final class PaxosDriver: @unchecked Sendable {  // Owner: the shard's executor.
     /// An answer of the own replica that has come within `perform`, and waits for its end.
     private var ownAnswer: PaxosAnswer?
     private var isPerforming: Bool = false
+    /// The ballot that the partner of a chain was asked to conclude, and whether it has applied the value.
+    private var conclusion: (ballot: Ballot, partner: NodeID, isApplied: Bool)?
 
     init(
         _ operation: PaxosOperation,
@@ -191,7 +193,7 @@ final class PaxosDriver: @unchecked Sendable {  // Owner: the shard's executor.
             return perform(proposer.giveUp())
         }
         let distance = next.view.epoch - view.epoch
-        (route, dead) = (next, next.dead)
+        (route, dead, conclusion) = (next, next.dead, nil)
         let request = PaxosDriver.request(for: operation, over: next, deadline: deadline, coordinator.node.environment.clock)
         perform(proposer.reconfigure(request, distance: distance, at: moment))
     }
@@ -214,8 +216,11 @@ final class PaxosDriver: @unchecked Sendable {  // Owner: the shard's executor.
             if promise.read.isEmpty, let ownPromise { answer = .promised(ballot, promise.completed(from: ownPromise)) }
         case .accepted(let ballot):
             guard !isOver, let (request, partner) = rounds.conclusion(afterAcceptanceOf: ballot, by: id) else { break }
+            conclusion = (ballot, partner, false)
             send(request, to: [partner], concludes: true)
-        case .committed(let ballot): settle(ballot, at: id)
+        case .committed(let ballot):
+            if conclusion?.ballot == ballot, conclusion?.partner == id { conclusion?.isApplied = true }
+            settle(ballot, at: id)
         case .rejected, .declined: askSpares()
         default: break
         }
@@ -225,17 +230,9 @@ final class PaxosDriver: @unchecked Sendable {  // Owner: the shard's executor.
         perform(proposer.receive(answer, from: id, at: moment))
     }
 
-    /// Of the values in `$locks`, only locks never expire.
     private func isLock(_ value: PaxosValue) -> Bool {
-        guard operation.onPromises != nil, operation.level == .quorum, let locks = TrackedKeyspace(keyspace, in: owner.schema)?.locks
-        else { return false }
-        var isLock: Bool = false
-        try? MutationReader.forEachEntry(of: value.bytes) { (id, _, fragment) throws(MalformedBytes) in
-            guard id == locks.storageID else { return }
-            var row: RowFragment = try RowFragment(fragment)
-            if let cell = try row.nextCell(), cell.flags.hasValue, !cell.flags.contains(.expiring) { isLock = true }
-        }
-        return isLock
+        operation.onPromises != nil && operation.level == .quorum
+            && TrackedKeyspace(keyspace, in: owner.schema)?.isLock(value.bytes) == true
     }
 
     private func askSpares() {
@@ -260,7 +257,7 @@ final class PaxosDriver: @unchecked Sendable {  // Owner: the shard's executor.
                 if case .commit(let vote) = request { note(vote, ids) }
                 operation.onSend?(request)
                 send(request, to: ids)
-            case .decide(let reads): decide(reads)
+            case .decide(let reads): decideInOrder(reads)
             case .finish(let outcome): finish(outcome)
             }
         }
@@ -325,6 +322,10 @@ final class PaxosDriver: @unchecked Sendable {  // Owner: the shard's executor.
         )
         message.usesReserve = (operation.isDeletion || operation.decide == nil)
             && view.featureLevel >= ClusterFeature.deletionsOnFullDisks.level
+        // Any other replica and the partner are a majority.
+        if case .commit(let vote) = request, let conclusion, conclusion.isApplied, conclusion.ballot == vote.ballot {
+            message.isFinal = view.featureLevel >= ClusterFeature.mixedBatches.level && !isLock(vote.value)
+        }
         if case .prepare = request, operation.onPromises != nil || view.featureLevel >= ClusterFeature.paxosSurveys.level {
             if operation.onPromises != nil { message.coordinator = view.local }
             // A drain or a survey finds only earlier promises. Once the fence is known, an attempt proposes nothing new.
@@ -393,6 +394,13 @@ final class PaxosDriver: @unchecked Sendable {  // Owner: the shard's executor.
         unconfirmed = []
     }
 
+    private func decideInOrder(_ reads: [PaxosRead]) {
+        guard let wait = operation.beforeDecision else { return decide(reads) }
+        wait(proposer.currentBallot, proposer.promisedClock) { [self, ballot = proposer.currentBallot] in
+            if !isOver, ballot == proposer.currentBallot, proposer.isDeciding { decide(reads) }
+        }
+    }
+
     private func decide(_ reads: [PaxosRead]) {
         guard merge(reads) else { return }
         guard let decide = operation.decide else {
@@ -400,6 +408,7 @@ final class PaxosDriver: @unchecked Sendable {  // Owner: the shard's executor.
         }
         obstacle = nil
         if operation.fencesIndexes, isFenced || owner.hasNewerIndexes(than: operation.table) { return giveUp(.abandoned) }
+        if let vote = proposer.latestVote { operation.onLatestVote?(vote.ballot) }
         operation.onPromises?(proposer.currentBallot, proposer.promisedClock)
         guard let decision = decide(merged, Int64(proposer.currentBallot.micros)) else { return giveUp(.abandoned) }
         if case .propose(let mutation) = decision, let refusal = refusal(ofSize: mutation.count) {

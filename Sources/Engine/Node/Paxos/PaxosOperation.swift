@@ -36,6 +36,10 @@ package struct PaxosOperation: Sendable {
     var confirmsLastCommit: Bool = false
     /// Set in a tracked keyspace. Called before each `decide` with the attempt's ballot and the latest clock of its promises.
     var onPromises: (@Sendable (Ballot, Int64) -> Void)?
+    /// Gets the same, and a function to call on the shard's executor when the decision may be made.
+    var beforeDecision: (@Sendable (Ballot, Int64, @escaping @Sendable () -> Void) -> Void)?
+    /// Called before each `decide` with the ballot of the latest proposal that the promises show, if there is one.
+    var onLatestVote: (@Sendable (Ballot) -> Void)?
     /// Its ballots are later than this one.
     var knownBallot: Ballot?
     /// Is committed at once, without a call of `decide`.

@@ -52,10 +52,11 @@ final class PaxosRoute: Sendable {
             && view.featureLevel >= ClusterFeature.chainedRounds.level
     }
 
-    /// The partner and the spare, if there are three live replicas and this node is not the slowest of them.
+    /// The partner and the spare, if there are three replicas, at most one is down, and this node is not the slowest of them.
     func chain(silent: [NodeID], on shard: Shard) -> (NodeID, NodeID)? {
-        guard dead.isEmpty, request.commitTargets.count == 3, participants.count == 3, request.alive[0] == view.local,
-            let spare = rounds(silent: silent, savesSyncs: false, on: shard).spares.first, spare != view.local
+        guard isThrifty, request.commitTargets.count + dead.count == 3, participants.count == 3, dead.count <= 1,
+            request.alive[0] == view.local,
+            let spare = dead.first ?? rounds(silent: silent, savesSyncs: false, on: shard).spares.first, spare != view.local
         else { return nil }
         return (request.alive[request.alive[1] == spare ? 2 : 1], spare)
     }

@@ -124,14 +124,18 @@ final class PaxosStep: @unchecked Sendable {  // Owner: the shard's executor.
     /// Works out the answer and the mutation. It runs again if it has to wait for the disk.
     private func plan() throws(RequestFailure) {
         let table: TableSchema = try shard.paxosTable(message.storageID, fence: message.indexFence)
-        let isTracked: Bool = shard.tracking(of: table) != nil
+        let tracked: TrackedKeyspace? = shard.tracking(of: table)
+        let isTracked: Bool = tracked != nil
         switch message.request {
         case .prepare(_, isRead: false) where isTracked && message.coordinator == nil: throw .untracked
         case .prepare, .inquire: break
         case .propose(let vote), .commit(let vote):
             if let failure = ReplicaService.refusal(of: vote.value.bytes, on: shard) { throw failure }
-            if isTracked { time = TrackedKeyspace.latestTimestamp(in: vote.value.bytes, of: table) }
-            if let tracked = shard.tracking(of: table) { node.writeTimes.note(vote.value.bytes, in: tracked) }
+            guard let tracked else { break }
+            time = TrackedKeyspace.latestTimestamp(in: vote.value.bytes, of: table)
+            let isHome: Bool = table.storageID == tracked.locks.storageID && tracked.isLock(vote.value.bytes)
+            shard.openWrites.noteValue(ofSize: vote.value.bytes.count, isHome: isHome, in: partition, of: table.keyspace, node)
+            node.writeTimes.note(vote.value.bytes, in: tracked)
         }
         // A write may depend on rows of other tables that have the same partition key.
         let tables: [TableStore] = try message.reads.map { (read) throws(RequestFailure) in
@@ -165,6 +169,9 @@ final class PaxosStep: @unchecked Sendable {  // Owner: the shard's executor.
                 transition = PaxosAcceptor.commit(vote, state: accepted)
             }
         }
+        if message.isFinal, case .commit(let vote) = message.request {
+            transition = PaxosAcceptor.commit(vote, state: stored, isFinal: true)
+        }
         answer = transition.answer
         mutation = transition.mutation ?? []
         viewChanges = try shard.store.viewChanges(of: mutation)
@@ -172,17 +179,9 @@ final class PaxosStep: @unchecked Sendable {  // Owner: the shard's executor.
             promise.put(try answers(of: tables))
             if let known = message.knownDigest, promise.digest == known { promise = promise.abridged }
             if isTracked, let coordinator = message.coordinator {
-                let (clock, since): (Int64, UInt64) = (node.clock.now(), node.environment.clock.monotonicNanoseconds())
-                // A repeated prepare must not give an earlier clock than the first.
-                node.clock.raise(to: clock)
-                promise.clock = clock
+                let write: OpenWrites.Write = node.newOpenWrite(ballot, of: coordinator)
+                promise.clock = write.clock
                 if transition.state != nil {
-                    let write: OpenWrites.Write = OpenWrites.Write(
-                        ballot: ballot,
-                        clock: clock,
-                        coordinator: coordinator,
-                        since: since
-                    )
                     opened = (write, table.keyspace)
                     mutation = OpenWriteStore.opening(write, in: partition)
                 }

@@ -25,6 +25,8 @@ package struct UpdateDecision<Value: Sendable>: Sendable {
     var leavesLock: Bool = false
     /// Whether that lock may have been abandoned. The update's own open writes then stay, so that replicas have it resolved.
     var doubtsLock: Bool = false
+    /// Whether the caller must prepare more and send the update again. Later updates of its call and partition then wait for that.
+    package var isPending: Bool = false
 
     /// Writes a mutation (`MutationWriter`).
     ///
@@ -56,7 +58,7 @@ package struct FollowUp<Value: Sendable>: Sendable {
 }
 
 /// How `StorageProxy.compareAndSet` runs its updates.
-package struct UpdateOptions: Sendable {
+package struct UpdateOptions: Equatable, Sendable {
     /// Which replicas decide: `serial` or `localSerial`.
     package var serial = Consistency.serial
     /// How many replicas must have applied a write before it is reported.
@@ -69,10 +71,16 @@ package struct UpdateOptions: Sendable {
     ///
     /// The test is `TableSchema.nextIndexID`, on the deciding shard and on each replica that is asked to accept the write.
     package var fencesIndexes = false
-    /// Whether an update waits for memtable space, and behind this node's earlier updates of its partition.
+    /// Whether an update waits for memtable space, and for seconds behind this node's earlier updates of its partition.
     ///
-    /// Otherwise it is refused when the memtables are full, and competes with the others in Paxos.
+    /// Otherwise it is refused when the memtables are full, and waits only as long as `cas_contention_timeout`.
     package var queues = true
+    /// Whether the updates of a tracked table get ascending timestamps: the first one's plus their index (`TimestampOrder`).
+    ///
+    /// An update that would overtake an earlier one fails with `ProxyError.locked`. At most `StorageProxy.orderedCountMax`.
+    package var isOrdered: Bool = false
+    /// On a lone node, reports a write before it is durable. Only for one that a start after a crash would make again.
+    var isRedoable: Bool = false
 
     package init() {}
 }
@@ -113,6 +121,11 @@ package protocol PartitionUpdate: Sendable {
     /// - Parameter wallTime: the timestamp that the update would get in another table; at most `timestamp`.
     func decide(_ lookup: RowLookup, timestamp: Int64, wallTime: Int64) throws(Failure) -> UpdateDecision<Value>
 
+    /// The same in a table that is not tracked, in a cluster.
+    ///
+    /// - Parameter previous: the time of the partition's last proposal, which the mutation must stay above.
+    func decide(_ lookup: RowLookup, timestamp: Int64, after previous: Int64) throws(Failure) -> UpdateDecision<Value>
+
     /// Translates a failure of the proxy.
     func failure(_ error: ProxyError) -> Failure
 }
@@ -123,6 +136,10 @@ extension PartitionUpdate {
     package var lockedMutation: [UInt8] { [] }
 
     package func decide(_ lookup: RowLookup, timestamp: Int64, wallTime: Int64) throws(Failure) -> UpdateDecision<Value> {
+        try decide(lookup, timestamp: timestamp)
+    }
+
+    package func decide(_ lookup: RowLookup, timestamp: Int64, after previous: Int64) throws(Failure) -> UpdateDecision<Value> {
         try decide(lookup, timestamp: timestamp)
     }
 }
@@ -142,7 +159,7 @@ package struct CompareAndSet<Value: Sendable>: PartitionUpdate {
     var lockedTable: TableSchema?
     package internal(set) var followUp: FollowUp<Value>?
     package internal(set) var lockedMutation: [UInt8] = []
-    private let rows: [RowKey]
+    let rows: [RowKey]
     private let body: Decide
 
     /// - Parameters:

@@ -6,41 +6,8 @@ internal import Environment
 internal import Model
 internal import Storage
 
-/// The updates that a shard coordinates, by partition.
-///
-/// One of each runs at a time, since they would only abort each other.
-struct PaxosQueues {
-    typealias Partition = TablePartition
-
-    /// A partition has an entry while one of its updates runs.
-    private var waiting: [Partition: ArraySlice<@Sendable () -> Void>] = [:]
-
-    /// Returns true if the caller may run now.
-    ///
-    /// Otherwise `leave` returns `start` when its turn has come.
-    mutating func enter(_ partition: Partition, _ start: @escaping @Sendable () -> Void) -> Bool {
-        guard waiting[partition]?.append(start) == nil else { return false }
-        waiting[partition] = []
-        return true
-    }
-
-    /// Like `enter`, for a caller that does not wait.
-    mutating func enterIfFree(_ partition: Partition) -> Bool {
-        guard waiting[partition] == nil else { return false }
-        waiting[partition] = []
-        return true
-    }
-
-    /// Ends the running update of a partition and returns the next, if any.
-    mutating func leave(_ partition: Partition) -> (@Sendable () -> Void)? {
-        guard var rest = waiting.removeValue(forKey: partition), let next = rest.popFirst() else { return nil }
-        waiting[partition] = rest
-        return next
-    }
-}
-
 /// Runs one update through Paxos.
-final class PaxosUpdate<Update: PartitionUpdate>: @unchecked Sendable {  // Owner: the shard's executor.
+final class PaxosUpdate<Update: PartitionUpdate>: QueuedUpdate, @unchecked Sendable {  // Owner: the shard's executor.
     /// How long an update may wait behind others of its partition, in nanoseconds.
     private static var queueTimeout: UInt64 { 10_000_000_000 }
 
@@ -75,6 +42,13 @@ final class PaxosUpdate<Update: PartitionUpdate>: @unchecked Sendable {  // Owne
     private var lacksRows: Bool = false
     /// Whether it waits behind other updates, and its caller has no answer yet.
     private var isQueued: Bool = false
+    private var queueDeadline: UInt64 = .max
+    /// Whether it must pass the partition on to the next update when it ends. A shared round leaves that to its first member.
+    private var hasTurn: Bool = true
+    /// The time of the latest proposal that the current attempt's promises show.
+    private var previous: Int64 = 0
+    /// Set before `start` if the update is one of an ordered call: the order, and its place in it.
+    var ordered: (order: TimestampOrder, index: Int)?
 
     init(
         _ update: Update,
@@ -93,25 +67,34 @@ final class PaxosUpdate<Update: PartitionUpdate>: @unchecked Sendable {  // Owne
     }
 
     private var clock: any Clock { coordinator.node.environment.clock }
-    private var partition: PaxosQueues.Partition { .init(update.table.storageID, update.partition) }
+    private var partition: TablePartition { .init(update.table.storageID, update.partition) }
+
+    private var isPostponed: Bool { ordered.map { $0.order.isPostponed($0.index) } ?? false }
 
     func start() {
-        guard options.queues else { return perform() }
-        let deadline = clock.monotonicNanoseconds() + Self.queueTimeout
-        let isFirst = shard.paxosQueues.enter(partition) { [self] in
-            guard isQueued else { return leaveQueue() }
-            isQueued = false
-            guard clock.monotonicNanoseconds() >= deadline else { return perform() }
-            finish(.failure(update.failure(.overloaded("too many writes to one key are waiting; nothing was written, try again"))))
-        }
-        if isFirst { return perform() }
+        guard !isPostponed else { return complete(.failure(update.failure(.locked))) }
+        guard !shard.paxosQueues.enter(partition, self) else { return perform() }
+        if let (order, index) = ordered { order.skip(index) }
         isQueued = true
-        guard proxy.deadline < deadline else { return }
-        shard.executor.schedule(after: proxy.limit(Self.queueTimeout)) { [self] in
+        let timeout: UInt64 = options.queues ? Self.queueTimeout : coordinator.options.casTimeout
+        queueDeadline = clock.monotonicNanoseconds() + timeout
+        guard proxy.deadline < queueDeadline || !options.queues else { return }
+        shard.executor.schedule(after: proxy.limit(timeout)) { [self] in
             guard isQueued else { return }
             isQueued = false
-            completion(notStarted)
+            complete(notStarted)
         }
+    }
+
+    func takeTurn() {
+        guard isQueued else { return shard.leaveQueue(of: partition) }
+        isQueued = false
+        guard clock.monotonicNanoseconds() < queueDeadline || !options.queues else {
+            return finish(
+                .failure(update.failure(.overloaded("too many writes to one key are waiting; nothing was written, try again")))
+            )
+        }
+        if !performWithOthers() { perform() }
     }
 
     /// The outcome if the deadline passes before the first round.
@@ -165,6 +148,7 @@ final class PaxosUpdate<Update: PartitionUpdate>: @unchecked Sendable {  // Owne
         ) { [self] answers, time in
             decide(.answers(answers, to: reads), .answers(answers, to: all), at: time)
         }
+        operation.onLatestVote = { [self] in previous = Int64($0.micros) }
         operation.otherTables = rows.map(\.table).filter { $0.storageID != update.table.storageID }
         operation.deadline = proxy.deadline
         operation.expectedSize = size
@@ -182,6 +166,16 @@ final class PaxosUpdate<Update: PartitionUpdate>: @unchecked Sendable {  // Owne
         }
         if tracked != nil {
             operation.onPromises = { [self] in attempt = ($0, $1) }
+            if let (order, index) = ordered {
+                operation.beforeDecision = { [proxy, shard] ballot, clock, resume in
+                    order.arrive(
+                        [index],
+                        clock: max(clock, proxy.node.clock.limiting(Int64(ballot.micros))),
+                        on: shard,
+                        resume: resume
+                    )
+                }
+            }
             // Otherwise the release would miss a write that only this replica has promised to a node whose clock is ahead.
             operation.knownBallot = shard.openWrites.latestBallot(in: partition, of: update.table.keyspace)
             registration = proxy.node.transactions.begin(at: clock.microsecondsSinceEpoch())
@@ -240,12 +234,13 @@ final class PaxosUpdate<Update: PartitionUpdate>: @unchecked Sendable {  // Owne
     ) throws(Update.Failure) -> UpdateDecision<Update.Value> {
         // A ballot follows the fastest wall clock that the partition has met. These writes stay above their rows without it.
         let time: Int64 = tracked == nil && update.table.collection == nil ? time : proxy.node.clock.limiting(time)
-        guard let tracked, let attempt else { return try update.decide(lookup, timestamp: time) }
+        guard let tracked, let attempt else { return try update.decide(lookup, timestamp: time, after: previous) }
         let planted: PlantedBugs = proxy.node.environment.planted
-        let timestamp: Int64 =
-            planted.contains(.promiseWithoutClock) ? time : max(time, attempt.clock + 1, proxy.node.clock.now() + 1)
+        let wanted: Int64 = ordered.flatMap { $0.order.timestamp(of: $0.index) } ?? max(time, proxy.node.clock.now() + 1)
+        let timestamp: Int64 = planted.contains(.promiseWithoutClock) ? time : max(wanted, attempt.clock + 1)
         releasable = nil
         lacksRows = false
+        if isPostponed { throw update.failure(.locked) }
         var decision: UpdateDecision<Update.Value> =
             try tracked.decide(update, lookup, timestamp: timestamp, wallTime: time, planted: planted)
         doubtsLock = decision.doubtsLock
@@ -304,11 +299,84 @@ final class PaxosUpdate<Update: PartitionUpdate>: @unchecked Sendable {  // Owne
     }
 
     private func finish(_ outcome: Update.Outcome) {
-        if options.queues { leaveQueue() }
-        completion(outcome)
+        if hasTurn { shard.leaveQueue(of: partition) }
+        complete(outcome)
     }
 
-    private func leaveQueue() {
-        if let next = shard.paxosQueues.leave(partition) { shard.executor.execute(next) }
+    private func complete(_ outcome: Update.Outcome) {
+        if let (order, index) = ordered { order.skip(index) }
+        completion(outcome)
+    }
+}
+
+/// Shares a round with the updates that wait behind it.
+extension PaxosUpdate {
+    /// Gives a member its outcome, once the round is known to have taken effect. It gets `UpdateResult.unconfirmed`.
+    private typealias Delivery = @Sendable (ProxyError?) -> Void
+
+    private static var membersMax: Int { 64 }
+    /// A shared round must not end early for one member's sake: it has at least this many nanoseconds.
+    private static var sharedTimeMin: UInt64 { 1_000_000_000 }
+
+    /// Nil if the update needs a round of its own.
+    private var rowsToShare: [RowKey]? {
+        // The versions and the history of a tracked CQL table are made for one write at a time.
+        guard ordered == nil, !update.managesLocks, update.table.collection != nil || !update.table.options.isTracked,
+            proxy.deadline > clock.monotonicNanoseconds() + Self.sharedTimeMin,
+            !proxy.expectsLargeRows(in: update.table, on: shard),
+            let rows = try? update.rowKeys(), rows.count <= Self.membersMax
+        else { return nil }
+        return rows
+    }
+
+    /// Returns false if no other update can join.
+    private func performWithOthers() -> Bool {
+        guard let rows = rowsToShare else { return false }
+        func joining(_ next: any QueuedUpdate) -> (PaxosUpdate, [RowKey])? {
+            guard let other = next as? PaxosUpdate, other.isQueued, other.options == options, other.update.table === update.table,
+                other.update.isDeletion == update.isDeletion, other.update.expiryTime == update.expiryTime
+            else { return nil }
+            return other.rowsToShare.map { (other, $0) }
+        }
+        var combined: CombinedUpdate<Delivery> = CombinedUpdate(like: update, isSequence: false, on: proxy.node)
+        var (members, next, shared): ([PaxosUpdate], (PaxosUpdate, [RowKey])?, StorageProxy) = ([], (self, rows), proxy)
+        while let (member, rows) = next {
+            member.isQueued = false
+            shared.deadline = min(shared.deadline, member.proxy.deadline)
+            combined.add(rows: rows, isDeletion: update.isDeletion) { member.decideAsMember($0, timestamp: $1) }
+            members.append(member)
+            next = members.count < Self.membersMax ? shard.paxosQueues.takeNext(of: partition, joining) : nil
+        }
+        guard members.count > 1 else { return false }
+        let round: PaxosUpdate<CombinedUpdate<Delivery>> =
+            PaxosUpdate<CombinedUpdate<Delivery>>(combined, options: options, proxy: shared, coordinator: coordinator, shard: shard)
+        {
+            [self, members] in distribute($0, to: members)
+        }
+        round.hasTurn = false
+        round.perform()
+        return true
+    }
+
+    private func decideAsMember(_ lookup: RowLookup, timestamp: Int64) -> UpdateDecision<Delivery> {
+        do throws(Update.Failure) {
+            let decision: UpdateDecision<Update.Value> = try update.decide(lookup, timestamp: timestamp)
+            return .write(decision.mutation) { [self, isApplied = !decision.mutation.isEmpty, value = decision.value] in
+                complete(.success(UpdateResult(isApplied: isApplied, value: value, unconfirmed: $0)))
+            }
+        } catch {
+            return .keep { [self] _ in complete(.failure(error)) }
+        }
+    }
+
+    private func distribute(_ outcome: CombinedUpdate<Delivery>.Outcome, to members: [PaxosUpdate]) {
+        let rest: [PaxosUpdate] = Array(members.dropFirst((try? outcome.get())?.value.count ?? members.count))
+        for member in rest { member.isQueued = true }
+        shard.paxosQueues.putBack(rest, of: partition)
+        shard.leaveQueue(of: partition)
+        switch outcome {
+        case .success(let shared): for result in shared.value { result.value(shared.unconfirmed) }
+        case .failure(let error): for member in members { member.complete(.failure(member.update.failure(error))) }
+        }
     }
 }

@@ -13,6 +13,8 @@ package enum RowLookup {
     case answers([MergedAnswers], to: [ReadRequest])
     /// In rows of one table that were read before, by their keys.
     case fragments([[UInt8]: [UInt8]])
+    /// In another lookup, as earlier updates of the same round leave its rows.
+    indirect case overlay(RowLookup, WrittenRows)
 
     /// Calls `body` with the merged fragment of a row, tombstones included, or with nil if there is none.
     package func withRow<Output>(
@@ -25,6 +27,11 @@ package enum RowLookup {
         case .shard(let shard):
             guard let store = shard.store.table(storageID: table.storageID) else { return try body(nil) }
             return try key.withView { (view) throws(StorageError) in try body(store.get(view, partitionLength: partitionLength)) }
+        case .overlay(let base, let written):
+            return try base.withRow(key, partitionLength: partitionLength, of: table) { (stored) throws(StorageError) in
+                guard let fragment = try written.fragment(at: key, of: table, stored: stored) else { return try body(stored) }
+                return try fragment.withView { (view) throws(StorageError) in try body(view) }
+            }
         case .fragments(let fragments):
             guard let fragment = fragments[key] else { return try body(nil) }
             return try fragment.withView { (view) throws(StorageError) in try body(view) }

@@ -5,6 +5,7 @@ internal import Cluster
 internal import Environment
 internal import Model
 internal import Storage
+import Synchronization
 
 /// Runs the updates of a batch that one shard owns.
 ///
@@ -12,7 +13,7 @@ internal import Storage
 ///
 /// A lone node decides a chunk of updates and writes their mutations as one log record in the same turn, so no other write
 /// can come between. In a cluster each update goes through Paxos.
-final class ShardUpdates<Update: PartitionUpdate>: Sendable {
+final class ShardUpdates<Update: PartitionUpdate>: @unchecked Sendable {  // Owner: the shard's executor.
     private static var updatesPerTurn: Int { 1024 }
     private static var bytesPerTurn: Int { 1 << 20 }
     /// To join a mutation of this size with the next costs more than another log record.
@@ -33,6 +34,8 @@ final class ShardUpdates<Update: PartitionUpdate>: Sendable {
         var unlocked: [TablePartition] = []
         /// Whether all of its updates are steps that bring a group to its end, which may use the disk's reserve.
         var endsLocks: Bool = true
+        /// Whether it has tracked writes that are no steps of groups, and so have no open write.
+        var hasPlainWrites: Bool = false
         /// Tracked writes get later timestamps than this; 0 if the keyspace is not tracked.
         let clock: Int64
         /// That of the other writes.
@@ -56,8 +59,15 @@ final class ShardUpdates<Update: PartitionUpdate>: Sendable {
     let shard: Shard
     let proxy: StorageProxy
     /// Set these before `start`. `home` is another shard that waits for the result, which a sync can then tell directly.
-    nonisolated(unsafe) var logging: UpdateLogging = .plain  // Owner: the shard's executor.
-    nonisolated(unsafe) var home: Int?  // Owner: the shard's executor.
+    var logging: UpdateLogging = .plain
+    var home: Int?
+    var order: TimestampOrder?
+    /// On a lone node, the clock from which closes wait for the updates of `order`.
+    private var heldClock: Int64?
+    /// In a cluster, the updates that wait for rounds of their own, and how many have them now.
+    private var alone: ArraySlice<Int> = []
+    private var runningCount: Int = 0
+    private var hasMissedLevel: Bool = false
 
     init(_ updates: [Update], options: UpdateOptions, batch: ShardedBatch<Update.Outcome>, shard: Shard, proxy: StorageProxy) {
         self.updates = updates
@@ -69,18 +79,24 @@ final class ShardUpdates<Update: PartitionUpdate>: Sendable {
 
     private var coordinator: Coordinator? { proxy.coordinator(of: updates[0].table.keyspace, on: shard) }
 
-    /// Gives each update rounds of its own.
+    /// Gives each update rounds of its own, a bounded number at a time.
     func runAlone(_ indices: ArraySlice<Int>, _ coordinator: Coordinator) {
-        let current: Collected<UpdateOptions> = Collected(options)
-        batch.runConcurrently(indices, on: shard) { [self] index, done in
-            PaxosUpdate(updates[index], options: current.value, proxy: proxy, coordinator: coordinator, shard: shard) {
-                outcome in
-                // The batch has missed its level already, and must not wait for the same replica again and again.
-                if case .success(let result) = outcome, result.unconfirmed != nil, self.options.commit == .all {
-                    current.change { $0.commit = .quorum }
-                }
-                done(outcome)
-            }.start()
+        alone += indices
+        while runningCount < ShardedBatch<Update.Outcome>.concurrencyMax, let index = alone.popFirst() {
+            runningCount += 1
+            var current: UpdateOptions = options
+            // The batch must not wait for the same replica again and again.
+            if hasMissedLevel, options.commit == .all { current.commit = .quorum }
+            let update = PaxosUpdate(updates[index], options: current, proxy: proxy, coordinator: coordinator, shard: shard) {
+                [self] outcome in
+                if case .success(let result) = outcome, result.unconfirmed != nil { hasMissedLevel = true }
+                runningCount -= 1
+                // In a new turn: an update may end within its call, and the stack would grow with each.
+                if !alone.isEmpty { shard.executor.execute { [self] in runAlone([], coordinator) } }
+                batch.finish([index]) { _ in outcome }
+            }
+            update.ordered = order.map { ($0, index) }
+            update.start()
         }
     }
 
@@ -89,8 +105,23 @@ final class ShardUpdates<Update: PartitionUpdate>: Sendable {
         if let coordinator { return runAlone(BatchDriver.start(indices, of: self, coordinator), coordinator) }
         // The store cannot delay a write that must follow its read, so backpressure is applied before the read.
         let delay = options.queues ? shard.store.writeDelay : 0
-        guard delay > 0 else { return run(indices) }
-        shard.executor.schedule(after: delay) { [self] in run(indices) }
+        guard delay > 0 else { return runInOrder(indices) }
+        shard.executor.schedule(after: delay) { [self] in runInOrder(indices) }
+    }
+
+    private func runInOrder(_ indices: ArraySlice<Int>) {
+        guard let order else { return run(indices) }
+        let clock: Int64 = shard.openWrites.hold(proxy.node)
+        heldClock = clock
+        order.arrive(indices, clock: clock, on: shard, isPatient: true) { [self] in run(indices) }
+    }
+
+    /// Call it when the last update is written, or never will be.
+    private func endHold() { if let clock = heldClock.take() { shard.openWrites.endHold(clock, proxy.node) } }
+
+    private func giveUp(_ indices: ArraySlice<Int>, _ error: ProxyError) {
+        shard.run { [self] _ in endHold() }
+        fail(indices, error)
     }
 
     /// - Parameter waited: for how many nanoseconds the first update has waited for memtable space.
@@ -112,23 +143,30 @@ final class ShardUpdates<Update: PartitionUpdate>: Sendable {
                 // Queued before the log's own turn, so that the next chunk shares the sync. A large one lets other clients in first.
                 runLater(indices.dropFirst(chunk.results.count), yields: chunk.mutation.count > Self.bytesPerTurn)
                 write(chunk, indices.prefix(chunk.results.count))
+                if chunk.results.count == indices.count { endHold() }
             case .failure(let failure):
                 runLater(indices.dropFirst())
+                if indices.count == 1 { endHold() }
                 batch.finish(indices.prefix(1)) { _ in .failure(failure) }
-            case .success(.reroute): start(indices)
+            case .success(.reroute):
+                endHold()
+                start(indices)
             case .success(.noRoom):
                 guard options.queues, waited < Self.roomTimeout else {
-                    return fail(indices, .overloaded("the memtables are full and being flushed; try the conditional write again"))
+                    return giveUp(indices, .overloaded("the memtables are full and being flushed; try the conditional write again"))
                 }
                 shard.executor.schedule(after: Self.roomInterval) { [self] in run(indices, waited: waited + Self.roomInterval) }
             case .success(.noClock):
                 proxy.node.clock.raise(to: proxy.node.clock.now()) { [self] cause in
-                    if let cause { fail(indices, .clock(cause)) } else { runLater(indices) }
+                    if let cause { giveUp(indices, .clock(cause)) } else { runLater(indices) }
                 }
             case .success(.noTimestamp):
                 proxy.node.writeClock.whenCovered { [self] cause in
                     guard let cause else { return runLater(indices) }
-                    fail(indices, .overloaded("the timestamp of a conditional write can't be kept: \(cause); nothing was written"))
+                    giveUp(
+                        indices,
+                        .overloaded("the timestamp of a conditional write can't be kept: \(cause); nothing was written")
+                    )
                 }
             }
         }
@@ -160,10 +198,11 @@ final class ShardUpdates<Update: PartitionUpdate>: Sendable {
                     throw update.failure(.tableDropped)
                 }
                 if let tracked {
+                    let ordered: Int64? = heldClock.flatMap { held in order?.timestamp(of: index).map { max($0, held + 1) } }
                     let own: UpdateDecision<Update.Value> = try tracked.decide(
                         update,
                         .shard(shard),
-                        timestamp: clock + 1,
+                        timestamp: ordered ?? clock + 1,
                         wallTime: timestamp,
                         planted: proxy.node.environment.planted
                     )
@@ -185,6 +224,7 @@ final class ShardUpdates<Update: PartitionUpdate>: Sendable {
             }
             if !chunk.results.isEmpty, chunk.mutation.count + decision.mutation.count > sizeMax { break }
             chunk.results.append(UpdateResult(isApplied: !decision.mutation.isEmpty, value: decision.value))
+            if tracked != nil, !update.managesLocks { chunk.hasPlainWrites = true }
             if !update.managesLocks || !update.isDeletion { chunk.endsLocks = false }
             if let tracked {
                 proxy.node.writeTimes.note(decision.mutation, in: tracked)
@@ -237,10 +277,11 @@ final class ShardUpdates<Update: PartitionUpdate>: Sendable {
         guard !chunk.mutation.isEmpty else { return shard.store.whenDurable { report($0.map { .storage($0) }) } }
         shard.store.noteConditionalWrite()
         let copy: [UInt8] = if case .withCopy(let copy) = logging { copy } else { [] }
-        let timing: WriteTiming = logging == .unsynced ? .unsynced : .prompt
-        let home: Int? = logging == .unsynced ? nil : home
         let changes: ViewChanges? = chunk.viewChanges
-        let needsSync: Bool = options.durable && !shard.store.syncsInGroups
+        let isUnsynced: Bool = logging == .unsynced || options.isRedoable
+        let timing: WriteTiming = isUnsynced ? .unsynced : .prompt
+        let home: Int? = isUnsynced ? nil : home
+        let needsSync: Bool = options.durable && !options.isRedoable && !shard.store.syncsInGroups
         chunk.mutation.withView { view in
             shard.store.write(view, atOnce: true, usesReserve: chunk.endsLocks, copy: copy, changes, for: home, timing: timing) {
                 [self] error in
@@ -262,7 +303,7 @@ final class ShardUpdates<Update: PartitionUpdate>: Sendable {
         let earlier: Ballot = shard.openWrites.latestBallot
         let ballot: Ballot = Ballot(micros: max(UInt64(max(chunk.timestamp, 0)), earlier.micros + 1), tag: 0)
         let since: UInt64 = node.environment.clock.monotonicNanoseconds()
-        let write: OpenWrites.Write = OpenWrites.Write(
+        var write: OpenWrites.Write = OpenWrites.Write(
             ballot: ballot,
             clock: chunk.clock,
             coordinator: NodeID(node.hostID),
@@ -270,6 +311,7 @@ final class ShardUpdates<Update: PartitionUpdate>: Sendable {
         )
         var rows: [UInt8] = []
         for partition in chunk.locked {
+            write.isHome = partition.storageID == shard.trackedKeyspaces[keyspace]?.locks.storageID
             rows += OpenWriteStore.opening(write, in: partition)
             shard.openWrites.open(write, in: partition, of: keyspace, shard, node)
         }
@@ -283,7 +325,10 @@ final class ShardUpdates<Update: PartitionUpdate>: Sendable {
             report(.write(error))
             return nil
         }
-        return { [self, unlocked = chunk.unlocked, time = chunk.trackedTime] error in
+        if chunk.hasPlainWrites { shard.openWrites.unsyncedCount.add(1, ordering: .relaxed) }
+        return { [self, unlocked = chunk.unlocked, time = chunk.trackedTime, isCounted = chunk.hasPlainWrites] error in
+            // After a failed sync the count stays, so that closes ask the log.
+            if isCounted, error?.mayHaveWritten != true { shard.openWrites.unsyncedCount.subtract(1, ordering: .releasing) }
             guard error == nil else { return report(error) }
             if !unlocked.isEmpty {
                 shard.run { shard in

@@ -10,7 +10,7 @@ final class ShardedBatch<Output: Sendable>: Sendable {
     /// How many items of one shard may wait for replicas at once.
     ///
     /// Their messages and log syncs are shared.
-    private static var concurrencyMax: Int { 128 }
+    static var concurrencyMax: Int { 128 }
 
     /// The bytes of the results so far, for requests that limit them.
     let byteCount: Atomic<Int> = Atomic(0)

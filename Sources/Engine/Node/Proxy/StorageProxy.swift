@@ -86,10 +86,16 @@ package struct StorageProxy: Sendable {
         completion: @escaping @Sendable ([Update.Outcome]) -> Void
     ) {
         let batch = ShardedBatch<Update.Outcome>(count: updates.count, completion: completion)
+        let order: TimestampOrder? = options.isOrdered && updates.count > 1 ? TimestampOrder(count: updates.count, on: node) : nil
         batch.start(on: node, keyAt: { updates[$0].partition }) { indices, shard, batch in
-            ShardUpdates(updates, options: options, batch: batch, shard: shard, proxy: self).start(indices[...])
+            let run: ShardUpdates = ShardUpdates(updates, options: options, batch: batch, shard: shard, proxy: self)
+            run.order = order
+            run.start(indices[...])
         }
     }
+
+    /// The most updates of a call that `UpdateOptions.isOrdered`: in a cluster, all their first rounds must run at once.
+    package var orderedCountMax: Int { isAlone ? 1024 : ShardedBatch<Void>.concurrencyMax }
 }
 
 extension StorageProxy {
@@ -133,11 +139,15 @@ extension StorageProxy {
 
     /// `compareAndSet` for hot paths in other modules, which would run the generic form unspecialized.
     ///
-    /// Unlike that, it waits for locks.
+    /// Unlike that, it waits for locks, and gives the updates of a partition one round (`compareAndSet(combining:)`).
     package func compareAndSet(
         boxed updates: [CompareAndSet<Boxed>],
         options: UpdateOptions
     ) async -> [Result<UpdateResult<Boxed>, ProxyError>] {
+        var tokens: TokenSet? = updates.count > 1 ? TokenSet(capacity: updates.count) : nil
+        if updates.contains(where: { tokens?.insertIfNew($0.partition.withView { Key.token(of: $0) }, of: $0.table) == false }) {
+            return await compareAndSet(combining: updates, options: options)
+        }
         let outcomes: [Result<UpdateResult<Boxed>, ProxyError>] = await withUnsafeContinuation { continuation in
             compareAndSet(updates, options: options) { continuation.resume(returning: $0) }
         }

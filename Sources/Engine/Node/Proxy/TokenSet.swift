@@ -16,6 +16,12 @@ package struct TokenSet {
 
     package mutating func insert(_ token: Token) { slots[slot(of: token)] = token }
 
+    /// Inserts a partition of one of several tables, and returns whether it is new.
+    mutating func insertIfNew(_ token: Token, of table: TableSchema) -> Bool {
+        let mixed: Token = Token(token.value ^ Int64(truncatingIfNeeded: table.storageID.low ^ table.storageID.high))
+        return exchange(&slots[slot(of: mixed)], with: mixed) == nil
+    }
+
     private func slot(of token: Token) -> Int {
         var slot: Int = Int(truncatingIfNeeded: token.biased >> 8) & (slots.count - 1)
         while let other = slots[slot], other != token { slot = (slot + 1) & (slots.count - 1) }

@@ -44,8 +44,9 @@ extension StorageProxy {
         guard !parts.isEmpty else { return .committed(at: node.clock.now()) }
         var driver: GroupDriver = GroupDriver(header(id: id, home: home, age: age), self)
         driver.options = options
-        driver.parts = Dictionary(parts.map { ($0.partition, $0) }) { _, _ in invariantFailure("two parts of one partition") }
-        return await driver.run(GroupMachine(committing: parts.map(\.partition)))
+        driver.partitions = parts.map(\.partition)
+        driver.parts = Dictionary(zip(driver.partitions, parts)) { _, _ in invariantFailure("two parts of one partition") }
+        return await driver.run(GroupMachine(committing: driver.partitions))
     }
 
     /// The outcome of a group, through any node. It completes a committed group, and aborts one that is not decided.
@@ -67,12 +68,15 @@ extension StorageProxy {
 }
 
 /// Runs the steps of a `GroupMachine` as compare-and-sets.
-struct GroupDriver {
+struct GroupDriver: Sendable {
     /// A group that has taken this many microseconds is not decided any more, since a receipt of its abort could expire.
     private static let durationMax: Int64 = 600_000_000
 
     /// The lock of a group that has taken this many microseconds may be abandoned.
     private static let patience: Int64 = 1_000_000
+
+    /// The steps of a large group are taken in chunks of this many, between which others use the shard.
+    private static let chunkLength: Int = 2048
 
     private struct StepResult: Sendable {
         let reply: GroupReply
@@ -88,8 +92,10 @@ struct GroupDriver {
     private let begun: UInt64
     fileprivate var options: UpdateOptions = UpdateOptions()
     fileprivate var parts: [TablePartition: GroupPart] = [:]
-    /// The locks that this driver has written through Paxos; the home's has no partition.
-    private var locks: [TablePartition?: (record: LockRecord, ballot: Ballot)] = [:]
+    fileprivate var partitions: [TablePartition] = []
+    /// The locks that this driver has written through Paxos, with the steps' replies; the home's has no partition.
+    private var locks: [TablePartition?: (record: LockRecord, ballot: Ballot, reply: GroupReply)] = [:]
+    private var isAborted: Bool = false
     private var lastError: ProxyError?
     /// Set if fewer replicas than the client asked for have confirmed a part.
     private var unconfirmed: ProxyError?
@@ -111,11 +117,21 @@ struct GroupDriver {
         defer { node.transactions.end(number) }
         var conflict: ProxyError?
         while let first = machine.steps.first {
+            if first == .finish, !parts.isEmpty {
+                finishLater()
+                break
+            }
+            isAborted = machine.outcome == .aborted
             if machine.repetitions > 0 { await proxy.backOff(attempt: machine.repetitions) }
             if case .apply = first, proxy.isAlone {
                 node.transactions.beginApplying(number, in: Set(machine.steps.compactMap { table(of: $0)?.keyspace }))
             }
-            let replies: [GroupReply] = await perform(machine.steps)
+            var replies: [GroupReply] = []
+            while replies.count < machine.steps.count {
+                let rest: ArraySlice<GroupStep> = machine.steps[replies.count...]
+                let hasConflict: Bool = replies.suffix(Self.chunkLength).contains(.conflict)
+                replies += hasConflict ? rest.map { _ in .conflict } : await perform(Array(rest.prefix(Self.chunkLength)))
+            }
             if case .lock = first { conflict = replies.contains(.failed) ? lastError : nil }
             machine.take(replies)
             if machine.repetitions == 0 || machine.steps.isEmpty { node.transactions.endApplying(number) }
@@ -124,6 +140,36 @@ struct GroupDriver {
         case .committed(let time): return unconfirmed.map { .unknown($0) } ?? .committed(at: time)
         case .aborted: return .aborted(conflict)
         case .unknown: return .unknown(lastError ?? .paxos(.unknown(received: 0, required: 1)))
+        }
+    }
+
+    /// Leaves the last step to a batch after the client's answer. If that fails, the home's open write has it settled.
+    private mutating func finishLater() {
+        (parts, partitions) = ([:], [])
+        locks = locks.filter { $0.key == nil }
+        node.transactions.unfinished.add([self], on: node) { [node] in await Self.finish($0, on: node) }
+    }
+
+    private static func finish(_ drivers: [GroupDriver], on node: Node) async {
+        // Without the lock in its home, a group's parts could not be applied again after a crash.
+        let isDurable: Bool = await withUnsafeContinuation { continuation in
+            let gate: Countdown<StorageError> = Countdown(node.shards.count) { continuation.resume(returning: $0 == nil) }
+            for shard in node.shards {
+                shard.run { $0.store.whenDurable { gate.finish($0) } }
+            }
+        }
+        guard isDurable else { return }
+        var byKeyspace: [String: [Update]] = [:]
+        for var driver in drivers {
+            guard let tracked = TrackedKeyspace(driver.group.home, in: node.schema) else { continue }
+            var update: Update = driver.update(.finish, of: tracked.locks, in: tracked)
+            update.followUp = driver.followUp(.finish, in: tracked)
+            byKeyspace[driver.group.home, default: []].append(update)
+        }
+        var options: UpdateOptions = UpdateOptions()
+        options.isRedoable = true
+        for (_, updates) in byKeyspace.sorted(by: { $0.key < $1.key }) {
+            _ = await node.proxy.compareAndSet(updates, options: options)
         }
     }
 
@@ -156,7 +202,7 @@ struct GroupDriver {
                     guard let error = result.unconfirmed else {
                         replies[index] = result.value.reply
                         if let record = result.value.written, let ballot = result.ballot {
-                            locks[steps[index].partition] = (record, ballot)
+                            locks[steps[index].partition] = (record, ballot, result.value.reply)
                         }
                         continue
                     }
@@ -169,9 +215,9 @@ struct GroupDriver {
         return replies
     }
 
-    /// Once a group has committed, nothing else can come after its lock. A repetition of the step is a compare-and-set.
+    /// Once a group has an outcome, nothing else can come after its lock. A repetition of the step is a compare-and-set.
     private mutating func followUp(_ step: GroupStep, in tracked: TrackedKeyspace) -> FollowUp<StepResult>? {
-        guard let (record, ballot) = locks.removeValue(forKey: step.partition) else { return nil }
+        guard let (record, ballot, reply) = locks.removeValue(forKey: step.partition) else { return nil }
         // `ChangeCapture` has added history rows to the lock, which this record lacks.
         guard step.partition.flatMap({ parts[$0] })?.rows[0].table.options.cdc != true else { return nil }
         let (effect, time): (GroupRules.Effect, Int64)
@@ -179,6 +225,10 @@ struct GroupDriver {
         case (.apply(_, let commitTime), _):
             (effect, time) = (GroupRules.apply(group.id, time: commitTime, found: record).effect, commitTime)
         case (.finish, .committed(_, let commitTime, _)): (effect, time) = (GroupRules.finish(found: record).effect, commitTime + 1)
+        case (.unlock, _) where isAborted:
+            // With the lock's own timestamp, it hides no later lock if it arrives late.
+            guard case .locked(let lockTime) = reply else { return nil }
+            (effect, time) = (GroupRules.unlock(group.id, found: record).effect, lockTime)
         default: return nil
         }
         let key: [UInt8] = tracked.lockRow(of: step.partition ?? tracked.home(of: group.id)).key
@@ -202,7 +252,10 @@ struct GroupDriver {
         case .lock:
             terms.fencesIndexes = true
             return (proxy, terms)
-        case .apply where options.commit == .all: (terms.commit, terms.commitTimeout) = (.all, options.commitTimeout)
+        case .apply:
+            if options.commit == .all { (terms.commit, terms.commitTimeout) = (.all, options.commitTimeout) }
+            // The locks and the decision are durable. `finish` waits for the sync, and so does anybody else who applies the group.
+            terms.isRedoable = !parts.isEmpty
         default: break
         }
         return (node.proxy, terms)
@@ -248,7 +301,7 @@ struct GroupDriver {
                 return GroupRules.lock(group, mutation: part?.mutation ?? [], holds: holds, found: found, timestamp: timestamp)
             }
         case .decide(let floor):
-            return { [all = parts.keys.sorted()] found, _, timestamp in
+            return { [all = partitions] found, _, timestamp in
                 // The monotonic clock stands still while a machine is suspended.
                 let duration: Int64 = max(
                     Int64((clock.monotonicNanoseconds() - begun) / 1000),

@@ -5,17 +5,22 @@ internal import Cluster
 internal import Environment
 internal import Model
 internal import Storage
+import Synchronization
 
 /// A shard's open writes: mirrors `OpenWriteStore`, makes closes wait, and has abandoned writes settled.
 final class OpenWriteTracker: @unchecked Sendable {  // Owner: the shard's executor.
     /// In nanoseconds: between two sweeps, and the age from which a write's coordinator is asked about it.
     private static let sweepInterval: UInt64 = 100_000_000
     private static let patience: UInt64 = 200_000_000
+    /// A large commit keeps its coordinator busy. It gets so many more nanoseconds for each byte of a value, and each open write.
+    private static let patiencePerByte: UInt64 = 200
+    private static let patiencePerWrite: UInt64 = 30_000
     private static let releasedSizeMax: Int = 32 << 10
 
     private struct Close {
         let keyspace: String
         let time: Int64
+        let isDrain: Bool
         let deadline: UInt64
         /// How many open writes it waits for. Later ones have a clock of at least `time`.
         var blockers: Int
@@ -32,6 +37,12 @@ final class OpenWriteTracker: @unchecked Sendable {  // Owner: the shard's execu
     private var isLoading: Bool = false
     private var isSweeping: Bool = false
     private var isSettling: Bool = false
+    /// The earliest time for the next settlement, on the monotonic clock.
+    private var settleAt: UInt64 = 0
+    /// On a lone node, the clocks of the ordered calls whose timestamps may be earlier than their writes.
+    private var holds: [Int64] = []
+    /// On a lone node, how many records with tracked writes are visible and not acknowledged. Steps of groups are not counted.
+    let unsyncedCount: Atomic<Int> = Atomic(0)
     /// At least the ballot of every open write. A lone node makes up its ballots from it.
     private(set) var latestBallot: Ballot = Ballot(micros: 0, tag: 0)
 
@@ -45,10 +56,40 @@ final class OpenWriteTracker: @unchecked Sendable {  // Owner: the shard's execu
     func open(_ write: OpenWrites.Write, in partition: TablePartition, of keyspace: String, _ shard: Shard, _ node: Node) {
         guard keyspaces[keyspace, default: OpenWrites()].open(write, in: partition) else { return }
         latestBallot = max(latestBallot, write.ballot)
-        for index in closes.indices where closes[index].keyspace == keyspace && write.clock < closes[index].time {
-            closes[index].blockers += 1
+        for index in closes.indices where closes[index].keyspace == keyspace {
+            if write.blocks(closes[index].time, isDrain: closes[index].isDrain) { closes[index].blockers += 1 }
         }
         sweepLater(shard, node)
+    }
+
+    /// Notes what a value that is proposed or committed tells about a partition's open writes.
+    func noteValue(ofSize size: Int, isHome: Bool, in partition: TablePartition, of keyspace: String, _ node: Node) {
+        guard isHome || size > StorageProxy.smallRowSizeMax else { return }
+        let since: UInt64 = node.environment.clock.monotonicNanoseconds() + UInt64(size) * Self.patiencePerByte
+        let old: [OpenWrites.Write]? = keyspaces[keyspace]?.update(partition) { write in
+            write.since = since
+            write.isHome = write.isHome || isHome
+        }
+        for index in closes.indices where isHome && closes[index].keyspace == keyspace && !closes[index].isDrain {
+            closes[index].blockers -= old?.count { [time = closes[index].time] in $0.blocks(time, isDrain: false) } ?? 0
+        }
+        answerCloses(node)
+    }
+
+    /// Makes the closes of later times wait until `endHold`, and returns the clock.
+    func hold(_ node: Node) -> Int64 {
+        let clock: Int64 = node.clock.now()
+        holds.append(clock)
+        return clock
+    }
+
+    func endHold(_ clock: Int64, _ node: Node) {
+        if let index = holds.firstIndex(of: clock) { holds.remove(at: index) }
+        answerCloses(node)
+    }
+
+    func release(_ item: PaxosBatch.Item, _ shard: Shard, _ node: Node) {
+        release(item.partition, item.isFinal ? item.ballot.andEarlier : item.ballot...item.ballot, shard, node)
     }
 
     func release(_ partition: TablePartition, _ ballots: ClosedRange<Ballot>, _ shard: Shard, _ node: Node) {
@@ -66,7 +107,7 @@ final class OpenWriteTracker: @unchecked Sendable {  // Owner: the shard's execu
         guard let writes = keyspaces[keyspace]?.release(partition, ballots), !writes.isEmpty else { return }
         erase(writes, in: partition, shard, node)
         for index in closes.indices where closes[index].keyspace == keyspace {
-            closes[index].blockers -= writes.count { [time = closes[index].time] in $0.clock < time }
+            closes[index].blockers -= writes.count { [close = closes[index]] in $0.blocks(close.time, isDrain: close.isDrain) }
         }
         answerCloses(node)
     }
@@ -92,26 +133,37 @@ final class OpenWriteTracker: @unchecked Sendable {  // Owner: the shard's execu
     func close(
         _ time: Int64,
         in keyspace: String,
+        isDrain: Bool,
         deadline: UInt64,
         _ shard: Shard,
         _ node: Node,
         done: @escaping @Sendable (Bool) -> Void
     ) {
-        let blockers: Int = keyspaces[keyspace]?.count(blocking: time) ?? 0
-        guard blockers > 0 || !isLoaded else { return done(true) }
-        closes.append(Close(keyspace: keyspace, time: time, deadline: deadline, blockers: blockers, done: done))
+        let blockers: Int = keyspaces[keyspace]?.count(blocking: time, isDrain: isDrain) ?? 0
+        let close: Close = Close(
+            keyspace: keyspace,
+            time: time,
+            isDrain: isDrain,
+            deadline: deadline,
+            blockers: blockers,
+            done: done
+        )
+        guard !isMet(close) else { return done(true) }
+        closes.append(close)
         if !isLoaded, !isLoading { load(shard, node) {} }
         sweepLater(shard, node)
     }
 
     private func answerCloses(_ node: Node) {
         guard !closes.isEmpty else { return }
-        let (now, isLoaded): (UInt64, Bool) = (node.environment.clock.monotonicNanoseconds(), isLoaded)
-        let isOver: (Close) -> Bool = { (isLoaded && $0.blockers == 0) || $0.deadline <= now }
-        let ended: [Close] = closes.filter(isOver)
+        let now: UInt64 = node.environment.clock.monotonicNanoseconds()
+        let isOver: (Close) -> Bool = { [self] in isMet($0) || $0.deadline <= now }
+        let ended: [(close: Close, isMet: Bool)] = closes.filter(isOver).map { ($0, isMet($0)) }
         closes.removeAll(where: isOver)
-        for close in ended { close.done(isLoaded && close.blockers == 0) }
+        for (close, isMet) in ended { close.done(isMet) }
     }
+
+    private func isMet(_ close: Close) -> Bool { isLoaded && close.blockers == 0 && !holds.contains { $0 < close.time } }
 
     // MARK: Loading
 
@@ -193,12 +245,31 @@ final class OpenWriteTracker: @unchecked Sendable {  // Owner: the shard's execu
             keyspaces = keyspaces.filter { !$0.value.partitions.isEmpty }
             guard !keyspaces.isEmpty || !closes.isEmpty, !node.transactions.isStopped else { return }
             sweepLater(shard, node)
-            guard !isSettling, case let candidates = overdue(age: Self.patience, shard, node), !candidates.isEmpty else { return }
+            let now: UInt64 = node.environment.clock.monotonicNanoseconds()
+            guard !isSettling, now >= settleAt else { return }
+            let grace: UInt64 = keyspaces.values.reduce(0) { $0 + UInt64($1.partitions.count) } * Self.patiencePerWrite
+            settleAt = now + grace
+            guard case let candidates = overdue(age: Self.patience + grace, shard, node), !candidates.isEmpty else { return }
             isSettling = true
             Task(executorPreference: shard.executor) { [self] in
                 await Settlement(node.proxy).run(candidates)
                 shard.executor.execute { [self] in isSettling = false }
             }
         }
+    }
+}
+
+extension Node {
+    /// The write that this node's replica opens with a promise.
+    func newOpenWrite(_ ballot: Ballot, of coordinator: NodeID) -> OpenWrites.Write {
+        let time: Int64 = clock.now()
+        // A repeated prepare must not give an earlier clock than the first.
+        clock.raise(to: time)
+        return OpenWrites.Write(
+            ballot: ballot,
+            clock: time,
+            coordinator: coordinator,
+            since: environment.clock.monotonicNanoseconds()
+        )
     }
 }

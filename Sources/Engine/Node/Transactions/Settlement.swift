@@ -16,17 +16,20 @@ final class Settlement {
         var write: OpenWrites.Write?
     }
 
-    /// A coordinator that has taken this many microseconds is not asked any more.
+    /// A coordinator that has taken this many microseconds is not asked any more. It gets more for each open write.
     private static let durationMax: Int64 = 60_000_000
+    private static let durationPerWrite: Int64 = 4000
     private static let batchSize: Int = 256
 
     private let proxy: StorageProxy
     private var oldestStarts: [NodeID: Int64] = [:]
+    private var durationMax: Int64 = Settlement.durationMax
 
     init(_ proxy: StorageProxy) { self.proxy = proxy }
 
     /// Whatever fails keeps its open writes, and so is tried again.
     func run(_ candidates: [Candidate]) async {
+        durationMax = Self.durationMax + Int64(candidates.count) * Self.durationPerWrite
         var abandoned: [String: [Candidate]] = [:]
         for candidate in candidates {
             if let write = candidate.write, let id = write.coordinator, await isRunning(Int64(write.ballot.micros), on: id) {
@@ -81,7 +84,7 @@ final class Settlement {
         if oldestStarts[id] == nil { oldestStarts[id] = await proxy.oldestStart(of: id) }
         guard let oldest = oldestStarts[id], oldest <= start else { return false }
         let now: Int64 = proxy.node.environment.clock.microsecondsSinceEpoch()
-        return abs(now - start) < Self.durationMax
+        return abs(now - start) < durationMax
     }
 }
 
@@ -98,7 +101,7 @@ extension StorageProxy {
     ) async -> [Update.Outcome] where Update.Failure == ProxyError {
         var (outcomes, attempt): ([Update.Outcome], Int) = (first, 0)
         let clock: any Clock = node.environment.clock
-        let end: UInt64 = clock.monotonicNanoseconds() + limit(Self.lockTimeout)
+        var end: UInt64 = clock.monotonicNanoseconds() + limit(Self.lockTimeout)
         var resolveAt: UInt64 = clock.monotonicNanoseconds() + Self.lockPatience
         while case let open = outcomes.indices.filter({ outcomes[$0].isLocked }), !open.isEmpty, clock.monotonicNanoseconds() < end
         {
@@ -112,6 +115,11 @@ extension StorageProxy {
             for (index, outcome) in zip(open, await compareAndSet(open.map { updates[$0] }, options: options)) {
                 outcomes[index] = outcome
             }
+            // The updates of an ordered call also wait for each other.
+            guard options.isOrdered, !outcomes[open[0]].isLocked else { continue }
+            attempt = 0
+            end = clock.monotonicNanoseconds() + limit(Self.lockTimeout)
+            resolveAt = clock.monotonicNanoseconds() + Self.lockPatience
         }
         return outcomes
     }

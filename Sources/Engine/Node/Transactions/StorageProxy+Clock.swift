@@ -5,6 +5,7 @@ internal import Cluster
 internal import Environment
 internal import Model
 internal import Storage
+import Synchronization
 
 /// Picking and closing times in tracked keyspaces (docs/internals/transactions.md).
 extension StorageProxy {
@@ -44,6 +45,7 @@ extension StorageProxy {
         try await close(time, of: tracked)
     }
 
+    /// - Parameter time: 0 for a drain.
     private func close(_ time: Int64, of tracked: TrackedKeyspace) async throws(ProxyError) {
         let keyspace: String = tracked.locks.keyspace
         if try await askMajorities(.close(time: time, keyspace: keyspace), in: keyspace) == nil {
@@ -63,7 +65,8 @@ extension StorageProxy {
     /// Closing the current time would not do: a replica whose clock is ahead would answer without waiting.
     package func drain(_ keyspace: String) async throws(ProxyError) {
         guard try await askMajorities(.close(time: 0, keyspace: keyspace), in: keyspace) == nil else { return }
-        try await close(currentTime(in: keyspace), in: keyspace)
+        guard let tracked = TrackedKeyspace(keyspace, in: node.schema) else { throw .tableDropped }
+        try await close(0, of: tracked)
     }
 
     /// Returns when this node knows every schema change that a majority of all nodes knows.
@@ -120,18 +123,26 @@ extension ProxyError {
 
 extension Node {
     /// This node's part in closing a time. `done` is called on any thread.
-    func close(_ time: Int64, in keyspace: String, deadline: UInt64, done: @escaping @Sendable (ProxyError?) -> Void) {
+    ///
+    /// - Parameter wanted: 0 for a drain, which waits for all open writes.
+    func close(_ wanted: Int64, in keyspace: String, deadline: UInt64, done: @escaping @Sendable (ProxyError?) -> Void) {
+        let time: Int64 = wanted == 0 ? clock.now() + 1 : wanted
         clock.raise(to: time) { [self] failure in
             if let failure { return done(.clock(failure)) }
             let gate: Countdown<ProxyError> = Countdown(shards.count, done: done)
             for shard in shards {
                 shard.executor.execute { [self] in
-                    shard.openWrites.close(time, in: keyspace, deadline: deadline, shard, self) { [self] isClosed in
+                    shard.openWrites.close(time, in: keyspace, isDrain: wanted == 0, deadline: deadline, shard, self) {
+                        [self] isClosed in
                         guard isClosed else {
                             return gate.finish(.replicaRead(.outcome(.timeout(received: 0, required: 1, hasData: false))))
                         }
                         // Paxos syncs before it confirms. A lone node's plain write has no open write, and is visible earlier.
-                        guard placement(of: keyspace) == nil else { return gate.finish() }
+                        // The parts of a committed group need no sync, since a start after a crash applies them again.
+                        guard placement(of: keyspace) == nil,
+                            wanted == 0 || !shard.store.syncsInGroups
+                                || shard.openWrites.unsyncedCount.load(ordering: .acquiring) > 0
+                        else { return gate.finish() }
                         shard.store.whenDurable { gate.finish($0.map { .storage($0) }) }
                     }
                 }
@@ -203,7 +214,7 @@ extension ReplicaService {
             answer(.clockAnswer, ClockAnswer(clock: time, oldestStart: .max, epoch: epoch).bytes)
         case .close(let time, let keyspace):
             node.close(
-                time == 0 ? node.clock.now() + 1 : time,
+                time,
                 in: keyspace,
                 deadline: node.environment.clock.monotonicNanoseconds() + StorageProxy.closeTimeout,
                 done: reply

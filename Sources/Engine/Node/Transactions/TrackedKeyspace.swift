@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import Bytes
+package import Bytes
 internal import Cluster
 internal import Environment
 package import Model
-internal import Storage
+package import Storage
 
 /// A keyspace whose writes look for locks, take their timestamps from the `HybridClock`, and leave open writes.
 ///
@@ -58,9 +58,36 @@ package struct TrackedKeyspace: Sendable {
         return cell.value
     }
 
+    /// Whether a mutation writes a lock. Of the values in `$locks`, only locks never expire.
+    func isLock(_ mutation: [UInt8]) -> Bool {
+        var isLock: Bool = false
+        try? MutationReader.forEachEntry(of: mutation) { (id, _, fragment) throws(MalformedBytes) in
+            guard id == locks.storageID else { return }
+            var row: RowFragment = try RowFragment(fragment)
+            if let cell = try row.nextCell(), cell.flags.hasValue, !cell.flags.contains(.expiring) { isLock = true }
+        }
+        return isLock
+    }
+
     static func record(in fragment: [UInt8]?) throws(MalformedBytes) -> LockRecord? {
         let bytes: [UInt8]? = try fragment?.withView { (view) throws(MalformedBytes) in try value(in: view)?.array }
         return try bytes.map { (bytes) throws(MalformedBytes) in try LockRecord(decoding: bytes) }
+    }
+
+    package func isLocked(_ table: TableSchema, partition: ByteView, on shard: Shard) throws(StorageError) -> Bool {
+        try isLocked(TablePartition(table.storageID, partition.array), .shard(shard))
+    }
+
+    private func isLocked(_ partition: TablePartition, _ lookup: RowLookup) throws(StorageError) -> Bool {
+        try lookup.withRow(lockRow(of: partition).key, partitionLength: partition.key.count, of: locks) { fragment in
+            // A damaged lock stays a lock.
+            do throws(MalformedBytes) {
+                guard let fragment else { return false }
+                return try Self.value(in: fragment) != nil
+            } catch {
+                return true
+            }
+        }
     }
 
     /// Runs the decision of an update, unless its partition is locked.
@@ -75,18 +102,9 @@ package struct TrackedKeyspace: Sendable {
         guard !update.managesLocks, !planted.contains(.writeThroughLock) else {
             return try update.decide(lookup, timestamp: timestamp, wallTime: wallTime)
         }
-        let row: RowKey = lockRow(of: TablePartition(update.table.storageID, update.partition))
         let isLocked: Bool
         do throws(StorageError) {
-            isLocked = try lookup.withRow(row.key, partitionLength: update.partition.count, of: locks) { fragment in
-                // A damaged lock stays a lock.
-                do throws(MalformedBytes) {
-                    guard let fragment else { return false }
-                    return try Self.value(in: fragment) != nil
-                } catch {
-                    return true
-                }
-            }
+            isLocked = try self.isLocked(TablePartition(update.table.storageID, update.partition), lookup)
         } catch {
             throw update.failure(.storage(error))
         }
@@ -197,7 +215,7 @@ package struct TrackedKeyspace: Sendable {
 
 extension Shard {
     /// The table's keyspace, if the table's writes are tracked. Call it on the executor.
-    func tracking(of table: TableSchema) -> TrackedKeyspace? {
+    package func tracking(of table: TableSchema) -> TrackedKeyspace? {
         guard !trackedKeyspaces.isEmpty, table.collection == nil ? table.options.isTracked : table.name != TableSchema.receiptsName
         else { return nil }
         return trackedKeyspaces[table.keyspace]

@@ -28,6 +28,8 @@ final class TransactionRegistry: Sendable {
     }
 
     private let state: Mutex<State> = Mutex(State())
+    /// The groups that are applied, and whose homes still have their locks.
+    let unfinished: DeferredBatch<GroupDriver> = DeferredBatch(delay: 40_000_000)
     private let stopped: Atomic<Bool> = Atomic(false)
 
     var isStopped: Bool { stopped.load(ordering: .relaxed) }

@@ -66,6 +66,7 @@ final class ReadMeter: Sendable {
             for answer in answers { add(answer, countsRows: true) }
             return try evaluate()
         case .fragments: return try evaluate()
+        case .overlay(let stored, _): return try measure(stored, evaluate)
         case .shard(let shard):
             var usage: ReadUsage = ReadUsage()
             shard.store.blocks.beginCount()

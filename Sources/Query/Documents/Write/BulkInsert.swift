@@ -28,6 +28,8 @@ final class BulkInsert: LargeRowGate {
         let insert: BulkInsert
         let positions: ArraySlice<Int>
         let isProbe: Bool
+        /// Its index in the call, which is part of the timestamp that it gets.
+        var index: Int = 0
 
         var table: TableSchema { insert.collection.table }
         private var firstKey: [UInt8] { insert.withKey(at: positions[positions.startIndex]) { $0.array } }
@@ -41,8 +43,9 @@ final class BulkInsert: LargeRowGate {
         func decide(_ lookup: RowLookup, timestamp: Int64) throws(ProxyError) -> UpdateDecision<UInt64> {
             // The node has joined a cluster meanwhile, where each partition needs its own round.
             guard case .shard(let shard) = lookup, insert.operation.proxy.isAlone else { return .keep(0) }
-            let new: UInt64 = try insert.findNew(among: positions, in: shard.store, isProbe: isProbe)
-            return isProbe || new == 0 ? .keep(new) : .write(insert.mutation(of: positions, new, timestamp), new)
+            let new: UInt64 = try insert.findNew(among: positions, on: shard, isProbe: isProbe)
+            guard !isProbe, new != 0 else { return .keep(new) }
+            return .write(insert.mutation(of: positions, new, timestamp, givenFor: index), new)
         }
     }
 
@@ -52,6 +55,9 @@ final class BulkInsert: LargeRowGate {
     private let firstStatement: Int
     private let retry: RetryID?
     private let isAlone: Bool
+    private let isOrdered: Bool
+    /// Whether the documents' events must keep their order.
+    private var ordersEvents: Bool { isOrdered && collection.history != nil }
     /// The keys of the documents' rows, one behind the other, and where each begins and ends.
     private let keys: [UInt8]
     private let keyBounds: [Int]
@@ -67,27 +73,28 @@ final class BulkInsert: LargeRowGate {
         _ candidates: some Sequence<Document?>,
         firstStatement: Int,
         retry: RetryID?,
+        isOrdered: Bool,
         into collection: Collection,
         _ operation: Operation
     ) {
         let node: Node = operation.service.node
-        (self.retry, isAlone) = (retry, node.proxy.isAlone)
-        guard isAlone || retry != nil, collection.uniqueIndexes.isEmpty, collection.movingTo == nil, collection.history == nil,
-            collection.capped == nil, collection.validator == nil || operation.bypassesValidation
+        (self.retry, self.isOrdered, isAlone) = (retry, isOrdered, node.proxy.isAlone)
+        guard isAlone || retry != nil, collection.uniqueIndexes.isEmpty, collection.movingTo == nil, collection.capped == nil,
+            collection.validator == nil || operation.bypassesValidation
         else { return nil }
         var (documents, keyBounds, id): ([Document], [Int], [UInt8]) = ([], [0], [])
         var keys: ByteWriter = ByteWriter(capacity: 4096)
         var positions: [[Int]] = Array(repeating: [], count: node.shards.count)
         var tokens: TokenSet = TokenSet(capacity: Self.countMax)
         var room: Int = min(Self.sizeMax, node.options.writeSizeMax / 2)
-        for document in candidates.prefix(Self.countMax) {
+        for document in candidates.prefix(isOrdered && collection.history != nil ? node.proxy.orderedCountMax : Self.countMax) {
             guard let document, let value = document.first?.value else { break }
             id.removeAll(keepingCapacity: true)
             OrderedKey.append(value, to: &id)
             let start: Int = keys.count
             id.withView { DocumentRow.appendKey($0, to: &keys) }
             let token: Token = Key.token(of: keys.view.dropFirst(start))
-            room -= document.size + keys.count - start + Self.rowOverhead
+            room -= (document.size + keys.count - start + Self.rowOverhead) * (collection.history == nil ? 1 : 2)
             guard room >= 0, id.count <= DocumentRow.idSizeMax, !tokens.contains(token) else { break }
             tokens.insert(token)
             positions[node.shard(of: token).index].append(documents.count)
@@ -102,17 +109,24 @@ final class BulkInsert: LargeRowGate {
     /// Returns for some leading documents whether each was inserted; none if surely no document was.
     ///
     /// If `isOrdered`, they end before the first that exists, unless another client inserts it at the same time.
-    func run(isOrdered: Bool) async throws(DocumentError) -> [Bool] {
+    func run() async throws(DocumentError) -> [Bool] {
         var count: Int = try await countIndexable()
         guard count > 0 else { return [] }
-        guard isAlone else { return try await runInCluster(count: count, isOrdered: isOrdered) }
+        defer { if collection.history != nil { operation.service.changeFeeds.noteWrite(in: collection.namespace.database) } }
+        guard isAlone else { return try await runInCluster(count: count) }
         if isOrdered { count = try await perform(count: count, isProbe: true).firstIndex(of: false) ?? count }
         let isInserted: [Bool] = try await perform(count: count, isProbe: false)
         return isInserted.contains(true) ? isInserted : []
     }
 
+    private var options: UpdateOptions {
+        var options: UpdateOptions = operation.updateOptions
+        options.isOrdered = ordersEvents
+        return options
+    }
+
     /// Each partition has its own Paxos state, so each document needs its own compare-and-set.
-    private func runInCluster(count: Int, isOrdered: Bool) async throws(DocumentError) -> [Bool] {
+    private func runInCluster(count: Int) async throws(DocumentError) -> [Bool] {
         var count: Int = count
         if isOrdered {
             let partitions: [[UInt8]] = (0..<count).map { withKey(at: $0) { Key.partition(of: $0).array } }
@@ -122,7 +136,7 @@ final class BulkInsert: LargeRowGate {
         }
         let outcomes: [Result<UpdateResult<StorageProxy.Boxed>, ProxyError>] = await operation.gatedProxy.compareAndSet(
             boxed: (0..<count).map(compareAndSet),
-            options: operation.updateOptions
+            options: options
         )
         let mayHaveWritten: Bool = outcomes.contains(where: \.mayHaveWritten)
         if mayHaveWritten { operation.noteWrite() }
@@ -146,7 +160,8 @@ final class BulkInsert: LargeRowGate {
             rows.append(RowKey(collection.receipts, attempt.receiptKey(besides: rows[0].key, isInsert: true)))
         }
         var update: CompareAndSet<StorageProxy.Boxed> = CompareAndSet(rows, isDeletion: false) { [self] fragments, timestamp in
-            fragments.allSatisfy { $0 == nil } ? .write(mutation(of: [position], 1, timestamp), self) : .keep(self)
+            fragments.allSatisfy { $0 == nil }
+                ? .write(mutation(of: [position], 1, timestamp, givenFor: position), self) : .keep(self)
         }
         update.gate = self
         return update
@@ -173,25 +188,33 @@ final class BulkInsert: LargeRowGate {
     }
 
     private func perform(count: Int, isProbe: Bool) async throws(DocumentError) -> [Bool] {
-        let runs: [Run] = positions.flatMap { all in
+        var runs: [Run] = positions.flatMap { all in
             let wanted: ArraySlice<Int> = all.prefix { $0 < count }
             return stride(from: 0, to: wanted.count, by: Run.countMax).map {
                 Run(insert: self, positions: wanted[$0...].prefix(Run.countMax), isProbe: isProbe)
             }
         }
+        // No document's position is then below its run's index.
+        runs.sort { $0.positions[$0.positions.startIndex] < $1.positions[$1.positions.startIndex] }
+        for index in runs.indices { runs[index].index = index }
         if !isProbe { operation.noteWrite() }
         var isNew: [Bool] = Array(repeating: false, count: count)
-        for (run, outcome) in zip(runs, await operation.proxy.compareAndSet(runs, options: operation.updateOptions)) {
+        for (run, outcome) in zip(
+            runs,
+            await operation.proxy.compareAndSet(runs, options: isProbe ? operation.updateOptions : options)
+        ) {
             switch outcome {
             case .success(let result):
                 for (bit, position) in run.positions.enumerated() { isNew[position] = result.value >> bit & 1 == 1 }
+            case .failure(.locked): break
             case .failure(let error): try error.checkRepeatable(failures: 1, hasAttempt: operation.retry != nil)
             }
         }
         return isNew
     }
 
-    private func findNew(among positions: ArraySlice<Int>, in store: ShardStore, isProbe: Bool) throws(ProxyError) -> UInt64 {
+    private func findNew(among positions: ArraySlice<Int>, on shard: Shard, isProbe: Bool) throws(ProxyError) -> UInt64 {
+        let (store, tracked): (ShardStore, TrackedKeyspace?) = (shard.store, shard.tracking(of: collection.table))
         let rows: TableStore? = store.table(storageID: collection.table.storageID)
         let receipts: TableStore? = operation.retry == nil ? nil : store.table(storageID: collection.receipts.storageID)
         var receiptKey: ByteWriter = ByteWriter(capacity: 128)
@@ -203,7 +226,9 @@ final class BulkInsert: LargeRowGate {
                 // It goes on after a lookup that must wait for the disk, so that the blocks are read together.
                 do throws(StorageError) {
                     let length: Int = Key.partitionLength(of: key)
-                    guard try rows?.get(key, partitionLength: length) == nil else { return }
+                    guard try rows?.get(key, partitionLength: length) == nil,
+                        try tracked?.isLocked(collection.table, partition: key.prefix(length), on: shard) != true
+                    else { return }
                     receiptKey.removeAll()
                     attempt(at: position)?.appendReceiptKey(besides: key, isInsert: true, to: &receiptKey)
                     if try receipts?.get(receiptKey.view, partitionLength: length) == nil { new |= 1 << bit }
@@ -216,7 +241,9 @@ final class BulkInsert: LargeRowGate {
         return new
     }
 
-    private func mutation(of positions: ArraySlice<Int>, _ new: UInt64, _ timestamp: Int64) -> [UInt8] {
+    /// - Parameter index: that of the update in its call.
+    private func mutation(of positions: ArraySlice<Int>, _ new: UInt64, _ timestamp: Int64, givenFor index: Int) -> [UInt8] {
+        let now: Int64 = collection.history == nil ? 0 : operation.service.node.wallTime
         let size: Int = positions.reduce(0) { $0 + documents[$1].size + Self.rowOverhead }
         var mutation: RowMutation = RowMutation(timestamp: timestamp, capacity: size)
         for (bit, position) in positions.enumerated() where new >> bit & 1 == 1 {
@@ -224,12 +251,23 @@ final class BulkInsert: LargeRowGate {
             if case let next = positions.startIndex + bit + 2, next < positions.endIndex {
                 prefetch(documents[positions[next]].bytes.base, lines: 8)
             }
-            withKey(at: position) { mutation.put(documents[position], origin: attempt(at: position), at: $0, in: collection.table) }
+            if ordersEvents { mutation.timestamp = timestamp + Int64(position - index) }
+            withKey(at: position) { key in
+                mutation.put(documents[position], origin: attempt(at: position), at: key, in: collection.table)
+                guard collection.history != nil else { return }
+                mutation.record(
+                    Revision(inserting: documents[position], in: collection),
+                    wallTime: now,
+                    besides: key,
+                    in: collection
+                )
+            }
             guard !isAlone, operation.retry != nil, let attempt = attempt(at: position) else { continue }
             let receipt: Document = Receipt(number: attempt.id.number, result: .success(WriteResult(count: 1))).document
             let key: [UInt8] = attempt.receiptKey(besides: withKey(at: position) { $0.array }, isInsert: true)
             mutation.put(receipt, at: key, in: collection.receipts, lifetime: Attempt.lifetime)
         }
+        if collection.history != nil { operation.noteTime(mutation.timestamp) }
         return mutation.bytes
     }
 

@@ -78,8 +78,12 @@ struct ChangeUpdate: Sendable {
     /// Set instead of `plan` if the change fails on that version of the document.
     var failure: (version: Int64, error: DocumentError)?
 
-    init(_ change: DocumentChange, in collection: Collection, _ operation: Operation) {
+    /// Whether an earlier change of its batch has the same document.
+    var isRepeat: Bool
+
+    init(_ change: DocumentChange, in collection: Collection, _ operation: Operation, isRepeat: Bool = false) {
         target = Target(change, in: collection, operation)
+        self.isRepeat = isRepeat
     }
 
     var change: DocumentChange { target.change }
@@ -151,7 +155,12 @@ struct ChangeUpdate: Sendable {
                 return .keep(Box(.needsPlan))
             }
             guard case .decided(let plan) = verdict, let mutation = mutation(plan, row, timestamp) else {
-                return .keep(Box(verdict))
+                var decision: UpdateDecision<StorageProxy.Boxed> = .keep(Box(verdict))
+                switch verdict {
+                case .needsClaims, .needsPlan, .stopped: decision.isPending = true
+                case .decided, .repeated, .failed: break
+                }
+                return decision
             }
             return .write(mutation, Box(verdict))
         } catch {

@@ -224,12 +224,12 @@ struct Claims {
     ///
     /// Nobody waits for it: a claim that stays is found stale by the next document that wants the term.
     func release(_ requests: [Request]) {
-        guard !requests.isEmpty else { return }
-        let background = Operation(operation.service, isWrite: true)
-        Task(executorPreference: operation.service.node.shards[0].executor) {
-            for start in stride(from: 0, to: requests.count, by: Self.batchMax) {
-                let updates: [RowUpdate<Void>] = requests[start...].prefix(Self.batchMax).compactMap(Self.releasing)
-                guard (try? await background.perform(updates)) != nil else { return }
+        let service: DocumentService = operation.service
+        service.releasedClaims.add(requests.compactMap(Self.releasing), on: service.node) { all in
+            for (_, updates) in Dictionary(grouping: all, by: \.row.table.keyspace).sorted(by: { $0.key < $1.key }) {
+                for start in stride(from: 0, to: updates.count, by: Self.batchMax) {
+                    _ = try? await Operation(service, isWrite: true).perform(Array(updates[start...].prefix(Self.batchMax)))
+                }
             }
         }
     }

@@ -60,6 +60,14 @@ final class PlannedChange: Sendable {
 
     var keepsDocument: Bool { if case .keep = effect { true } else { false } }
 
+    func document(after old: Document?) -> Document? {
+        switch effect {
+        case .keep: old
+        case .put(let document): document
+        case .delete: nil
+        }
+    }
+
     init(_ change: DocumentChange, on row: DocumentRow, in collection: Collection) throws(DocumentError) {
         let (effect, result) = try change.decide(row.document)
         var new: Document?

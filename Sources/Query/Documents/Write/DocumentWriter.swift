@@ -36,11 +36,6 @@ final class DocumentWriter {
     private let operation: Operation
     /// Whether the next change is known to need a plan.
     private var needsPlan: Bool = false
-    /// How many ordered changes go one by one before another group is tried.
-    private var singleCount: Int = 0
-    /// A group takes about as long as this many writes in a row.
-    private static let groupCountMin: Int = 5
-    private static let groupSizeMax: Int = 1 << 20
     static let batchMax = 1024
     /// The bytes of old and new documents at which a batch ends.
     private static let batchSizeMax = 32 << 20
@@ -159,10 +154,9 @@ final class DocumentWriter {
     private func applyBatch(_ changes: ArraySlice<DocumentChange>, isOrdered: Bool) async throws(DocumentError) -> [Outcome] {
         if !collection.isWritable { collection = try await operation.service.catalog.makeWritable(collection) }
         if collection.capped != nil { return try await applyCapped(changes, isOrdered: isOrdered) }
-        // Separate changes that are sent together get their timestamps, and so their events, in any order.
-        let ordersEvents: Bool = isOrdered && collection.history != nil
-        if ordersEvents, let outcomes = try await applyAsGroup(changes) { return outcomes }
-        var updates = independentUpdates(of: ordersEvents ? changes.prefix(1) : changes)
+        var options: UpdateOptions = operation.updateOptions
+        options.isOrdered = isOrdered && collection.history != nil
+        var updates = batch(of: options.isOrdered ? changes.prefix(operation.proxy.orderedCountMax) : changes)
         updates[0].needsPlan = exchange(&self.needsPlan, with: false)
         let (isUnique, isInsert) = (!collection.uniqueIndexes.isEmpty, changes[changes.startIndex].isInsert)
         let planted = operation.service.planted
@@ -181,7 +175,7 @@ final class DocumentWriter {
             do throws(DocumentError) {
                 for index in updates.indices where updates[index].needsPlan { try await planOffShard(&updates[index]) }
                 if !collection.uniqueIndexes.isEmpty { try await claim(&updates, &outcomes, isOrdered: isOrdered) }
-                try await write(&updates, &outcomes)
+                try await write(&updates, &outcomes, options)
             } catch {
                 // The collection has gained an index, or a table of it was dropped.
                 guard error.code == .queryPlanKilled, rounds < 50 else { throw error }
@@ -191,7 +185,7 @@ final class DocumentWriter {
                     outcomes[index] = try await applyCapped([updates[index].change], isOrdered: true)[0]
                     if isOrdered, outcomes[index]?.error != nil { return outcomes.prefix { $0 != nil }.compactMap { $0 } }
                 }
-                updates = updates.map { ChangeUpdate($0.change, in: collection, operation) }
+                updates = updates.map { ChangeUpdate($0.change, in: collection, operation, isRepeat: $0.isRepeat) }
                 guard updates.count > 1, outcomes.allSatisfy({ $0 == nil }) else { continue }
                 try await plan(&updates, isOrdered: isOrdered)
                 outcomes.removeLast(outcomes.count - updates.count)
@@ -226,20 +220,20 @@ final class DocumentWriter {
         isOrdered: Bool,
         looksForReceipt: Bool
     ) async throws(DocumentError) -> [Outcome] {
-        var updates: [ChangeUpdate] = independentUpdates(of: changes)
+        var updates: [ChangeUpdate] = batch(of: changes)
         var fragments: [[UInt8]?] = []
         try await plan(&updates, isOrdered: isOrdered, sizeMax: CappedQueue.sizeMax) { fragments.append($0) }
         var outcomes: [Outcome?] = Array(repeating: nil, count: updates.count)
         if looksForReceipt {
             var probes: [ChangeUpdate] = updates
-            try await write(&probes, &outcomes)
+            try await write(&probes, &outcomes, operation.updateOptions)
             if let outcome = outcomes[0] { return [outcome] }
         }
         if !collection.uniqueIndexes.isEmpty { try await claim(&updates, &outcomes, isOrdered: isOrdered) }
         // Changes that write no document need no group.
         if case let count = updates.prefix(while: { $0.plan?.keepsDocument != false || $0.duplicate != nil }).count, count > 0 {
             (updates, outcomes) = (Array(updates.prefix(count)), Array(outcomes.prefix(count)))
-            try await write(&updates, &outcomes)
+            try await write(&updates, &outcomes, operation.updateOptions)
             return outcomes.prefix { $0 != nil }.compactMap { $0 }
         }
         var items: [CappedQueue.Item] = []
@@ -256,69 +250,17 @@ final class DocumentWriter {
         return items.map { .done($0.plan.result) }
     }
 
-    /// Applies leading changes as one group, whose events keep their order; nil if the first change must go alone.
-    private func applyAsGroup(_ changes: ArraySlice<DocumentChange>) async throws(DocumentError) -> [Outcome]? {
-        singleCount -= 1
-        // A group cannot tell a write concern that was not met from an unknown outcome.
-        guard singleCount < 0, changes.count >= Self.groupCountMin, operation.commitLevel != .all else { return nil }
-        singleCount = Self.groupCountMin
-        var updates: [ChangeUpdate] = independentUpdates(of: changes)
-        guard updates.count >= Self.groupCountMin else { return nil }
-        let id: [UInt8] = operation.service.catalog.newID().bytes
-        let now: Int64 = operation.service.clock.microsecondsSinceEpoch()
-        var fragments: [[UInt8]?] = []
-        do throws(DocumentError) {
-            try await plan(&updates, isOrdered: true, sizeMax: Self.groupSizeMax) { fragments.append($0) }
-            updates = Array(updates.prefix { $0.plan != nil })
-            guard updates.count >= Self.groupCountMin else { return nil }
-            var outcomes: [Outcome?] = Array(repeating: nil, count: updates.count)
-            if !collection.uniqueIndexes.isEmpty { try await claim(&updates, &outcomes, isOrdered: true) }
-        } catch {
-            guard error.code == .queryPlanKilled else { throw error }
-            return nil
-        }
-        let parts: [GroupPart] = try await operation.run { () throws(DocumentError) in
-            var parts: [GroupPart] = []
-            for (update, fragment) in zip(updates, fragments) {
-                try charge(256 + (fragment?.count ?? 0) / 16)
-                guard let part = update.part(on: try DocumentRow(fragment), of: (id, parts.count), now: now) else { break }
-                parts.append(part)
-            }
-            return parts
-        }
-        guard !parts.isEmpty else { return nil }
-        let home: String = collection.namespace.database
-        switch await operation.proxy.commit(parts, id: id, home: home, age: now, options: operation.updateOptions) {
-        case .committed(let time): operation.noteTime(time)
-        case .aborted: return nil
-        case .unknown(let error):
-            noteWrite()
-            // Sent alone, each change waits for the group's lock, and finds its receipt if the group has committed.
-            guard updates.allSatisfy({ $0.change.attempt != nil }) else { throw DocumentError(.hostUnreachable, error.description) }
-            return nil
-        }
-        noteWrite()
-        singleCount = 0
-        var (outcomes, lost): ([Outcome], [Claims.Request]) = ([], [])
-        for update in updates.prefix(parts.count) {
-            guard let plan = update.plan else { break }
-            outcomes.append(.done(plan.result))
-            lost += plan.lost.map { Claims.Request(claim: $0, owner: update.change.id, version: plan.version) }
-        }
-        if !lost.isEmpty { claims.release(lost) }
-        return outcomes
-    }
-
-    /// The updates of the leading changes that concern different documents.
-    private func independentUpdates(of changes: ArraySlice<DocumentChange>) -> [ChangeUpdate] {
+    /// The updates of the leading changes, up to one that repeats a document and cannot share a round with the earlier.
+    private func batch(of changes: ArraySlice<DocumentChange>) -> [ChangeUpdate] {
         guard changes.count > 1 else { return [ChangeUpdate(changes[changes.startIndex], in: collection, operation)] }
         var tokens = TokenSet(capacity: changes.count)
         var updates: [ChangeUpdate] = []
         updates.reserveCapacity(changes.count)
         for change in changes {
-            let update = ChangeUpdate(change, in: collection, operation)
+            var update = ChangeUpdate(change, in: collection, operation)
             let token = update.key.withView { Key.token(of: $0) }
-            if tokens.contains(token) { break }
+            update.isRepeat = tokens.contains(token)
+            if update.isRepeat, change.isInsert || collection.capped != nil { break }
             tokens.insert(token)
             updates.append(update)
         }
@@ -337,11 +279,26 @@ final class DocumentWriter {
         var terms: Set<Claim> = []
         var fragments: ArraySlice<[UInt8]?> = []
         var size = 0
+        // What the changes so far will leave of their documents.
+        var predicted: [[UInt8]: Document?]? = updates.contains(where: \.isRepeat) ? [:] : nil
         for index in updates.indices {
             guard size < sizeMax, operation.mayHold(size) else { return updates.removeSubrange(index...) }
+            if updates[index].isRepeat {
+                guard let known = predicted?[updates[index].key] else { return updates.removeSubrange(index...) }
+                guard let verdict = try? updates[index].evaluate(DocumentRow(unversioned: known), receipt: nil) else {
+                    guard isOrdered else { continue }
+                    return updates.removeSubrange((index + 1)...)
+                }
+                // Its plan would be for a version that does not exist yet, so it must be decided in its round, and need no claims.
+                guard case .decided(let plan) = verdict, plan.lost.isEmpty else { return updates.removeSubrange(index...) }
+                predicted?[updates[index].key] = plan.document(after: known)
+                size += known?.size ?? 0
+                continue
+            }
             if fragments.isEmpty {
                 // Pages grow only while the documents are small.
-                let keys = updates[index...].prefix(size < index << 16 ? min(index * 4, 256) : 8).map(\.key)
+                let page: ArraySlice<ChangeUpdate> = updates[index...].prefix(size < index << 16 ? min(index * 4, 256) : 8)
+                let keys: [[UInt8]] = page.filter { !$0.isRepeat }.map(\.key)
                 fragments = try await operation.read(leading: keys, of: collection.table, at: .quorum)[...]
             }
             let fragment = fragments.removeFirst()
@@ -360,6 +317,9 @@ final class DocumentWriter {
                     terms.formUnion(plan.gained + plan.lost)
                 }
                 updates[index].plan = plan
+                if predicted != nil, !isLarge {
+                    predicted?[updates[index].key] = plan.document(after: try DocumentRow(fragment).document)
+                }
                 if case .put(let document) = plan.effect { size += document.size }
             case nil where isOrdered: return updates.removeSubrange((index + 1)...)
             default: break
@@ -434,15 +394,16 @@ final class DocumentWriter {
     /// Runs the compare-and-sets that have no outcome yet.
     ///
     /// Those that are worth repeating stay without one.
-    private func write(_ updates: inout [ChangeUpdate], _ outcomes: inout [Outcome?]) async throws(DocumentError) {
+    private func write(
+        _ updates: inout [ChangeUpdate],
+        _ outcomes: inout [Outcome?],
+        _ options: UpdateOptions
+    ) async throws(DocumentError) {
         let open = updates.indices.filter { outcomes[$0] == nil }
         var stale: ProxyError?
         var lost: [Claims.Request] = []
         defer { if !lost.isEmpty { claims.release(lost) } }
-        let results = await operation.gatedProxy.compareAndSet(
-            boxed: open.map { updates[$0].compareAndSet },
-            options: operation.updateOptions
-        )
+        let results = await operation.gatedProxy.compareAndSet(boxed: open.map { updates[$0].compareAndSet }, options: options)
         if results.contains(where: \.mayHaveWritten) { noteWrite() }
         var refusedSize: Int = 0
         for (index, result) in zip(open, results) {

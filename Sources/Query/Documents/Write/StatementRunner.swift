@@ -67,10 +67,11 @@ struct StatementRunner {
                 rest,
                 firstStatement: firstPosition + start,
                 retry: retry,
+                isOrdered: isOrdered,
                 into: writer.collection,
                 operation
             )
-            guard let isInserted = try await bulk?.run(isOrdered: isOrdered), !isInserted.isEmpty else { break }
+            guard let isInserted = try await bulk?.run(), !isInserted.isEmpty else { break }
             outcomes += repeatElement(.success(WriteResult(count: 1)), count: isInserted.count)
             let others: [Int] = (start..<outcomes.count).filter { !isInserted[$0 - start] }
             for (position, outcome) in zip(others, try await writer.apply(others.map(change), isOrdered: false)) {

@@ -1,0 +1,27 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Environment
+import Synchronization
+
+/// Collects clean-up that nobody waits for, so that many requests share its messages and syncs.
+package final class DeferredBatch<Item: Sendable>: Sendable {
+    private let delay: UInt64
+    private let items: Mutex<[Item]> = Mutex([])
+
+    /// - Parameter delay: how long the first item of a batch waits for others, in nanoseconds.
+    package init(delay: UInt64) { self.delay = delay }
+
+    /// - Parameter run: gets the whole batch if these are its first items, unless the node stops before.
+    package func add(_ new: [Item], on node: Node, run: @escaping @Sendable ([Item]) async -> Void) {
+        let isFirst: Bool = items.withLock { items in
+            items += new
+            return items.count == new.count
+        }
+        guard isFirst, !new.isEmpty else { return }
+        let executor: any Executor = node.shards[0].executor
+        executor.schedule(after: delay) { [self] in
+            let batch: [Item] = items.withLock { exchange(&$0, with: []) }
+            if !node.transactions.isStopped { Task(executorPreference: executor) { await run(batch) } }
+        }
+    }
+}
