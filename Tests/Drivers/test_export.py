@@ -158,14 +158,14 @@ def test_a_failed_export_leaves_the_old_file(node, run, numbers, tmp_path):
 
 
 def test_spreadsheets_get_formulas_as_text(run, session):
-    texts = ["=1+1", "@SUM(A1)", "+44 113", "-2+3", "\t=1", "a;=1"]
+    texts = ["=1+1", "@SUM(A1)", "+44 113", "-2+3", "\t=1", "00501", "1e5", "3/4", "SEPT2", "TRUE", "a;=1"]
     session.execute('CREATE TABLE t (p int, c int, "=v" text, PRIMARY KEY (p, c))')
     for number, text in enumerate(texts):
         session.execute('INSERT INTO t (p, c, "=v") VALUES (-1, %s, %s)', (number, text))
     exact, safe = (run("export", *options, f"{session.keyspace}.t") for options in ([], ["--spreadsheet"]))
     assert [row[2] for row in csv.reader(io.StringIO(exact))] == ["=v", *texts]
     assert [row[2] for row in csv.reader(io.StringIO(safe))] == ["'" + text for text in ["=v", *texts[:-1]]] + texts[-1:]
-    assert safe.endswith('-1,5,"a;=1"\n')
+    assert safe.endswith('-1,10,"a;=1"\n')
 
 
 def test_collections_keep_their_types(tmp_path):

@@ -159,7 +159,7 @@ struct CSVTests {
                 file,line,reason,record,header,format
                 in.csv,3,"column id: ""x7"" is not an int: expected a whole number from -2147483648 to 2147483647","x7,""two
                 lines"",c","id,name,note",csv
-                in.csv,5,the record has 2 fields instead of 3,"3,only","id,name,note",csv
+                in.csv,5,the record has 2 fields instead of 3; --pad-rows reads the missing last fields as null,"3,only","id,name,note",csv
                 in.csv,6,"key column id is null ("""")",",no,key","id,name,note",csv
                 in.csv,8,"column id: ""99999999999"" is not an int: expected a whole number from -2147483648 to 2147483647","99999999999,f,g","id,name,note",csv
 

@@ -6,6 +6,14 @@ internal import Bytes
 ///
 /// Null is never quoted, and text that looks like null always is.
 struct CSVWriter: Sendable {
+    /// What a spreadsheet must not misread.
+    enum Content: Sendable { case text, number, other }
+
+    /// The words that may stand in a number, a date or a time.
+    private static let dateWords: [Substring] = """
+        e t z am pm january february march april may june july august september october november december
+        """.split(separator: " ")
+
     let style: ExportStyle
     private let null: [UInt8]
     /// Indexed by byte: whether a field that contains it is quoted.
@@ -25,7 +33,7 @@ struct CSVWriter: Sendable {
         var out = ByteWriter()
         for (index, name) in names.enumerated() {
             if index > 0 { out.append(style.delimiter) }
-            Array(name.utf8).withView { append($0, isNumber: false, to: &out) }
+            Array(name.utf8).withView { append($0, .other, to: &out) }
         }
         out.append(0x0A)
         return out.array
@@ -33,11 +41,12 @@ struct CSVWriter: Sendable {
 
     func appendNull(to out: inout ByteWriter) { if !null.isEmpty { out.append(null) } }
 
-    func append(_ field: ByteView, isNumber: Bool, to out: inout ByteWriter) {
-        let isFormula = style.isForSpreadsheet && !isNumber && Self.isFormula(field)
-        guard isFormula || needsQuotes(field) else { return out.append(field) }
+    func append(_ field: ByteView, _ content: Content, to out: inout ByteWriter) {
+        let isMarked =
+            style.isForSpreadsheet && content != .number && (Self.isFormula(field) || content == .text && Self.isValue(field))
+        guard isMarked || needsQuotes(field) else { return out.append(field) }
         out.append(style.quote)
-        if isFormula { out.append(UInt8(ascii: "'")) }
+        if isMarked { out.append(UInt8(ascii: "'")) }
         for byte in field.buffer {
             if byte == style.quote { out.append(byte) }
             out.append(byte)
@@ -50,6 +59,16 @@ struct CSVWriter: Sendable {
         // Some readers trim spaces and skip lines that begin with #.
         if !style.isShellStyle, field[0] == 0x20 || field[0] == UInt8(ascii: "#") || field[field.count - 1] == 0x20 { return true }
         return field.buffer.contains { forcesQuotes[Int($0)] }
+    }
+
+    /// Whether a spreadsheet would turn the text into a number, a date or a boolean, as it does 00501, 1e5, 3/4 and SEPT2.
+    private static func isValue(_ field: ByteView) -> Bool {
+        guard field.count <= 400 else { return false }
+        let text = String(decoding: field.buffer, as: UTF8.self).lowercased()
+        let words = text.split { !$0.isLetter }
+        guard text.contains(where: \.isNumber) else { return words == ["true"] || words == ["false"] }
+        if text.first?.isLetter == true, words[0].count < 3 { return false }
+        return words.allSatisfy { word in dateWords.contains { $0 == word || (word.count >= 3 && $0.hasPrefix(word)) } }
     }
 
     /// Spreadsheets skip white space before they look for a formula.

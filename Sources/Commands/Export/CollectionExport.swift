@@ -5,6 +5,7 @@ internal import Bytes
 internal import Client
 internal import Model
 internal import MongoProtocol
+internal import Parquet
 internal import ToolSupport
 
 /// Reads a collection with a cursor and hands its documents, encoded, to a writer.
@@ -29,11 +30,13 @@ struct CollectionExport: Sendable {
             if columns.isEmpty { columns = try await findColumns(write) }
             if !columns.isEmpty { try write(ExportChunk(bytes: csv.header(columns))) }
         }
+        let parquet = style.format == .parquet ? try await findParquetColumns(write) : nil
+        if parquet != nil { try write(ExportChunk(bytes: [], parquetColumns: parquet)) }
         let total = filter.isEmpty ? try await command(["count": .string(collection)])["n"]?.asExactInt64 : nil
         var count = 0
         try await forEachBatch { batch throws(ExportError) in
             count += batch.count
-            let bytes = style.format == .csv ? Self.records(batch, columns, csv) : lines(batch)
+            let bytes = style.format == .csv ? Self.records(batch, columns, csv) : try lines(batch, parquet)
             try write(ExportChunk(bytes: bytes, rowCount: batch.count, share: total.map { Double(count) / Double(max($0, 1)) }))
         }
     }
@@ -77,10 +80,14 @@ struct CollectionExport: Sendable {
 
     // MARK: JSON
 
-    private func lines(_ batch: ArraySlice<Document>) -> [UInt8] {
+    private func lines(_ batch: ArraySlice<Document>, _ parquet: [ParquetType.Field]?) throws(ExportError) -> [UInt8] {
         var bytes: [UInt8] = []
         for document in batch {
-            Self.append(.document(document), as: style.format, to: &bytes)
+            if let parquet {
+                try DocumentShape.append(.document(document), as: .record(parquet), to: &bytes)
+            } else {
+                Self.append(.document(document), as: style.format, to: &bytes)
+            }
             bytes.append(0x0A)
         }
         return bytes
@@ -104,9 +111,31 @@ struct CollectionExport: Sendable {
         }
     }
 
-    // MARK: CSV
+    // MARK: Columns
 
-    /// Reads all documents once, since the header must name the fields of the last one too.
+    private func findParquetColumns(_ write: RowExport.Write) async throws(ExportError) -> [ParquetType.Field] {
+        let shape = DocumentShape()
+        try await survey(write) { document in
+            shape.add(.document(document))
+            return shape.fieldCount
+        }
+        // A file has at least one column.
+        return shape.fieldCount > 0 ? shape.columns : [ParquetType.Field("_id", .scalar(.objectID))]
+    }
+
+    /// Reads all documents once, since the columns must include the fields of the last one too.
+    ///
+    /// - Parameter visit: returns how many columns there are so far.
+    private func survey(_ write: RowExport.Write, visit: (Document) -> Int) async throws(ExportError) {
+        try await forEachBatch { batch throws(ExportError) in
+            for document in batch where visit(document) > Self.fieldCountMax {
+                throw .usage("the documents have more than \(Self.fieldCountMax) different fields; pass --columns or write JSON")
+            }
+            // Lets the writer notice Ctrl-C.
+            try write(ExportChunk(bytes: []))
+        }
+    }
+
     private func findColumns(_ write: RowExport.Write) async throws(ExportError) -> [String] {
         var (columns, seen) = ([String](), Set<String>())
         func visit(_ document: Document, prefix: String) {
@@ -119,27 +148,25 @@ struct CollectionExport: Sendable {
                 }
             }
         }
-        try await forEachBatch { batch throws(ExportError) in
-            for document in batch { visit(document, prefix: "") }
-            guard columns.count <= Self.fieldCountMax else {
-                throw .usage("the documents have more than \(Self.fieldCountMax) different fields; pass --columns or write JSON")
-            }
-            // Lets the writer notice Ctrl-C.
-            try write(ExportChunk(bytes: []))
+        try await survey(write) { document in
+            visit(document, prefix: "")
+            return columns.count
         }
         return columns
     }
+
+    // MARK: CSV
 
     private static func records(_ batch: ArraySlice<Document>, _ columns: [String], _ csv: CSVWriter) -> [UInt8] {
         var out = ByteWriter()
         for document in batch {
             for (index, column) in columns.enumerated() {
                 if index > 0 { out.append(csv.style.delimiter) }
-                guard case (var text, let isNumber)? = value(at: column[...], in: .document(document)).flatMap(cell) else {
+                guard case (var text, let content)? = value(at: column[...], in: .document(document)).flatMap(cell) else {
                     csv.appendNull(to: &out)
                     continue
                 }
-                text.withUTF8 { csv.append(ByteView(UnsafeRawBufferPointer($0)), isNumber: isNumber, to: &out) }
+                text.withUTF8 { csv.append(ByteView(UnsafeRawBufferPointer($0)), content, to: &out) }
             }
             out.append(0x0A)
         }
@@ -162,17 +189,17 @@ struct CollectionExport: Sendable {
         return nil
     }
 
-    /// A value as mongoexport writes it in CSV, and whether it is a number; nil for null.
-    private static func cell(_ value: Value) -> (String, Bool)? {
+    /// A value as mongoexport writes it in CSV, and what it is to a spreadsheet; nil for null.
+    private static func cell(_ value: Value) -> (String, CSVWriter.Content)? {
         switch value {
         case .null: nil
-        case .string(let text): (text, false)
-        case .int32, .int64: (ExtendedJSON.text(value), true)
-        case .double(let number): (number.description, true)
-        case .decimal(let number): (number.description, true)
-        case .objectID(let id): ("ObjectId(\(id))", false)
-        case .date(let milliseconds): (TimestampText.iso(milliseconds: milliseconds), false)
-        default: (ExtendedJSON.text(value), false)
+        case .string(let text): (text, .text)
+        case .int32, .int64: (ExtendedJSON.text(value), .number)
+        case .double(let number): (number.description, .number)
+        case .decimal(let number): (number.description, .number)
+        case .objectID(let id): ("ObjectId(\(id))", .other)
+        case .date(let milliseconds): (TimestampText.iso(milliseconds: milliseconds), .other)
+        default: (ExtendedJSON.text(value), .other)
         }
     }
 }

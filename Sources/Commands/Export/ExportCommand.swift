@@ -9,7 +9,7 @@ internal import Model
 package struct ExportCommand: AsyncParsableCommand {
     package static let configuration: CommandConfiguration = CommandConfiguration(
         commandName: "export",
-        abstract: "Write a table, a query or a collection as CSV, NDJSON or Extended JSON.",
+        abstract: "Write a table, a query or a collection as CSV, NDJSON, Extended JSON or Parquet.",
         usage: """
             tholos export [<options>] <keyspace.table> [<file>]
             tholos export [<options>] --query <select> [<file>]
@@ -21,6 +21,7 @@ package struct ExportCommand: AsyncParsableCommand {
 
             EXAMPLES
               tholos export demo.flights flights.csv.gz
+              tholos export --parts 64 --format parquet demo.flights s3://lake/flights
               tholos export --embedded db --ttl --writetime app.sessions s.ndjson
               tholos export --spreadsheet --query "SELECT * FROM app.users LIMIT 99"
               tholos export --documents --query '{"paid": true}' shop.orders paid.json
@@ -36,14 +37,15 @@ package struct ExportCommand: AsyncParsableCommand {
     enum FormatName: String, CaseIterable, ExpressibleByArgument {
         case csv, tsv, ndjson, json
         case extendedJSON = "extended-json"
+        case parquet
 
-        var isJSON: Bool { self != .csv && self != .tsv }
+        var isJSON: Bool { self != .csv && self != .tsv && self != .parquet }
     }
 
     @Argument(help: ArgumentHelp("The table or collection.", valueName: "keyspace.table"))
     var first: String?
 
-    @Argument(help: ArgumentHelp("The file to write. (default: -, standard output)", valueName: "file"))
+    @Argument(help: ArgumentHelp("The file or s3:// object to write. (default: -, standard output)", valueName: "file"))
     var second: String?
 
     @Option(name: .shortAndLong, help: ArgumentHelp("Another way to name the file.", valueName: "file"))
@@ -76,8 +78,16 @@ package struct ExportCommand: AsyncParsableCommand {
     @Option(help: "json is short for extended-json. (default: by the file's name, else csv, or json for a collection)")
     var format: FormatName?
 
-    @Option(name: [.long, .customLong("compress")], help: "(default: gzip for .gz, zstd for .zst)")
+    @Option(name: [.long, .customLong("compress")], help: "(default: gzip for .gz, zstd for .zst, Snappy inside Parquet)")
     var compression: Compression?
+
+    @Option(
+        help: ArgumentHelp(
+            "Write a table as this many files, by token range, into a folder. The same command resumes.",
+            valueName: "n"
+        )
+    )
+    var parts: Int?
 
     @Flag(help: "Add ttl(COLUMN), the remaining seconds, for each column outside the key, and ttl() if a row needs it.")
     var ttl: Bool = false
@@ -85,7 +95,7 @@ package struct ExportCommand: AsyncParsableCommand {
     @Flag(help: "Add writetime(COLUMN), in microseconds, for each column outside the key, and writetime() if a row needs it.")
     var writetime: Bool = false
 
-    @Flag(help: "CSV: put an apostrophe before text that begins with =, +, - or @, so that spreadsheets keep it as text.")
+    @Flag(help: "CSV: put an apostrophe before text that a spreadsheet would take for a formula, a number or a date.")
     var spreadsheet: Bool = false
 
     @Option(help: ArgumentHelp("CSV: the character between fields; \\t is a tab.", valueName: "char"))
@@ -149,7 +159,13 @@ package struct ExportCommand: AsyncParsableCommand {
         try security.check(host: host, isEmbedded: embedded != nil)
         try require(isStatement || first != nil, "Name a table as KEYSPACE.TABLE, or pass --query.")
         try require(!isStatement || second == nil, "--query replaces the table; name only the file.")
-        if let problem = path.flatMap(LocalPath.problem) { throw ValidationError(problem) }
+        if let path, follow || !ObjectUpload.isInS3(path), let problem = LocalPath.problem(with: path) {
+            throw ValidationError(problem)
+        }
+        if let parts {
+            try require((1...100_000).contains(parts), "--parts: expected 1 to 100000, got \(parts).")
+            try require(path != nil && query == nil, "--parts needs a table and a folder, and takes no --query.")
+        }
         try require(output == nil || (isStatement ? first : second) == nil, "The file is named twice; omit --output.")
         try require(path?.isEmpty != true, "The file name is empty.")
         try require(
@@ -174,18 +190,35 @@ package struct ExportCommand: AsyncParsableCommand {
         let named = NamedFormat(path: path ?? "")
         if let ending = named.foreignEnding, named.isForeignCompression ? compression == nil : format == nil {
             throw .usage(
-                "cannot write \(path ?? "") as .\(ending): the formats are .csv, .tsv, .ndjson and .json, and the "
+                "cannot write \(path ?? "") as .\(ending): the formats are .csv, .tsv, .ndjson, .json and .parquet, and the "
                     + "compressed formats are .gz and .zst"
             )
         }
-        return compression ?? named.compression ?? .none
+        guard parquetCodec != nil else { return compression ?? named.compression ?? .none }
+        guard named.compression != .gzip, named.compression != .zstd else {
+            throw .usage("Parquet is compressed inside the file; name it .parquet, and choose the codec with --compression")
+        }
+        return .none
+    }
+
+    /// Parquet's name of the compression; nil for other formats.
+    var parquetCodec: String? {
+        guard format ?? namedFormat == .parquet else { return nil }
+        return compression.map { $0 == .none ? "uncompressed" : $0.rawValue } ?? "snappy"
+    }
+
+    /// The ending of the names of an export's parts.
+    func partEnding() throws(ExportError) -> String {
+        let name = format ?? namedFormat ?? .csv
+        let endings: [Compression: String] = [.gzip: ".gz", .zstd: ".zst"]
+        return "." + (name == .extendedJSON ? FormatName.json : name).rawValue + (endings[try chosenCompression()] ?? "")
     }
 
     /// Names an option that gives the file another format or compression than its name says.
     var nameWarning: String? {
         let named = NamedFormat(path: path ?? "")
         let option: String
-        if let compression, named.isForeignCompression || compression != named.compression ?? compression {
+        if let compression, parquetCodec == nil, named.isForeignCompression || compression != named.compression ?? compression {
             option = "--compression \(compression)"
         } else if let format,
             named.foreignEnding != nil || named.format.map({ $0 != format && !($0.isJSON && format.isJSON) }) == true
@@ -207,7 +240,7 @@ package struct ExportCommand: AsyncParsableCommand {
             guard !spreadsheet, !noHeader, delimiter == nil, null == nil else {
                 throw .usage("--spreadsheet, --delimiter, --null and --no-header are for CSV, but the format is \(name.rawValue)")
             }
-            style.format = name == .ndjson ? .ndjson : .extendedJSON
+            style.format = name == .parquet ? .parquet : name == .ndjson ? .ndjson : .extendedJSON
             return style
         }
         let separator = delimiter.map { $0 == "\\t" || $0 == "tab" ? "\t" : $0 } ?? (name == .tsv ? "\t" : ",")

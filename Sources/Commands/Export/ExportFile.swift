@@ -3,21 +3,27 @@
 internal import Bytes
 internal import Environment
 import Glibc
+internal import Parquet
+internal import ToolSupport
 
 /// Where an export goes.
 ///
 /// A regular file is written under a temporary name and renamed by `finish`, so its name never holds a partial export.
-/// Standard output, pipes and devices are written directly.
+/// An object in S3 also appears only then. Standard output, pipes and devices are written directly.
 package final class ExportFile {
     private enum Destination {
         case file(any AppendableFile, finalPath: String)
         case stream(Int32)
+        case object(ObjectUpload)
     }
 
     private let files: POSIXFileSystem = POSIXFileSystem()
     private let name: String
     private let compressor: Compressor?
     private let escapesControls: Bool
+    /// Parquet compresses its pages itself; nil for other formats.
+    private let parquetCodec: String?
+    private var parquet: ParquetWriter?
     /// Nil once finished.
     private var destination: Destination?
     private(set) var byteCount: Int = 0
@@ -26,7 +32,8 @@ package final class ExportFile {
     let isStream: Bool
 
     /// - Parameter path: nil for standard output.
-    package init(path: String?, compression: Compression = .none) throws(ExportError) {
+    package init(path: String?, compression: Compression = .none, parquetCodec: String? = nil) throws(ExportError) {
+        self.parquetCodec = parquetCodec
         name = path ?? "standard output"
         compressor = Compressor(compression)
         let opened = try path.map { path throws(ExportError) in try Self.open(path) } ?? .stream(STDOUT_FILENO)
@@ -36,7 +43,9 @@ package final class ExportFile {
         } else {
             (isStream, escapesControls) = (false, false)
         }
-        if escapesControls, compressor != nil { throw .usage("compressed data is not written to a terminal; name a file") }
+        if escapesControls, compressor != nil || parquetCodec != nil {
+            throw .usage("compressed data is not written to a terminal; name a file")
+        }
     }
 
     deinit {
@@ -45,11 +54,12 @@ package final class ExportFile {
             file.close()
             try? files.remove(file.path)
         case .stream(let descriptor): if descriptor != STDOUT_FILENO { close(descriptor) }
-        case nil: break
+        case .object, nil: break
         }
     }
 
     private static func open(_ path: String) throws(ExportError) -> Destination {
+        if let upload = try ObjectUpload(path) { return .object(upload) }
         var status = stat()
         let exists = stat(path, &status) == 0
         // /dev/stdout may lead to a file that the caller's shell has opened.
@@ -72,6 +82,27 @@ package final class ExportFile {
         }
     }
 
+    func write(_ chunk: ExportChunk) throws(ExportError) {
+        guard let parquetCodec else { return try write(chunk.bytes) }
+        try usingParquet {
+            if let columns = chunk.parquetColumns {
+                parquet = try ParquetWriter(columns: columns, codec: parquetCodec, interruption: .bySignal)
+            }
+            try put(try parquet?.write(chunk.bytes) ?? [])
+        }
+    }
+
+    private func usingParquet(_ body: () throws -> Void) throws(ExportError) {
+        do {
+            try body()
+        } catch ParquetError.interrupted {
+            throw .interrupted
+        } catch {
+            let text = "cannot write \(name): \(error)"
+            throw error as? ExportError ?? (parquet == nil ? .usage(text) : .failure(text))
+        }
+    }
+
     package func write(_ bytes: [UInt8]) throws(ExportError) {
         if let compressor { return try put(bytes.withView { compressor.compress($0, isLast: false) }) }
         guard escapesControls else { return try put(bytes) }
@@ -81,6 +112,10 @@ package final class ExportFile {
     /// Makes the file durable under its name.
     package func finish() throws(ExportError) {
         if let compressor { try put(compressor.compress(.empty, isLast: true)) }
+        try usingParquet { while let bytes = try parquet?.finish(), !bytes.isEmpty { try put(bytes) } }
+        if case .object(let upload) = destination {
+            do { try upload.finish() } catch { throw .failure("\(error)") }
+        }
         guard case .file(let file, let finalPath) = destination else { return }
         do throws(FileError) {
             try file.sync()
@@ -105,6 +140,8 @@ package final class ExportFile {
             }
         case .stream(let descriptor):
             if let reason = StandardOutput.write(bytes, to: descriptor) { throw .failure("cannot write \(name): \(reason)") }
+        case .object(let upload):
+            do { try upload.append(bytes) } catch { throw .failure("\(error)") }
         case nil: invariantFailure("a write after the export was finished")
         }
     }

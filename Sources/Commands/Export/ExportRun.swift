@@ -14,7 +14,7 @@ internal import ToolSupport
 struct ExportRun {
     let command: ExportCommand
     let source: ExportSource
-    let file: ExportFile
+    let output: ExportOutput
 
     /// Returns the exit code.
     static func start(_ command: ExportCommand) async -> Int32 {
@@ -22,12 +22,10 @@ struct ExportRun {
         let source = ExportSource(command)
         var (code, consequence): (Int32, String) = (0, "")
         do throws(ExportError) {
-            let file = try ExportFile(path: command.path, compression: command.chosenCompression())
+            let output = try ExportOutput(command)
             if !command.quiet, let warning = command.nameWarning { say("Warning: \(warning); the option wins.") }
-            defer {
-                if file.byteCount > 0 { consequence = file.isStream ? "The output is incomplete." : "No file was written." }
-            }
-            try await ExportRun(command: command, source: source, file: file).run()
+            defer { consequence = output.consequence ?? "" }
+            try await ExportRun(command: command, source: source, output: output).run()
         } catch {
             // A position is of use only in a statement that the user wrote.
             let message = command.isStatement ? "\(error)" : "\(error)".replacing(#/^line \d+:\d+ /#, with: "")
@@ -54,7 +52,7 @@ struct ExportRun {
         var export = RowExport(style: try command.style(isCollection: false), fetch: fetch)
         (export.parallelism, export.pageSize) = (command.parallel ?? 8, command.pageSize)
         guard !command.isStatement, let table else {
-            return try await writing("row") { write throws(ExportError) in
+            return try await output.writing("row") { write throws(ExportError) in
                 try await export.run(query: command.query ?? "", write: write)
             }
         }
@@ -72,7 +70,10 @@ struct ExportRun {
         selection.includesLiveness = !command.noHeader
         let lacksLiveness = Mutex(command.noHeader && command.ttl && !all.contains { $0.type == .counter })
         export.onMissingLiveness = { lacksLiveness.withLock { $0 = true } }
-        try await writing("row") { write throws(ExportError) in try await export.run(selection, write: write) }
+        try await output.writing("row") { write throws(ExportError) in
+            guard let count = command.parts else { return try await export.run(selection, write: write) }
+            try await exportParts(count, of: selection, export, write)
+        }
         guard lacksLiveness.withLock({ $0 }) else { return }
         let cause = command.noHeader ? "--no-header leaves out" : "nodes before 0.3.0 do not give"
         Self.say(
@@ -106,6 +107,7 @@ struct ExportRun {
     private func exportCollection(_ name: String) async throws(ExportError) {
         let (database, collection) = try Self.collectionName(name)
         guard !command.ttl, !command.writetime else { throw .usage("--ttl and --writetime are for tables, not collections") }
+        guard command.parts == nil else { throw .usage("--parts is for tables; export a collection to one file") }
         let filter: Value
         do {
             filter = try ExtendedJSON.parse(command.query ?? "{}")
@@ -122,28 +124,43 @@ struct ExportRun {
             fields: command.columnNames,
             batchSize: command.pageSize
         )
-        try await writing("document") { write throws(ExportError) in try await export.run(write: write) }
+        try await output.writing("document") { write throws(ExportError) in try await export.run(write: write) }
     }
 
-    /// Gives `produce` a function that writes to the file, and finishes the file if it returns.
-    private func writing(_ unit: String, _ produce: (RowExport.Write) async throws(ExportError) -> Void) async throws(ExportError) {
-        let isTerminal = isatty(STDERR_FILENO) == 1
-        // Progress would garble rows that go to the same terminal.
-        let showsProgress = !command.quiet && !(command.path == nil && isatty(STDOUT_FILENO) == 1)
-        var progress = ExportProgress(unit: unit, isTerminal: isTerminal && showsProgress, clock: SystemClock())
-        do throws(ExportError) {
-            defer { progress.status.erase().map(Self.show) }
-            try await produce { chunk throws(ExportError) in
-                if Interruption.bySignal.isRequested { throw .interrupted }
-                try file.write(chunk.bytes)
-                if let line = progress.add(chunk, byteCount: file.byteCount), showsProgress { Self.show(line) }
+    /// Writes the parts that the folder lacks.
+    private func exportParts(
+        _ count: Int,
+        of table: TableSelection,
+        _ export: RowExport,
+        _ write: RowExport.Write
+    ) async throws(ExportError) {
+        let folder = try PartFolder(command.path ?? "")
+        let plan = try await export.plan(table)
+        guard plan.token != nil else { throw .usage("--parts: \(table.table) has no token ranges") }
+        let encoder =
+            if let columns = folder.parquetColumns, columns.count == plan.names.count {
+                RowEncoder(names: plan.names, types: plan.types, style: export.style, parquetColumns: columns)
+            } else {
+                try await export.encoder(names: plan.names, types: plan.types, statement: table.statement, write)
             }
-            try file.finish()
-        } catch {
-            // A table that is dropped meanwhile is no mistake in the arguments.
-            if case .usage(let text) = error, file.byteCount > 0 { throw .failure(text) }
-            throw error
+        let ending = try command.partEnding()
+        let style = export.style
+        let facts: [Value] = [
+            .string(plan.statement), .array(plan.types.map { .string($0.description) }), .integer(count), .string(ending),
+            .string(
+                "delimiter=\(style.delimiter) header=\(style.hasHeader) spreadsheet=\(style.isForSpreadsheet) null=\(style.null)"
+            ),
+        ]
+        try folder.begin(ExtendedJSON.text(.array(facts)), parquetColumns: encoder.parquetColumns)
+        let names = (0..<count).map { "part-\(TextDigits.padded(Int64($0), 5))\(ending)" }
+        let missing = names.indices.filter { !folder.names.contains(names[$0]) }
+        if missing.count < count, !command.quiet { Self.say("Resuming: \(count - missing.count) of \(count) parts are complete.") }
+        for index in missing {
+            output.part = index
+            try output.open(folder.file(names[index]))
+            try await export.run(plan, encoder, tokens: PartFolder.tokens(ofPart: index, count: count), write: write)
+            try output.closeFile()
         }
-        if !command.quiet { Self.say(progress.summary(byteCount: file.byteCount, destination: command.path ?? "standard output")) }
+        try folder.finish()
     }
 }

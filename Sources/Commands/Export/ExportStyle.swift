@@ -8,6 +8,8 @@ package struct ExportStyle: Equatable, Sendable {
         case ndjson
         /// One object per line in MongoDB's canonical Extended JSON.
         case extendedJSON
+        /// The lines of JSON that `ExportFile` turns into Parquet.
+        case parquet
     }
 
     package var format: Format = .csv
@@ -15,7 +17,7 @@ package struct ExportStyle: Equatable, Sendable {
     package var delimiter: UInt8 = UInt8(ascii: ",")
     package var quote: UInt8 = UInt8(ascii: "\"")
     package var null: String = ""
-    /// Puts an apostrophe before text that a spreadsheet would evaluate as a formula.
+    /// Puts an apostrophe before text that a spreadsheet would evaluate, or take for a number or a date.
     package var isForSpreadsheet: Bool = false
     /// Writes timestamps as the shell shows them instead of in ISO 8601, and quotes only what RFC 4180 requires.
     package var isShellStyle: Bool = false

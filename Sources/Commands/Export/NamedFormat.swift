@@ -12,11 +12,11 @@ struct NamedFormat {
 
     private static let formats: [Substring: ExportCommand.FormatName] = [
         "csv": .csv, "tsv": .tsv, "tab": .tsv, "json": .json, "ejson": .json, "extended-json": .json, "ndjson": .ndjson,
-        "jsonl": .ndjson, "jsonlines": .ndjson, "ldjson": .ndjson,
+        "jsonl": .ndjson, "jsonlines": .ndjson, "ldjson": .ndjson, "parquet": .parquet, "parq": .parquet, "pq": .parquet,
     ]
     private static let compressions: [Substring: Compression] = ["gz": .gzip, "gzip": .gzip, "zst": .zstd, "zstd": .zstd]
     private static let foreignEndings: [Substring] = """
-        parquet parq pq orc avro arrow arrows feather ipc bson archive msgpack cbor pb h5 hdf5 nc npy npz pkl pickle rds rdata mat \
+        orc avro arrow arrows feather ipc bson archive msgpack cbor pb h5 hdf5 nc npy npz pkl pickle rds rdata mat \
         dta sav sas7bdat xls xlsx xlsm xlsb ods dbf mdb accdb db sqlite sqlite3 duckdb sql cql xml html htm md yaml yml toml pdf \
         doc docx rtf geojson gpkg kml shp
         """.split(separator: " ")

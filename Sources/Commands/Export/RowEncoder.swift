@@ -4,6 +4,7 @@ internal import BSON
 internal import Bytes
 internal import CQLProtocol
 internal import Model
+internal import Parquet
 
 /// Turns pages of rows into lines of CSV or JSON.
 struct RowEncoder: Sendable {
@@ -12,17 +13,25 @@ struct RowEncoder: Sendable {
     private let csv: CSVWriter
     /// What precedes each value in a JSON object.
     private let keys: [[UInt8]]
-    private let isNumber: [Bool]
+    private let contents: [CSVWriter.Content]
+    /// Nil for other formats than Parquet.
+    let parquetColumns: [ParquetType.Field]?
 
-    init(names: [String], types: [CQLType], style: ExportStyle) {
+    init(names: [String], types: [CQLType], style: ExportStyle, parquetColumns: [ParquetType.Field]?) {
+        self.parquetColumns = parquetColumns
         self.names = names
         self.types = types
         csv = CSVWriter(style)
-        keys = names.enumerated().map { Array((($0 == 0 ? "{" : ",") + ExtendedJSON.quoted($1) + ":").utf8) }
-        isNumber = types.map(\.isNumeric)
+        keys = names.enumerated().map { index, name in
+            let key = parquetColumns != nil ? ParquetRows.key(index) : (index == 0 ? "{" : ",") + ExtendedJSON.quoted(name) + ":"
+            return Array(key.utf8)
+        }
+        contents = types.map { $0.isNumeric ? .number : $0 == .text || $0 == .ascii ? .text : .other }
     }
 
-    var header: [UInt8] { csv.style.format == .csv ? csv.header(names) : [] }
+    var header: ExportChunk {
+        ExportChunk(bytes: csv.style.format == .csv ? csv.header(names) : [], parquetColumns: parquetColumns)
+    }
 
     func append(_ page: RowsResult, statics: PartitionStatics?, to out: inout ByteWriter) throws(ExportError) {
         guard page.metadata.columns.columns.map(\.type) == types else {
@@ -30,8 +39,8 @@ struct RowEncoder: Sendable {
         }
         var row: [ByteView?] = Array(repeating: nil, count: types.count)
         var field = ByteWriter()
-        do throws(MalformedBytes) {
-            try page.withCells { cells throws(MalformedBytes) in
+        do {
+            try page.withCells { cells in
                 while cells.left > 0 {
                     for index in row.indices { row[index] = cells.next() }
                     statics?.apply(to: &row)
@@ -40,7 +49,7 @@ struct RowEncoder: Sendable {
                 }
             }
         } catch {
-            throw .failure("a stored value is damaged: \(error)")
+            throw error as? ExportError ?? .failure("a stored value is damaged: \(error)")
         }
         // The views of the field must not outlive it.
         field.removeAll()
@@ -55,17 +64,21 @@ struct RowEncoder: Sendable {
             }
             field.removeAll()
             ValueWriter.append(value, types[index], isShellStyle: csv.style.isShellStyle, to: &field)
-            csv.append(field.view, isNumber: isNumber[index], to: &out)
+            csv.append(field.view, contents[index], to: &out)
         }
     }
 
-    private func appendJSON(_ row: [ByteView?], to out: inout ByteWriter) throws(MalformedBytes) {
+    private func appendJSON(_ row: [ByteView?], to out: inout ByteWriter) throws {
         // The rows of SELECT JSON are objects already.
-        guard names.count > 1 || names.first != "[json]" else { return out.append(row[0] ?? .empty) }
+        guard parquetColumns != nil || names.count > 1 || names.first != "[json]" else { return out.append(row[0] ?? .empty) }
         let json = ExportJSON(isExtended: csv.style.format == .extendedJSON)
         for index in types.indices {
             out.append(keys[index])
-            try json.append(row[index], types[index], to: &out)
+            if let parquetColumns {
+                try ParquetRows.append(row[index], types[index], as: parquetColumns[index].type, to: &out)
+            } else {
+                try json.append(row[index], types[index], to: &out)
+            }
         }
         out.append(UInt8(ascii: "}"))
     }

@@ -3,6 +3,7 @@
 internal import Bytes
 package import CQLProtocol
 internal import Model
+internal import Parquet
 
 /// A part of the output.
 package struct ExportChunk: Sendable {
@@ -10,6 +11,8 @@ package struct ExportChunk: Sendable {
     package var rowCount: Int = 0
     /// How much of the export is done with this chunk, from 0 to 1; nil if unknown.
     package var share: Double?
+    /// The columns of a Parquet file, in the chunk that begins it.
+    var parquetColumns: [ParquetType.Field]?
 }
 
 /// Reads a table or a query and hands its rows, encoded, to a writer.
@@ -46,18 +49,42 @@ package struct RowExport: Sendable {
 
     package func run(query: String, write: Write) async throws(ExportError) {
         let columns = try await fetch(query, 1, nil).metadata.columns.columns
-        try await run(query: query, RowEncoder(names: columns.map(\.name), types: columns.map(\.type), style: style), write)
+        let encoder = try await encoder(names: columns.map(\.name), types: columns.map(\.type), statement: { _ in query }, write)
+        try await run(query: query, encoder, write)
+    }
+
+    /// - Parameter statement: returns a SELECT that has at least the named columns.
+    func encoder(
+        names: [String],
+        types: [CQLType],
+        statement: ([String]) -> String,
+        _ write: Write
+    ) async throws(ExportError) -> RowEncoder {
+        let columns =
+            style.format == .parquet
+            ? try await ParquetRows.columns(names: names, types: types, fetch: fetch, statement: statement, write: write) : nil
+        return RowEncoder(names: names, types: types, style: style, parquetColumns: columns)
     }
 
     private func run(query: String, _ encoder: RowEncoder, _ write: Write) async throws(ExportError) {
-        try write(ExportChunk(bytes: encoder.header))
+        try write(encoder.header)
         var pending = [read(Part(statement: query, range: nil), encoder)]
         while try await next(&pending, encoder, write) != nil {}
     }
 
     package func run(_ table: TableSelection, write: Write) async throws(ExportError) {
+        let plan = try await plan(table)
+        let encoder = try await encoder(names: plan.names, types: plan.types, statement: table.statement, write)
+        try await run(plan, encoder, tokens: table.tokens, write: write)
+    }
+
+    func plan(_ table: TableSelection) async throws(ExportError) -> TablePlan {
         let plan = try await TablePlan(table, fetch: fetch)
         if plan.lacksLiveness { onMissingLiveness() }
+        return plan
+    }
+
+    func run(_ plan: TablePlan, _ encoder: RowEncoder, tokens: ClosedRange<Int64>, write: Write) async throws(ExportError) {
         var export = self
         // During an upgrade, any page may go to an older node.
         export.fetch = { [fetch, onMissingLiveness] text, size, state throws(ExportError) in
@@ -69,13 +96,13 @@ package struct RowExport: Sendable {
                 return try await fetch(text.replacing(plan.statement, with: plan.statementWithoutLiveness), size, state)
             }
         }
-        try await export.run(plan, tokens: table.tokens, write: write)
+        try await export.scan(plan, encoder, tokens: tokens, write: write)
     }
 
-    private func run(_ plan: TablePlan, tokens: ClosedRange<Int64>, write: Write) async throws(ExportError) {
-        let encoder = RowEncoder(names: plan.names, types: plan.types, style: style)
+    private func scan(_ plan: TablePlan, _ encoder: RowEncoder, tokens: ClosedRange<Int64>, write: Write) async throws(ExportError)
+    {
         guard let token = plan.token else { return try await run(query: plan.statement, encoder, write) }
-        try write(ExportChunk(bytes: encoder.header))
+        try write(encoder.header)
         var (ranges, pending, byteCount) = (TokenRanges(tokens), [Read](), 0)
         while true {
             while pending.count < parallelism, let range = ranges.next() {

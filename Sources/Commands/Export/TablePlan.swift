@@ -17,6 +17,11 @@ package struct TableSelection: Sendable {
     package var tokens: ClosedRange<Int64> = .min ... .max
 
     package init(table: String) { self.table = table }
+
+    /// Reads some columns of the whole table.
+    func statement(for names: [String]) -> String {
+        "SELECT \(names.map(CQLIdentifier.quoted).joined(separator: ", ")) FROM \(table)"
+    }
 }
 
 /// The statement that reads a selection, worked out from the schema.

@@ -41,7 +41,7 @@ enum ValueWriter {
         }
     }
 
-    private static func appendHex(_ bytes: ByteView, to out: inout ByteWriter) {
+    static func appendHex(_ bytes: ByteView, to out: inout ByteWriter) {
         let digits: StaticString = "0123456789abcdef"
         for byte in bytes.buffer {
             out.append(digits.utf8Start[Int(byte >> 4)])

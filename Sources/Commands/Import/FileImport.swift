@@ -24,6 +24,8 @@ final class FileImport {
     private let reader: RecordReader
     private let mapper: RowMapper
     private let repeats: StaticRepeats?
+    /// The places of the primary key's cells in a row.
+    private let keyCells: [Int]
     /// Whether the fields of `--map` are checked at the end, because only then are all names of the file known.
     private let checksNames: Bool
 
@@ -44,6 +46,7 @@ final class FileImport {
         self.options = options
         self.ledger = ledger
         self.repeats = repeats
+        keyCells = columns.indices.filter { columns[$0].role.isKey }
         checksNames = file.header == nil && !file.isRejectFile && position.offset == 0
         reader = try file.records(job.environment, at: position)
         mapper = try RowMapper(file, job: job, table: table, columns: columns, ledger: ledger)
@@ -63,6 +66,7 @@ final class FileImport {
                 break
             }
             position.read += 1
+            let row = batch.rowCount
             if let reason = convert(outcome, into: batch) {
                 position.rejected += 1
                 try ledger.reject(reader.record, isCut: reader.isRecordCut, at: position, line: reader.recordLine, reason: reason)
@@ -72,6 +76,7 @@ final class FileImport {
                 }
             } else {
                 position.written += 1
+                if row < batch.rowCount { ledger.repeatedKeys?.add(keyHash(batch, row), at: "\(file.path):\(reader.recordLine)") }
             }
         }
         reader.takeRemarks(path: file.path, isAtEnd: progress != .more).forEach(ledger.say)
@@ -85,6 +90,14 @@ final class FileImport {
         // Without a file now, what an interrupted run has kept in one still counts.
         if let rejects = ledger.rejects { position.rejectBytes = rejects.size }
         return progress
+    }
+
+    private func keyHash(_ batch: RowBatch, _ row: Int) -> UInt64 {
+        var hash: UInt64 = 0
+        for column in keyCells {
+            if case .value(let value) = batch.cell(row: row, column: column) { hash = Checksum.xxh3(value, seed: hash) }
+        }
+        return hash
     }
 
     /// Converts the records up to `offset` without writing them, so that a resumed import knows their static values.

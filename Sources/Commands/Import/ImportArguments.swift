@@ -105,8 +105,8 @@ package struct ImportCommand: AsyncParsableCommand {
     package var table: String = ""
 
     @Argument(
-        help: "Files, folders or pipes; - is standard input. gzip, zstd, xz, bzip2 and zip are unpacked.",
-        transform: LocalPath.parse
+        help: "Files, folders, quoted patterns, s3:// addresses or pipes; - is standard input. Compressed files are unpacked.",
+        transform: { InputStore.isInS3($0) ? $0 : try LocalPath.parse($0) }
     )
     package var files: [String] = []
 
@@ -122,6 +122,9 @@ package struct ImportCommand: AsyncParsableCommand {
             throw .usage("\(table) is not a table name; expected KEYSPACE.TABLE")
         }
         guard !files.isEmpty else { throw .usage("name the files to import; - is standard input") }
+        guard reading.format != .cassandra || !files.contains(where: InputStore.isInS3) else {
+            throw .usage("--format cassandra reads local folders; copy the snapshot from S3 first")
+        }
         guard embedded == nil || host == nil else {
             throw .usage("--embedded and --host exclude each other")
         }

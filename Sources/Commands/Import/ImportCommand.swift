@@ -5,7 +5,7 @@ package import ArgumentParser
 extension ImportCommand {
     package static let configuration = CommandConfiguration(
         commandName: "import",
-        abstract: "Load CSV, TSV or JSON files into a table, or those and BSON files into a collection.",
+        abstract: "Load CSV, TSV, JSON or Parquet files into a table, or those and BSON files into a collection.",
         discussion: """
             Fields go into the columns of the same names. --create with --key creates the table; --dry-run shows the \
             proposed table and the keys that fit the data.
@@ -16,6 +16,9 @@ extension ImportCommand {
             Records that cannot be written go to a reject file with their line and reason, and the rest is written. Correct \
             its record column and import that file. Run an interrupted import again to resume it. Concurrent imports into \
             one table each need their own --rejects and --resume.
+
+            A folder such as year=2024 gives its files a field. Parquet needs the program duckdb. s3:// takes the credentials \
+            of the AWS CLI.
 
             Timestamps have millisecond precision, also in keys. Those without a time zone are UTC.
 
@@ -36,6 +39,7 @@ extension ImportCommand {
               zcat events.ndjson.gz | tholos import --host db1 app.events -
               tholos import --dialect cqlsh --columns carrier,name demo.airlines a.csv
               tholos import --encoding windows-1252 --decimal , shop.prices exports/
+              tholos import --create --key id shop.sales 's3://lake/sales/**/*.parquet'
               tholos import --embedded db --documents shop.orders orders.json
               tholos import --format cassandra shop.orders orders-1f0c/snapshots/move
               tholos import --host db1 dump/

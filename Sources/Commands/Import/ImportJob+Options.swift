@@ -12,27 +12,35 @@ extension ImportJob {
         // A reject file is imported with the options of all files that its records may have come from.
         let files = all.filter { !$0.isRejectFile && !$0.isBlank }
         guard let file = files.first else { return }
-        let actual = "\(file.path) is read as \(file.header != nil ? "CSV" : file.format == .bson ? "BSON" : "JSON")"
+        let kind = file.parquetFields != nil ? "Parquet" : file.header != nil ? "CSV" : file.format == .bson ? "BSON" : "JSON"
+        let actual = "\(file.path) is read as \(kind)"
+        if let parquet = files.first(where: { $0.parquetFields != nil }),
+            options.values.decimal != nil || options.values.dialect != nil
+        {
+            throw .usage("--decimal and --dialect are for text files, but \(parquet.path) is read as Parquet")
+        }
         func report(_ given: KeyValuePairs<String, Bool>, isFor formats: String) throws(ImportError) {
             for (option, isGiven) in given where isGiven { try warn("\(option) is for \(formats), and has no effect: \(actual)") }
         }
-        if options.arrayPath != nil, !files.contains(where: { $0.format == .ndjson }) {
+        if options.arrayPath != nil, !files.contains(where: { $0.format == .ndjson && $0.parquetFields == nil }) {
             throw .usage("--array is for JSON, but \(actual)")
         }
-        guard files.allSatisfy({ $0.header == nil }) else { return }
+        guard files.allSatisfy({ $0.header == nil || $0.parquetFields != nil }) else { return }
         try report(
             [
                 "--columns": options.columns != nil, "--delimiter": options.delimiter != nil, "--quote": options.quote != nil,
                 "--escape": options.escape != nil, "--trim": options.trims == true, "--no-trim": options.trims == false,
+                "--pad-rows": options.padsShortRows,
             ],
             isFor: "CSV"
         )
+        if files.allSatisfy({ $0.format == .bson || $0.parquetFields != nil }) {
+            try report(["--encoding": options.encoding != nil, "--skip": options.skipLines != nil], isFor: "CSV and JSON")
+        }
         guard options.isDocuments else { return }
         try report(["--dialect": options.values.dialect != nil], isFor: "CSV")
         if !options.fieldTypes.contains(where: \.type.isNumeric) {
             try report(["--decimal": options.values.decimal != nil], isFor: "CSV, and for strings that --type makes numbers")
         }
-        guard files.allSatisfy({ $0.format == .bson }) else { return }
-        try report(["--encoding": options.encoding != nil, "--skip": options.skipLines != nil], isFor: "CSV and JSON")
     }
 }

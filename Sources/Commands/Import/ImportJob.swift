@@ -143,9 +143,8 @@ package struct ImportJob: Sendable {
 
     /// The table to create, or in a dry run to imagine.
     private func newTable(_ files: [InputFile], format: ValueFormat) async throws(ImportError) -> ImportTable {
-        let file = files[0]
-        let sample = try Sample(try file.records(environment, again: true), header: file.header, format: format, count: options.sampleRecords)
-        if file.header == nil, sample.recordCount == 0 { throw .usage("\(file.path) has no JSON object to propose a table from") }
+        let sample = try Sample(files, job: self, format: format)
+        if files[0].header == nil, sample.columns.isEmpty { throw .usage("\(files[0].path) has no JSON object to propose a table from") }
         let proposal = try TableProposal(sample, options: options)
         // Fields that have no column of their own are refused before there is a table.
         _ = try importedColumns(proposal.table, files)

@@ -11,6 +11,7 @@ package struct ImportOptions: Equatable, Sendable {
         case json, bson
         /// Folders of Cassandra's SSTables, which `CassandraImport` loads.
         case cassandra
+        case parquet
     }
 
     /// What happens to a document that is already stored.
@@ -51,6 +52,8 @@ package struct ImportOptions: Equatable, Sendable {
     package var escape: UInt8?
     /// Whether spaces around unquoted fields are dropped; nil detects it.
     package var trims: Bool?
+    /// Whether the fields that a short row of CSV lacks are null.
+    var padsShortRows: Bool = false
     /// The name of the files' encoding, as iconv knows it; nil is UTF-8, or what a byte order mark says.
     package var encoding: String?
     /// How many lines stand above the header; nil detects title and comment rows.
@@ -124,9 +127,9 @@ package struct ImportOptions: Equatable, Sendable {
     ///
     /// Options at their defaults add nothing, so that the state of an earlier version stays valid.
     var fingerprint: String {
-        let parts = [
+        let parts: [String] = [
             format?.rawValue ?? "", columns?.joined(separator: ",") ?? "header",
-            delimiter.map(String.init) ?? "", quote.map(String.init) ?? "",
+            delimiter?.description ?? "", quote?.description ?? "",
             nulls?.joined(separator: "|") ?? "default", ignoreUnknown ? "ignore-unknown" : "",
         ]
         let later: [String?] = [
@@ -134,7 +137,8 @@ package struct ImportOptions: Equatable, Sendable {
             drop ? "drop" : nil, mode == .insert ? nil : "\(mode)=\(upsertFields)", arrayPath.map { "array=\($0)" },
             rowNumber.map { "row-number=\($0.name)=\($0.value)" },
         ]
-        let types = fieldTypes.map { "\($0.name)=\($0.type)" }
+        var types = fieldTypes.map { "\($0.name)=\($0.type)" }
+        if padsShortRows { types.append("pad-rows") }
         return (parts + types + later.compactMap { $0 } + values.fingerprint + writes.fingerprint).joined(separator: ";").replacing("\n", with: " ")
     }
 }

@@ -24,7 +24,7 @@ package protocol ImportTarget: AnyObject, Sendable {
     /// Runs CREATE KEYSPACE, and returns when the keyspace is there.
     func createKeyspace(_ name: String, statement: String) async throws
 
-    /// Makes a table and returns when it is there.
+    /// Makes a table with its user-defined types, and returns when it is there.
     func createTable(_ table: ImportTable) async throws
 
     /// Announces the table and the columns that the cells of every later row stand for, in order.
@@ -72,6 +72,16 @@ package struct ImportTable: Equatable, Sendable {
 
     /// Whether its columns outside the key are counters.
     package var hasCounters: Bool { columns.contains { $0.type == .counter } }
+
+    /// The statements that make the user-defined types of its columns, inner ones first.
+    var typeStatements: [String] {
+        var types: [UserType] = []
+        for column in columns { column.type.addUserTypes(to: &types) }
+        return types.map { type in
+            let fields = type.fields.map { "\(CQLIdentifier.quotedIfNeeded($0.name)) \($0.type)" }.joined(separator: ", ")
+            return "CREATE TYPE IF NOT EXISTS \(TableName(keyspace: type.keyspace, table: type.name).cql) (\(fields))"
+        }
+    }
 
     /// The statement that makes the table.
     package var createStatement: String {

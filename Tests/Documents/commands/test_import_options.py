@@ -221,7 +221,7 @@ def test_the_advised_types_take_nested_values(load):
 def test_an_export_has_the_format_of_its_name(remote_tools, db):
     db.c.insert_one({})
     command = [BINARY, "export", *remote_tools.import_place, "--documents", f"{db.name}.c"]
-    for arguments in ["out.parquet", "out.XLSX.gz", "out.xz --format csv", "out.xls --compression none"]:
+    for arguments in ["out.avro", "out.XLSX.gz", "out.xz --format csv", "out.xls --compression none"]:
         assert arguments.split()[0] in remote_tools.run(command + arguments.split(), code=2).stderr
     assert not list(remote_tools.folder.glob("out*"))
     remote_tools.run([*command, "out.ldjson"])

@@ -18,7 +18,7 @@ extension ExportCommand {
             ("--writetime", writetime, "each change has the field clusterTime"),
             ("--consistency", consistency != nil, isCopy), ("--parallel", parallel != nil, isCopy),
             ("--spreadsheet", spreadsheet, isJSON), ("--delimiter", delimiter != nil, isJSON), ("--null", null != nil, isJSON),
-            ("--no-header", noHeader, isJSON),
+            ("--no-header", noHeader, isJSON), ("--parts", parts != nil, "its output has no end"),
         ]
         if let option = refused.first(where: \.isGiven) {
             throw ValidationError("--follow does not take \(option.name): \(option.reason).")

@@ -86,7 +86,7 @@ struct CompositeReader {
         switch converter.type {
         case .list: _ = try readMembers(converter.parts, close, into: &data)
         case .tuple: try readTuple(converter.parts, close, into: &data)
-        case .userDefined(let type, _): try readFields(type, converter.parts, into: &data)
+        case .userDefined(let type, _): try readFields(type, converter, into: &data)
         case .vector(let element, let dimension):
             var list = ByteWriter()
             guard try readMembers(converter.parts, close, into: &list) == dimension else { throw Invalid() }
@@ -148,17 +148,29 @@ struct CompositeReader {
     }
 
     /// Reads fields in any order; those that are not named are null.
-    private mutating func readFields(_ type: UserType, _ parts: [ValueConverter], into data: inout ByteWriter) throws(Invalid) {
+    private mutating func readFields(_ type: UserType, _ converter: ValueConverter, into data: inout ByteWriter) throws(Invalid) {
+        let parts = converter.parts
         var values = [[UInt8]?](repeating: nil, count: parts.count)
         var value = ByteWriter()
         var count = 0
         while try hasNext(after: count, "}") {
-            guard let place = try readFieldName(type), take(":") else { throw Invalid() }
+            let start = at
+            let found = try readFieldName(type)
+            let name = view[start..<at].trimmed
+            guard take(":") else { throw Invalid() }
+            count += 1
+            guard let place = found else {
+                guard converter.format.ignoresUnknown else {
+                    let known = FieldName.list(type.fields.map(\.name))
+                    throw Invalid(reason: "\(type.name) has no field \(name.text()), only \(known); --ignore-unknown leaves it out")
+                }
+                try skipValue()
+                continue
+            }
             if values[place] != nil { result = .caution(.repeatedKey) }
             value.removeAll()
             try readValue(parts[place], as: .field, into: &value)
             values[place] = value.array
-            count += 1
         }
         for value in values {
             if let value { data.append(value) } else { data.appendBigEndian(-1 as Int32) }
@@ -175,9 +187,26 @@ struct CompositeReader {
         }
         guard let first = peek(), first == "\"" || first == "'" else { return place(readBare(endsAt: .colon).array) }
         let start = at
+        if first == "'" { return place(try readCQLString()) }
         if let name = try? readCQLString(), peek() == ":", let found = place(name) { return found }
         at = start
         return place(try readJSONString())
+    }
+
+    /// Passes over a value of any type.
+    private mutating func skipValue() throws(Invalid) {
+        var depth = 0
+        while let next = peek() {
+            switch next {
+            case "'": _ = try readCQLString()
+            case "\"": _ = try readJSONString()
+            case "," where depth == 0, "}" where depth == 0: return
+            default:
+                if "[{(".unicodeScalars.contains(next) { depth += 1 }
+                if "]})".unicodeScalars.contains(next) { depth -= 1 }
+                at += 1
+            }
+        }
     }
 
     // MARK: Elements

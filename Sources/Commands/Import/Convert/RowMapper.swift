@@ -55,9 +55,7 @@ final class RowMapper {
     func append(_ reader: RecordReader, to batch: RowBatch) -> String? {
         let fields = reader.fields
         if let fieldCount {
-            guard fields.pointee.count == fieldCount else {
-                return "the record has \(fields.pointee.count) fields instead of \(fieldCount)"
-            }
+            guard fields.pointee.count == fieldCount else { return reader.countMismatch(expecting: fieldCount) }
         } else if let reason = arrangeObject(reader) {
             return reason
         }

@@ -15,10 +15,14 @@ final class ValueFormat: Sendable {
     /// The decimal separator if it is known; then numbers may have thousands separators too.
     let decimal: UInt8?
     let isCqlsh: Bool
+    /// Whether a field that a user-defined type lacks is left out.
+    let ignoresUnknown: Bool
 
     var hasDecimalComma: Bool { decimal == UInt8(ascii: ",") }
 
-    private init(_ options: ValueOptions, nulls: NullTexts, patterns: [DatePattern], zone: ZoneRules?) {
+    private init(_ options: ValueOptions, nulls: NullTexts, patterns: [DatePattern], zone: ZoneRules?, ignoresUnknown: Bool = false)
+    {
+        self.ignoresUnknown = ignoresUnknown
         self.options = options
         self.nulls = nulls
         self.patterns = patterns
@@ -34,7 +38,13 @@ final class ValueFormat: Sendable {
             throw .usage("--time-zone: expected a name such as Europe/Oslo or an offset such as +01:00, got \"\(name)\"")
         }
         let patterns = try options.values.dateFormats.map { (text) throws(ImportError) in try DatePattern(text) }
-        self.init(options.values, nulls: NullTexts(options.nulls), patterns: patterns, zone: zone)
+        self.init(
+            options.values,
+            nulls: NullTexts(options.nulls),
+            patterns: patterns,
+            zone: zone,
+            ignoresUnknown: options.ignoreUnknown
+        )
     }
 }
 

@@ -111,6 +111,20 @@ final class CSVDocumentReader: DocumentReader {
         }
     }
 
+    /// Adds the types of the columns that have values to those of earlier files. Strings hold what no other type does.
+    func addTypes(to shared: inout [String: FieldType]) {
+        for column in columns where column.hasValues && column.inherited == nil {
+            shared[column.name] = shared[column.name] ?? column.type == column.type ? column.type : .string
+        }
+    }
+
+    /// Gives each column the type that it has in all files. Call it before the first record is read.
+    func useTypes(_ shared: [String: FieldType]) {
+        for index in columns.indices where columns[index].inherited == nil {
+            if let type = shared[columns[index].name], type != columns[index].type { columns[index].inherited = type }
+        }
+    }
+
     /// For a pipe, whose reader is opened before the records of earlier files are counted.
     func advanceRowNumber(by count: Int) { reader.rowNumber?.value += count }
 
@@ -138,7 +152,7 @@ final class CSVDocumentReader: DocumentReader {
         case .end: return nil
         case .malformed(let reason): content = .rejected(reason)
         case .record where reader.fields.pointee.count != columns.count:
-            content = .rejected("the record has \(reader.fields.pointee.count) fields instead of \(columns.count)")
+            content = .rejected(reader.countMismatch(expecting: columns.count))
         case .record where reader.record.firstInvalidUTF8Index != nil:
             content = .rejected("the record is not UTF-8 text; " + RejectFile.encodingAdvice)
         case .record:

@@ -5,8 +5,12 @@ internal import BSON
 extension DocumentImport {
     /// Refuses a bad header in any file, and options that would have no effect, before anything is dropped or written.
     ///
-    /// - Returns: the readers of the pipes, which cannot be opened again.
-    static func check(_ files: [InputFile], _ job: ImportJob, isResumed: Bool) throws(ImportError) -> [Int: any DocumentReader] {
+    /// - Returns: the readers of the pipes, which cannot be opened again, and the types of the columns of several CSV files.
+    static func check(
+        _ files: [InputFile],
+        _ job: ImportJob,
+        isResumed: Bool
+    ) throws(ImportError) -> (pipes: [Int: any DocumentReader], types: [String: FieldType]) {
         let (options, values) = (job.options, job.options.values)
         if options.drop, let file = files.first(where: \.isRejectFile) {
             throw .usage("\(file.path) is a reject file, so --drop would delete the documents of the first import; omit --drop")
@@ -20,6 +24,8 @@ extension DocumentImport {
         try checkFieldNames(in: headerless, job)
         if options.upsertFields != ["_id"] { try checkUpsertFields(in: headerless, job) }
         var pipes: [Int: any DocumentReader] = [:]
+        var types: [String: FieldType] = [:]
+        let sharesTypes = files.count { $0.header != nil } > 1
         var hasDates = options.fieldTypes.contains { $0.type == .date }
         for (index, file) in files.enumerated() {
             if !isResumed, file.header != nil, let line = file.undecodedLine {
@@ -29,15 +35,17 @@ extension DocumentImport {
                         + "windows-1252; after an import without it, import only the reject file again"
                 )
             }
-            let infersTypes = file.isPipe || (!hasDates && !values.dateFormats.isEmpty)
+            guard file.parquetFields == nil else { continue }
+            let infersTypes = file.isPipe || sharesTypes || (!hasDates && !values.dateFormats.isEmpty)
             let reader = try reader(of: file, job, at: ImportPosition(), infersTypes: infersTypes)
             if (reader as? CSVDocumentReader)?.types.contains(.date) == true { hasDates = true }
+            if sharesTypes { (reader as? CSVDocumentReader)?.addTypes(to: &types) }
             if file.isPipe { pipes[index] = reader }
         }
         if let option = values.timeOption, !hasDates {
             throw .usage("\(option) has no effect, because no field is read as a date; name one with --type FIELD=date")
         }
-        return pipes
+        return (pipes, types)
     }
 
     /// A misspelt field would make different documents overwrite each other, so one of the first documents must have it.
@@ -47,7 +55,7 @@ extension DocumentImport {
         for file in files where !missing.isEmpty && sizeLeft > 0 {
             let reader = try reader(of: file, job, at: ImportPosition(), again: true)
             while !missing.isEmpty, reader.offset < sizeLeft, var record = try reader.next() {
-                rules.apply(to: &record, number: file.rowNumber)
+                rules.apply(to: &record, number: file.rowNumber, folders: file.folderFields)
                 guard case .success(let document) = record.content else { continue }
                 missing.removeAll { CollectionWriter.value(at: $0, in: document) != nil }
                 count += 1
@@ -66,7 +74,7 @@ extension DocumentImport {
         for file in files where !rules.unused.isEmpty {
             let reader = try reader(of: file, job, at: ImportPosition(), again: true)
             while !rules.unused.isEmpty, var record = try reader.next() {
-                rules.apply(to: &record, number: file.rowNumber)
+                rules.apply(to: &record, number: file.rowNumber, folders: file.folderFields)
                 guard reader.offset < sizeLeft, case .success = record.content else { return }
             }
             sizeLeft -= reader.offset

@@ -51,7 +51,7 @@ final class DocumentImport {
             into: identity.map { ImportTable(name: job.options.table, columns: [], identity: $0) }
         )
         let isResumed = start != ImportPosition()
-        let pipes = try check(files, job, isResumed: isResumed)
+        let (pipes, types) = try check(files, job, isResumed: isResumed)
         if job.options.batchesInFlight > 1, job.options.batchesInFlight != ImportOptions.defaultBatchesInFlight {
             job.output.line("warning: --in-flight is for tables; documents are written one batch at a time, to keep their order")
         }
@@ -71,7 +71,7 @@ final class DocumentImport {
         let run = try DocumentImport(job, files: files, writer: writer, identity: identity, from: start, isResumed: isResumed)
         do throws(ImportError) {
             try run.ledger.save(start)
-            try await run.readFiles(pipes: pipes, isNew: isNew)
+            try await run.readFiles(pipes: pipes, types: types, isNew: isNew)
             // Before the state is removed: a run that is killed while the database closes must not start over.
             try await writer?.close()
         } catch {
@@ -102,6 +102,8 @@ final class DocumentImport {
         self.files = files
         self.writer = writer
         ledger = try ImportLedger(job, files: files, identity: identity, from: start)
+        // An insert rejects a repeated key.
+        if job.options.dryRun || job.options.mode != .insert { ledger.repeatedKeys = RepeatedKeys() }
         done = start
         mayBeStored = isResumed
         rules = try FieldRules(job)
@@ -158,7 +160,7 @@ final class DocumentImport {
     /// A pipe can be opened only once, so its reader is the one that checked the header.
     ///
     /// - Parameter isNew: whether this run has created the collection.
-    private func readFiles(pipes: [Int: any DocumentReader], isNew: Bool) async throws(ImportError) {
+    private func readFiles(pipes: [Int: any DocumentReader], types: [String: FieldType], isNew: Bool) async throws(ImportError) {
         var position = done
         var shownTypes = ""
         var limiter = RateLimiter(rowsPerSecond: job.options.writes.rate, environment: job.environment)
@@ -167,6 +169,7 @@ final class DocumentImport {
             let reader = if let opened = pipes[index] { opened } else { try Self.reader(of: files[index], job, at: position) }
             if position.offset > 0 { ledger.beginRates(consumed: reader.consumed) }
             let csv = reader as? CSVDocumentReader
+            csv?.useTypes(types)
             if pipes[index] != nil { csv?.advanceRowNumber(by: position.read) }
             if !isNew { await csv?.keepStrings { await holdsStrings(at: $0, isResumed: position.offset > 0) } }
             if let csv { ledger.setDocumentTypes(csv.types, file: index) }
@@ -204,13 +207,21 @@ final class DocumentImport {
             guard var record = try reader.next() else { return true }
             var number = file.rowNumber
             number?.value += position.read
-            if file.header == nil { rules.apply(to: &record, number: number) }
+            if file.header == nil { rules.apply(to: &record, number: number, folders: file.folderFields) }
+            countKey(of: record, in: file)
             complete(&record, number: position.read, isMatched: hasUpsertFields(record, in: file))
             position.read += 1
             size += max(record.text?.count ?? 0, (try? record.content.get().size) ?? 0)
             records.append(record)
         }
         return false
+    }
+
+    private func countKey(of record: DocumentRecord, in file: InputFile) {
+        guard let keys = ledger.repeatedKeys, case .success(let document) = record.content,
+            let filter = CollectionWriter.filter(for: document, fields: job.options.upsertFields)
+        else { return }
+        keys.add(filter.array.withView { Checksum.xxh3($0) }, at: "\(file.path):\(record.line)")
     }
 
     /// Warns of the first document that lacks them, and of the first that lacks each one.

@@ -3,7 +3,7 @@
 internal import BSON
 internal import Bytes
 
-/// Applies `--type`, `--map`, `--null` and `--row-number` to documents of JSON and BSON. Fields are named by dotted paths.
+/// Applies `--type`, `--map`, `--null`, `--row-number` and the fields of folders to documents of JSON and BSON. Fields are named by dotted paths.
 final class FieldRules {
     /// The paths of `--type` and `--map` that no document has had yet, with the option.
     private(set) var unused: [String: String] = [:]
@@ -34,8 +34,8 @@ final class FieldRules {
 
     func takeWarnings(path: String) -> [String] { converters.values.flatMap { $0.takeWarnings(path: path) }.sorted() }
 
-    func apply(to record: inout DocumentRecord, number: RowNumber?) {
-        guard !converters.isEmpty || !renames.isEmpty || nulls.areChosen || number != nil,
+    func apply(to record: inout DocumentRecord, number: RowNumber?, folders: [FolderField]) {
+        guard !converters.isEmpty || !renames.isEmpty || nulls.areChosen || number != nil || !folders.isEmpty,
             case .success(var document) = record.content
         else { return }
         let text = record.text
@@ -43,6 +43,8 @@ final class FieldRules {
         if text == nil { record.original = document }
         line = record.line
         do throws(DocumentError) {
+            let added = folders.filter { document[$0.name] == nil }
+            if !added.isEmpty { document = Document(added.map { ($0.name, $0.value) } + document.map { ($0.name, $0.value) }) }
             if let number {
                 guard document[number.name] == nil else { return record.reject(number.conflict) }
                 document = Document([(number.name, Value.integer(number.value))] + document.map { ($0.name, $0.value) })

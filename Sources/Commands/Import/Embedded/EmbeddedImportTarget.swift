@@ -62,7 +62,9 @@ package final class EmbeddedImportTarget: ImportTarget {
 
     package func createKeyspace(_ name: String, statement: String) async throws { try await execute(statement) }
 
-    package func createTable(_ table: ImportTable) async throws { try await execute(table.createStatement) }
+    package func createTable(_ table: ImportTable) async throws {
+        for statement in table.typeStatements + [table.createStatement] { try await execute(statement) }
+    }
 
     private func execute(_ statement: String) async throws {
         _ = try await DatabaseConnection.embedded(embedded).query(statement)

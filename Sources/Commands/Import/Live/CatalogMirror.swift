@@ -181,7 +181,8 @@ final class CatalogMirror {
         if let start { find = find.adding(["min": ["_id": start]]) }
         var previous: Value?
         try await InsertPipeline.run(migration) { pipeline in
-            try await source.client.scan(find.adding(source.readOptions), in: name.database) { documents in
+            try await source.client.scan(find.adding(source.readOptions), in: name.database) { batch in
+                let documents = try state.readable(batch, of: name)
                 if isInterruptible, Interruption.bySignal.isRequested {
                     throw ImportError.interrupted("stopped; the same command resumes")
                 }
@@ -199,15 +200,14 @@ final class CatalogMirror {
             // With min, MongoDB ends the scan before MaxKey.
             if let start, (previous ?? start).type != .maxKey {
                 _ = try await source.client.lookUp([.maxKey], in: name, options: source.readOptions) {
-                    try await pipeline.add($0, to: definition)
+                    try await pipeline.add(try state.readable($0, of: name), to: definition)
                 }
             }
         } report: { [state, migration] outcome in
             // Only `_id` is unique so far, so a duplicate was written before an interruption.
-            if let refusal = outcome.refusals.first(where: { $0.failure.code != .duplicateKey }) {
-                throw ImportError.failure(BatchWriter.describe(refusal, in: name) + "; correct it, or --exclude its collection")
-            }
-            state.entries[name]?.count += outcome.count
+            let refusals = outcome.refusals.filter { $0.failure.code != .duplicateKey }
+            for refusal in refusals { try state.setAside(refusal.document.id, of: name, reason: refusal.failure.description) }
+            state.entries[name]?.count += outcome.count - refusals.count
             if isResumable { state.entries[name]?.lastID = outcome.lastID }
             try state.saveIfDue()
             migration.show("copying \(name): \(Migration.count(state.entries[name]?.count ?? 0, "document"))")

@@ -22,6 +22,8 @@ struct ChangeApplier {
         var deleted: [CollectionName: [Value]] = [:]
         var databases: Set<String> = []
         for event in events {
+            // Only an `_id` can make an event unreadable, and the event does not even tell its collection then.
+            if UnreadableDocument.reason(of: event) != nil { state.hasUnreadableChange = true }
             let type: String = event["operationType"]?.asString ?? ""
             for name in [event["ns"], event["to"]].compactMap({ $0?.asDocument.map(CollectionName.init) })
             where migration.includes(name) {
@@ -43,6 +45,7 @@ struct ChangeApplier {
             guard let definition = catalog.wanted[name], !definition.isView else { continue }
             var seen: Set<[UInt8]> = []
             let ids: [Value] = all.filter { seen.insert($0.key).inserted }
+            state.forgetSetAside(ids, of: name)
             if definition.isCapped {
                 if try await refreshInOrder(ids, of: name, deleted: Set((deleted[name] ?? []).map(\.key))) { continue }
                 state.reset(name)
@@ -61,13 +64,17 @@ struct ChangeApplier {
     private func refresh(_ ids: [Value], of definition: CollectionDefinition) async throws -> [Value] {
         let writer: BatchWriter = migration.writer(for: definition.name)
         var blocked: [Value] = []
-        let gone: [Value] = try await source.client.lookUp(ids, in: definition.name, options: source.readOptions) { documents in
+        let gone: [Value] = try await source.client.lookUp(ids, in: definition.name, options: source.readOptions) { found in
+            let documents = try state.readable(found, of: definition.name)
+            // An older version must not stay in the target.
+            try await writer.delete(found.filter { UnreadableDocument.reason(of: $0) != nil }.map(\.id))
             let refused: [Document] = try await writer.replace(documents, isOrdered: false)
             // This frees the unique values of documents that swap them. An insert also takes field names that begin with $.
             try await writer.delete(refused.map(\.id))
             for refusal in try await writer.insert(refused) {
                 guard refusal.failure.code == .duplicateKey else {
-                    throw ImportError.failure(BatchWriter.describe(refusal, in: definition.name))
+                    try state.setAside(refusal.document.id, of: definition.name, reason: refusal.failure.description)
+                    continue
                 }
                 blocked.append(Document([("_id", refusal.document.id)]).id)
             }
@@ -92,7 +99,9 @@ struct ChangeApplier {
                 step = max(1, part.count * Self.heldSizeMax / size)
                 continue
             }
-            guard deleted.isDisjoint(with: held.keys) else { return false }
+            guard deleted.isDisjoint(with: held.keys), held.values.allSatisfy({ UnreadableDocument.reason(of: $0) == nil }) else {
+                return false
+            }
             try await writer.delete(gone)
             guard try await writer.replace(part.compactMap { held[$0.key] }, isOrdered: true).isEmpty else { return false }
             start += part.count

@@ -6,7 +6,7 @@ internal import Environment
 
 /// How far a copy of a server has come. Its file has a title, a BSON document and that document's XXH3.
 ///
-/// The invariant: a copied document that differs from the source's has an event after `token`, or is `blocked`.
+/// The invariant: a copied document that differs from the source's has an event after `token`, or is `blocked` or `setAside`.
 final class CopyState {
     /// A collection or view of the target that belongs to the copy.
     struct Entry {
@@ -19,6 +19,8 @@ final class CopyState {
         var isCopied: Bool = false
         /// The ids of documents that wait for another to give up a unique value.
         var blocked: [Value] = []
+        /// Why documents cannot be copied, by the checksums of their ids.
+        var setAside: [String: String] = [:]
     }
 
     let path: String
@@ -27,6 +29,8 @@ final class CopyState {
     /// The names of the users and roles that the copy has created, each with a checksum of its definition.
     var accounts: [Document] = []
     var accountsChecksum: Value = .null
+    /// Whether a document has changed whose `_id` cannot be read.
+    var hasUnreadableChange: Bool = false
     private let source: String
     private let migration: Migration
     private var savedAt: Double = 0
@@ -64,6 +68,7 @@ final class CopyState {
             return
         }
         (token, accountsChecksum) = (saved["token"]?.asDocument, saved["accountsChecksum"] ?? .null)
+        hasUnreadableChange = saved["unreadableChange"] == true
         for fields in collections {
             entries[CollectionName(fields)] = Entry(
                 uuid: fields["uuid"],
@@ -71,7 +76,8 @@ final class CopyState {
                 lastID: fields["lastID"],
                 count: Int(fields["count"]?.asExactInt64 ?? 0),
                 isCopied: fields["copied"] == true,
-                blocked: fields["blocked"]?.asArray ?? []
+                blocked: fields["blocked"]?.asArray ?? [],
+                setAside: Dictionary((fields["setAside"]?.asDocument ?? [:]).map { ($0.name, $0.value.asString ?? "") }) { $1 }
             )
         }
     }
@@ -103,6 +109,43 @@ final class CopyState {
     /// Has a collection copied anew, if it belongs to the copy.
     func reset(_ name: CollectionName) { entries[name] = entries[name].map { Entry(uuid: $0.uuid) } }
 
+    var setAside: [String] {
+        let unknown = hasUnreadableChange ? ["a document whose _id is not valid BSON has changed; --verify names it"] : []
+        return entries.values.flatMap(\.setAside.values).sorted() + unknown
+    }
+
+    /// Notes a document that the target lacks because it cannot be stored there.
+    func setAside(_ id: Value, of name: CollectionName, reason: String) throws(ImportError) {
+        let text = "\(name): _id \(ExtendedJSON.excerpt(id)): \(reason.prefix(300))"
+        if entries[name]?.setAside.updateValue(text, forKey: Self.key(of: id)) == nil {
+            migration.say("warning: set aside \(text)")
+        }
+        let limit = migration.command.maxRejects
+        guard entries.values.reduce(0, { $0 + $1.setAside.count }) > limit else { return }
+        throw .failure("more than --max-rejects \(limit) documents cannot be copied; correct them, or --exclude \(name)")
+    }
+
+    /// Sets the placeholders of unreadable documents aside, and returns the others.
+    func readable(_ documents: [Document], of name: CollectionName) throws(ImportError) -> [Document] {
+        var kept: [Document] = []
+        for document in documents {
+            guard let reason = UnreadableDocument.reason(of: document) else {
+                kept.append(document)
+                continue
+            }
+            try setAside(document.id, of: name, reason: reason)
+        }
+        return kept
+    }
+
+    /// Gives documents that have changed another try.
+    func forgetSetAside(_ ids: [Value], of name: CollectionName) {
+        guard entries[name]?.setAside.isEmpty == false else { return }
+        for id in ids { entries[name]?.setAside[Self.key(of: id)] = nil }
+    }
+
+    private static func key(of id: Value) -> String { String(id.key.withView { Checksum.xxh3($0) }, radix: 16) }
+
     func saveIfDue() throws { if migration.seconds - savedAt >= 0.5 { try save() } }
 
     func save(isFinished: Bool = false) throws {
@@ -111,6 +154,7 @@ final class CopyState {
                 ("db", .string(name.database)), ("coll", .string(name.collection)), ("uuid", entry.uuid), ("lastID", entry.lastID),
                 ("count", .integer(entry.count)), ("copied", .bool(entry.isCopied)), ("blocked", .array(entry.blocked)),
                 ("sourceUUID", entry.sourceUUID),
+                ("setAside", entry.setAside.isEmpty ? nil : .document(Document(entry.setAside.map { ($0, .string($1)) }))),
             ]
             return .document(Document(fields.compactMap { key, value in value.map { (key, $0) } }))
         }
@@ -119,6 +163,7 @@ final class CopyState {
             "source": .string(source), "target": .string(migration.target.place), "token": token.map(Value.document) ?? .null,
             "collections": .array(collections), "accounts": .array(accounts.map(Value.document)),
             "accountsChecksum": accountsChecksum, "finished": .bool(isFinished), "cutOverAs": cutOverAs,
+            "unreadableChange": .bool(hasUnreadableChange),
         ]
         try migration.environment.fileSystem.replaceDurably(path, with: Self.title + body.array + Self.checksum(body.array))
         savedAt = migration.seconds

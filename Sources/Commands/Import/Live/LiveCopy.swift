@@ -24,7 +24,8 @@ final class LiveCopy {
         catalog = CatalogMirror(source, migration, state)
     }
 
-    func run() async throws {
+    /// Returns the exit code.
+    func run() async throws -> Int32 {
         let lock: ImportLock?
         do { lock = try ImportLock(of: state.path, fileSystem: migration.environment.fileSystem) } catch {
             throw ImportError.usage("another import is using \(state.path)")
@@ -34,7 +35,8 @@ final class LiveCopy {
         try await catalog.refresh(checking: source.accounts())
         while true {
             do {
-                return try await attempt()
+                try await attempt()
+                return reportSetAside()
             } catch let failure as CommandFailure {
                 if !state.entries.isEmpty { try state.save() }
                 try await recover(from: failure)
@@ -42,6 +44,14 @@ final class LiveCopy {
                 throw ImportError.failure(text)
             }
         }
+    }
+
+    private func reportSetAside() -> Int32 {
+        let reasons = state.setAside
+        guard !reasons.isEmpty else { return ImportExit.complete }
+        migration.say("not copied: \(Migration.count(reasons.count, "document"))")
+        for reason in reasons { migration.say("  " + reason) }
+        return ImportExit.someRejected
     }
 
     private func checkResumed() async throws {

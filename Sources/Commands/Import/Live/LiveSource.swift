@@ -131,8 +131,8 @@ final class LiveSource {
         }
         try await migration.connect()
         try await checkTarget()
-        if arguments.follow || !arguments.verify { try await LiveCopy(self, migration).run() }
-        return arguments.verify ? try await Verification(self, migration).run() : ImportExit.complete
+        let code = arguments.follow || !arguments.verify ? try await LiveCopy(self, migration).run() : ImportExit.complete
+        return arguments.verify ? max(code, try await Verification(self, migration).run()) : code
     }
 
     /// A misspelled name would copy too much or nothing. When a copy resumes, the source may have dropped it since.

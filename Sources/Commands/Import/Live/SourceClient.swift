@@ -58,9 +58,13 @@ final class SourceClient: DocumentEndpoint, @unchecked Sendable {  // `handle` i
             let advice: String = result.is_login_failure ? " Check the user, the password and authSource." : ""
             throw ClientError(.connection, String(cString: result.error) + advice)
         }
+        let bytes = ByteView(UnsafeRawBufferPointer(start: reply, count: result.size))
         do {
-            return try Document(validating: ByteView(UnsafeRawBufferPointer(start: reply, count: result.size)))
+            return try Document(validating: bytes)
         } catch {
+            if let mended = UnreadableDocument.replacingAll(in: bytes)?.withView({ try? Document(validating: $0) }) {
+                return mended
+            }
             throw ClientError(.protocolViolation, "\(error.message); correct that document, or --exclude its collection")
         }
     }

@@ -51,7 +51,8 @@ struct CollectionDefinition: Equatable, Sendable {
 
     init(_ name: CollectionName, options: Document, indexes: [Document], uuid: Value = .null) {
         (self.name, self.options, self.uuid) = (name, Self.normalized(options), uuid)
-        self.indexes = indexes.filter { $0["name"] != "_id_" }.map(Self.normalized)
+        // Tholos keeps the storage options of a collection, but not those of an index.
+        self.indexes = indexes.filter { $0["name"] != "_id_" }.map { Self.normalized($0.removing(["storageEngine"])) }
     }
 
     var isView: Bool { options["viewOn"] != nil }

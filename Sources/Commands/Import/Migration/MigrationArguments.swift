@@ -78,7 +78,7 @@ extension ImportCommand {
             } else if migration.verify, !migration.follow {
                 ("--verify without --follow", Self.copyOptions)
             } else {
-                ("--from", Self.copyOptions.union(["--drop", "--resume", "--fresh"]))
+                ("--from", Self.copyOptions.union(["--drop", "--resume", "--fresh", "--max-rejects"]))
             }
         let allowed: Set<Substring> = own.union(Self.targetOptions).union(Self.dumpOptions)
         if let option = given.first(where: { !allowed.contains($0) }) {

@@ -8,12 +8,16 @@ struct KeyFinder {
     struct Suggestion: Equatable {
         /// Places of the columns, the partition key's first.
         let columns: [Int]
+        /// How many of them are the partition key.
+        let partitionSize: Int
         /// How many partitions the sample would have.
         let partitionCount: Int
     }
 
     private static let columnCountMax = 4
     private static let suggestionCountMax = 4
+    /// So many partitions spread the rows over the shards of a cluster.
+    private static let partitionCountMin = 256
     /// How many hashes may be looked at; bounds the time to about a second.
     private static let workMax = 60_000_000
 
@@ -90,9 +94,16 @@ struct KeyFinder {
         return true
     }
 
-    /// The column with the fewest values makes the partitions, the others order the rows in them.
+    /// The partition key is the column with the fewest values that spreads the rows, or else as many columns as it takes.
     private func suggestion(_ columns: [Int]) -> Suggestion {
-        let ordered = columns.sorted { (distinct[$0], $0) < (distinct[$1], $1) }
-        return Suggestion(columns: ordered, partitionCount: distinct[ordered[0]])
+        let wanted = min(KeyFinder.partitionCountMin, sample.recordCount / 10)
+        var rest = columns.sorted { (distinct[$0], $0) < (distinct[$1], $1) }
+        var partition = [rest.remove(at: rest.firstIndex { distinct[$0] >= wanted } ?? rest.count - 1)]
+        var count = distinct[partition[0]]
+        while count < wanted, let column = rest.popLast() {
+            partition.append(column)
+            count = sample.recordCount - sample.duplicateCount(partition)
+        }
+        return Suggestion(columns: partition + rest, partitionSize: partition.count, partitionCount: count)
     }
 }

@@ -2,8 +2,9 @@
 
 internal import Bytes
 internal import Model
+internal import Parquet
 
-/// What the first records of a file say about its fields.
+/// What the first records of the files say about their fields.
 struct Sample {
     /// One field.
     struct Column {
@@ -13,53 +14,95 @@ struct Sample {
         var textCount = 0
         /// A hash of each record's value; 0 is null.
         var hashes: [UInt64] = []
+        /// What holds its values in all Parquet files, and how many of those were sampled.
+        var declared: ParquetType.Field?
+        var declaredCount: Int = 0
 
         init(name: String, format: ValueFormat) {
             self.name = name
             inference = TypeInference(format: format)
         }
 
-        /// The type that the values have.
-        var type: CQLType { inference.type }
+        /// What holds its values in all files; nil if none of them declares a type.
+        var field: ParquetType.Field? {
+            inference.valueCount == 0 ? declared : declared?.holding(.init(name, exporting: inference.type, scale: 0))
+        }
     }
 
     private(set) var columns: [Column] = []
     /// How many records were looked at.
     private(set) var recordCount = 0
     private let format: ValueFormat
+    private let renames: [String: String]
+    /// The columns by their names, and by the names that `--create` would give them.
+    private var byName: [String: Int] = [:]
+    private var byPlainName: [String: Int] = [:]
+    /// The bytes of the records.
+    private var size: Int = 0
 
     /// A sample holds at most this many bytes of records.
     private static let sizeMax = 64 << 20
     /// And at most this many cells, most of which may be absent from JSON.
     private static let cellCountMax = 16 << 20
 
-    /// Reads up to `count` records; `header` is the names of CSV's fields, nil for JSON.
-    init(
-        _ reader: RecordReader,
-        header: [String]?,
-        format: ValueFormat,
-        count: Int
-    ) throws(ImportError) {
+    /// Reads the first records of the input, and an equal share of as many again from the start of each later file.
+    init(_ files: [InputFile], job: ImportJob, format: ValueFormat) throws(ImportError) {
         self.format = format
-        columns = header?.map { Column(name: $0, format: format) } ?? []
-        let start = reader.offset
-        while recordCount < count, reader.offset - start <= Sample.sizeMax, recordCount * columns.count < Sample.cellCountMax {
+        renames = job.options.values.fieldColumns
+        for file in files {
+            if job.interruption.isRequested { throw .interrupted("stopped") }
+            try add(file, job: job, fileCount: files.count)
+        }
+    }
+
+    private mutating func add(_ file: InputFile, job: ImportJob, fileCount: Int) throws(ImportError) {
+        func limit(_ total: Int, used: Int) -> Int { max(total, used + max(total / fileCount, 1)) }
+        let countMax = limit(job.options.sampleRecords, used: recordCount)
+        let sizeMax = limit(Self.sizeMax, used: size)
+        let cellCountMax = limit(Self.cellCountMax, used: recordCount * columns.count)
+        var places: [Int] = []
+        var taken: Set<Int> = []
+        for name in file.header ?? [] { places.append(place(of: name, taken: &taken)) }
+        // The row number and the folders' fields stand before the file's own.
+        let firstOwn = (file.rowNumber == nil ? 0 : 1) + file.folderFields.count
+        for (place, field) in zip(places.dropFirst(firstOwn), file.parquetFields ?? []) {
+            columns[place].declared = columns[place].declared?.holding(field) ?? field
+        }
+        let reader = try file.records(job.environment, again: true, at: ImportPosition(read: recordCount))
+        var offset = reader.offset
+        while recordCount < countMax, size <= sizeMax, recordCount * columns.count < cellCountMax {
             let outcome = try reader.next()
             if outcome == .end { break }
-            guard outcome == .record else { continue }
-            if header == nil {
-                while columns.count < reader.names.count { addColumn(reader.names[columns.count]) }
-            } else if reader.fields.pointee.count != columns.count {
-                continue
+            size += reader.offset - offset
+            offset = reader.offset
+            guard outcome == .record, file.header == nil || reader.fields.pointee.count == places.count else { continue }
+            while places.count < reader.names.count { places.append(place(of: reader.names[places.count], taken: &taken)) }
+            for (slot, place) in places.enumerated() {
+                let isDeclared = file.parquetFields != nil && slot >= firstOwn
+                let hash = observe(reader, slot, in: place, isDeclared: isDeclared, isJSON: file.header == nil)
+                columns[place].hashes.append(hash)
             }
-            observe(reader.fields, isJSON: header == nil, line: reader.recordLine)
+            recordCount += 1
         }
         for index in columns.indices { pad(index) }
     }
 
-    private mutating func addColumn(_ name: String) {
-        columns.append(Column(name: name, format: format))
-        pad(columns.count - 1)
+    /// The column for a field of the current file: that of an earlier file with the same name or nearly so, or a new one.
+    ///
+    /// - Parameter taken: the columns of the file's other fields.
+    private mutating func place(of name: String, taken: inout Set<Int>) -> Int {
+        let target = renames[name] ?? name
+        let plain = FieldName.plain(target) ?? FieldName.folded(target)
+        let earlier = [byName[name], target == "-" ? nil : byPlainName[plain]].compactMap { $0 }.first { !taken.contains($0) }
+        let place = earlier ?? columns.count
+        if earlier == nil {
+            columns.append(Column(name: name, format: format))
+            byName[name] = place
+            byPlainName[plain] = place
+        }
+        pad(place)
+        taken.insert(place)
+        return place
     }
 
     /// Fills in nulls for the records that came before the field's first.
@@ -67,32 +110,29 @@ struct Sample {
         while columns[index].hashes.count < recordCount { columns[index].hashes.append(0) }
     }
 
-    private mutating func observe(_ fields: UnsafeMutablePointer<FieldList>, isJSON: Bool, line: Int) {
-        let nulls = format.nulls
-        for index in columns.indices {
-            let kind = fields.pointee.kind(index)
-            guard kind != .absent, kind != .null else {
-                columns[index].hashes.append(0)
-                continue
-            }
-            let view = fields.pointee.view(index)
-            let isQuoted = fields.pointee.isQuoted(index)
-            guard kind == .composite || !nulls.contains(view, isQuoted: isQuoted, isText: false) else {
-                let isText = !nulls.contains(view, isQuoted: isQuoted, isText: true)
-                if isText { columns[index].textCount += 1 }
-                columns[index].hashes.append(isText ? Checksum.xxh3(view) | 1 : 0)
-                continue
-            }
-            let hash = columns[index].inference.observe(view, kind: kind, isString: isJSON && isQuoted, line: line)
-            columns[index].hashes.append(hash | 1)
+    /// Returns the hash of a value of the reader's record; 0 for null.
+    private mutating func observe(_ reader: RecordReader, _ slot: Int, in index: Int, isDeclared: Bool, isJSON: Bool) -> UInt64 {
+        let kind = reader.fields.pointee.kind(slot)
+        guard kind != .absent, kind != .null else { return 0 }
+        let view = reader.fields.pointee.view(slot)
+        let isQuoted = reader.fields.pointee.isQuoted(slot)
+        guard kind == .composite || !format.nulls.contains(view, isQuoted: isQuoted, isText: false) else {
+            guard !format.nulls.contains(view, isQuoted: isQuoted, isText: true) else { return 0 }
+            columns[index].textCount += 1
+            return Checksum.xxh3(view) | 1
         }
-        recordCount += 1
+        guard isDeclared else {
+            return columns[index].inference.observe(view, kind: kind, isString: isJSON && isQuoted, line: reader.recordLine) | 1
+        }
+        columns[index].declaredCount += 1
+        return Checksum.xxh3(view) | 1
     }
 
     /// How many records have no value for a column of a type.
     func nullCount(_ column: Int, as type: CQLType) -> Int {
         let isText = type == .text || type == .ascii
-        return recordCount - columns[column].inference.valueCount - (isText ? columns[column].textCount : 0)
+        return recordCount - columns[column].inference.valueCount - columns[column].declaredCount
+            - (isText ? columns[column].textCount : 0)
     }
 
     /// How many records share their values of `columns` with an earlier one.

@@ -13,7 +13,7 @@ struct TableProposal {
         var type: CQLType
         /// The place of its field in the sample.
         let field: Int
-        /// Whether `--type` names it.
+        /// Whether `--type` or a Parquet file names its type.
         var isChosen: Bool = false
     }
 
@@ -38,7 +38,11 @@ struct TableProposal {
         }
         guard !fields.isEmpty else { throw .usage("the input has no records, so no table can be proposed for it") }
         let names = FieldName.columns(for: fields.map { sample.columns[$0].name }, renames: renames)
-        columns = zip(names, fields).map { Column(name: $0, type: sample.columns[$1].type, field: $1) }
+        var parquet = ParquetColumns(table: name)
+        columns = zip(names, fields).map { name, field in
+            let declared = sample.columns[field].field.map { parquet.type(of: $0) }
+            return Column(name: name, type: declared ?? sample.columns[field].inference.type, field: field, isChosen: declared != nil)
+        }
         for index in columns.indices where sample.columns[fields[index]].name == options.rowNumber?.name {
             columns[index].type = .bigint
         }
@@ -75,7 +79,7 @@ struct TableProposal {
 
     /// The statement, with remarks as comments.
     var text: String {
-        var lines = ["CREATE TABLE \(name.cql) ("]
+        var lines = table.typeStatements.map { $0 + ";" } + ["CREATE TABLE \(name.cql) ("]
         for column in columns {
             let remarks = remarks(on: column).joined(separator: "; ")
             lines.append("    \(CQLIdentifier.quotedIfNeeded(column.name)) \(column.type)," + (remarks.isEmpty ? "" : "  -- " + remarks))
@@ -123,7 +127,7 @@ struct TableProposal {
         var finder = KeyFinder(sample, candidates: candidates.map(\.field))
         let lines = finder.suggestions().map { found in
             let columns = found.columns.compactMap { names[$0] }
-            let key = KeyClause(partition: [columns[0]], clustering: Array(columns.dropFirst()))
+            let key = KeyClause(partition: Array(columns[..<found.partitionSize]), clustering: Array(columns[found.partitionSize...]))
             let rows = max(1, count / max(found.partitionCount, 1))
             return "--   --key \(Self.argument(key.cql))  (about \(rows.grouped) sampled \(rows == 1 ? "row" : "rows") per partition)"
         }

@@ -138,11 +138,12 @@ struct DialectDetector {
     private func weighComment(_ reading: inout Reading, firstLine: Int) -> String? {
         if let index = commentedHeader(reading) {
             let (comment, next) = (reading.rows[index], reading.rows[reading.header])
-            // The names of a header share one style, as in "# id,name" and unlike in "A,bolt".
-            let areNames = comment.isPadded == false && !comment.fields.joined().dropFirst(3).contains(" ")
+            // Unlike prose, names are short and follow their commas at once. A row that looks like the next one is no header.
+            let wordCount = comment.fields.map { $0.split(separator: " ").count { $0.contains(where: \.isLetter) } }.max() ?? 0
+            let areNames = comment.isPadded == false && wordCount <= (comment.capitals == next.capitals ? 1 : 2)
             let isStyledAsRecord =
-                Set(comment.capitals).count == 1 && Set(next.capitals).count > 1
-                && reading.records(below: reading.header).first?.capitals == next.capitals
+                reading.records(below: reading.header).first?.capitals ?? next.capitals == next.capitals
+                && !zip(comment.fields, next.fields).contains { Self.plain($0) == Self.plain($1) }
             guard index + 1 == reading.header, next.hasNumber || (areNames && isStyledAsRecord) else {
                 let line = firstLine + comment.line - 1
                 return "warning: line \(line) is read as a comment; pass --skip \(line - 1) if it is the header"

@@ -37,6 +37,7 @@ extension RecordReader {
         var escape: UInt8?
         var writer: ImportDialect?
         var trims: Bool = false
+        var padsShortRows: Bool = false
         var lineEnd: UInt8 = 0x0A
         var framing: Framing = .lines
         /// Nil takes every row as it is.
@@ -62,6 +63,7 @@ extension RecordReader {
             escape = options.escape ?? escape
             knowsEscapedNull = options.nulls?.contains("\\N") ?? false
             trims = options.trims ?? trims
+            padsShortRows = options.padsShortRows
         }
     }
 }

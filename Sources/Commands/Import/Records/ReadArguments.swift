@@ -41,6 +41,9 @@ package struct ReadArguments: ParsableArguments {
     @Flag(inversion: .prefixedNo, help: "Drop spaces around unquoted fields. (default: if a space follows every delimiter)")
     var trim: Bool?
 
+    @Flag(help: "CSV: read the missing last fields of a short row as null, instead of rejecting it.")
+    var padRows: Bool = false
+
     @Option(
         help: ArgumentHelp(
             "The text encoding, such as windows-1252 or utf-16. (default: UTF-8; UTF-16 is detected)",
@@ -93,6 +96,7 @@ package struct ReadArguments: ParsableArguments {
         guard skip ?? 0 >= 0 else { throw .usage("--skip: expected 0 or more lines, got \(skip ?? 0)") }
         options.skipLines = skip
         options.trims = trim
+        options.padsShortRows = padRows
         if let encoding { _ = try TranscodingSource(BytesSource([]), encoding: TranscodingSource.name(of: encoding)) }
         options.encoding = encoding
         if let decimal {

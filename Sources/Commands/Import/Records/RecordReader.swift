@@ -31,6 +31,8 @@ package final class RecordReader {
     package private(set) var line = 1
     /// The field to add to the next record.
     var rowNumber: RowNumber?
+    /// The fields to add to each record. In CSV they stand before its own.
+    var folderFields: [FolderField] = []
 
     private let dialect: Dialect
     private let tokenizer: CSVTokenizer
@@ -56,6 +58,8 @@ package final class RecordReader {
     private var nameIndex: [[UInt8]: Int] = [:]
     private var nameBytes: [[UInt8]] = []
     private var scratch = ByteWriter(capacity: 256)
+    /// For JSON: the places of the names that a folder has too. A record's own value wins.
+    private var folderSlots: [(field: Int, slot: Int)] = []
 
     /// Begins at `offset` and `line`, which is the start of a record.
     ///
@@ -130,28 +134,55 @@ package final class RecordReader {
     /// Reads the next record; empty lines are passed over.
     package func next() throws(ImportError) -> Outcome {
         let outcome = try read()
-        guard let number = rowNumber else { return outcome }
-        rowNumber?.value += 1
-        return outcome == .record ? add(number) : outcome
+        defer { rowNumber?.value += 1 }
+        guard outcome == .record else { return outcome }
+        if dialect.padsShortRows, let count = dialect.cleanup?.fieldCount {
+            while fields.pointee.count < count { fields.pointee.endField(from: fields.pointee.bytes.count, isQuoted: false) }
+        }
+        guard rowNumber != nil || !folderFields.isEmpty else { return .record }
+        return dialect.format == .ndjson ? completeObject() : completeRow()
     }
 
-    private func add(_ number: RowNumber) -> Outcome {
-        let start = fields.pointee.bytes.count
-        fields.pointee.bytes.append(utf8: String(number.value))
-        guard dialect.format == .ndjson else {
-            if let count = dialect.cleanup?.fieldCount, fields.pointee.count != count {
-                return .malformed("the record has \(fields.pointee.count) fields instead of \(count)")
-            }
-            fields.pointee.endField(from: start, isQuoted: false)
-            fields.pointee.rotate()
-            return .record
-        }
-        scratch.removeAll()
-        scratch.append(utf8: number.name)
-        let slot = slot(max(names.count - 1, 0))
-        guard fields.pointee.kind(slot) == .absent else { return .malformed(number.conflict) }
-        fields.pointee.set(slot, kind: .literal, from: start)
+    /// Why a row is rejected that does not have `count` fields.
+    func countMismatch(expecting count: Int) -> String {
+        let isShort = fields.pointee.count < count && dialect.cleanup != nil
+        return "the record has \(fields.pointee.count) fields instead of \(count)"
+            + (isShort ? "; --pad-rows reads the missing last fields as null" : "")
+    }
+
+    private func completeRow() -> Outcome {
+        if let count = dialect.cleanup?.fieldCount, fields.pointee.count != count { return .malformed(countMismatch(expecting: count)) }
+        for field in folderFields.reversed() { prepend(field.text) }
+        if let rowNumber { prepend(String(rowNumber.value)) }
         return .record
+    }
+
+    private func prepend(_ text: String) {
+        let start = fields.pointee.bytes.count
+        fields.pointee.bytes.append(utf8: text)
+        fields.pointee.endField(from: start, isQuoted: false)
+        fields.pointee.rotate()
+    }
+
+    private func completeObject() -> Outcome {
+        for (index, field) in folderFields.enumerated() {
+            guard !folderSlots.contains(where: { $0.field == index && fields.pointee.kind($0.slot) != .absent }) else { continue }
+            _ = add(field.text, named: field.name)
+        }
+        guard let rowNumber, !add(String(rowNumber.value), named: rowNumber.name) else { return .record }
+        return .malformed(rowNumber.conflict)
+    }
+
+    /// Returns false if the object has the field already.
+    private func add(_ text: String, named name: String) -> Bool {
+        scratch.removeAll()
+        scratch.append(utf8: name)
+        let slot = slot(max(names.count - 1, 0))
+        guard fields.pointee.kind(slot) == .absent else { return false }
+        let start = fields.pointee.bytes.count
+        fields.pointee.bytes.append(utf8: text)
+        fields.pointee.set(slot, kind: text.isEmpty ? .null : .literal, from: start)
+        return true
     }
 
     private func read() throws(ImportError) -> Outcome {
@@ -341,6 +372,7 @@ package final class RecordReader {
         nameIndex[bytes] = slot
         nameBytes.append(bytes)
         names.append(String(decoding: bytes, as: UTF8.self))
+        folderSlots += folderFields.indices.filter { folderFields[$0].isNamed(names[slot]) }.map { ($0, slot) }
         fields.pointee.extend(to: names.count)
         return slot
     }

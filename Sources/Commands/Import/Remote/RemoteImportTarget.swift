@@ -156,7 +156,7 @@ package final class RemoteImportTarget: ImportTarget {
     }
 
     package func createTable(_ table: ImportTable) async throws {
-        _ = try await client.query(table.createStatement)
+        for statement in table.typeStatements + [table.createStatement] { _ = try await client.query(statement) }
     }
 
     // MARK: Rows

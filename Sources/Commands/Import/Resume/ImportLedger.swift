@@ -8,6 +8,8 @@ internal import TextFormat
 final class ImportLedger {
     /// Nil when rejected records are not kept.
     let rejects: RejectFile?
+    /// Nil if records with one key do not overwrite each other.
+    var repeatedKeys: RepeatedKeys?
     private let rejectsPath: String
     private var reasons = RejectSummary()
     /// That of the file whose record was rejected last.
@@ -84,9 +86,7 @@ final class ImportLedger {
         reasons.add(reason, path: files[file].path, line: line)
         let value = (layout?.file == file ? layout?.value : nil) ?? RejectLayout(files[file])
         layout = (file, value)
-        let delimiter = files[file].header == nil ? nil : files[file].dialect.delimiter
-        let text = files[file].rowNumber?.added(to: record, index: position.read - 1, delimiter: delimiter) ?? record.array
-        try text.withView { (text) throws(ImportError) in
+        try files[file].completed(record, index: position.read - 1).withView { (text) throws(ImportError) in
             try rejects?.add(source: files[file].path, line: line, reason: reason, record: text, layout: isCut ? .truncated : value)
         }
     }
@@ -127,10 +127,15 @@ final class ImportLedger {
         )
     }
 
+    private func report(_ done: ImportPosition) {
+        reasons.lines(of: done.rejected).forEach(job.output.line)
+        repeatedKeys?.warning(job.options).map(job.output.line)
+    }
+
     /// Saves the state and returns the error with how to go on.
     func stopped(_ error: ImportError, at done: ImportPosition) -> ImportError {
         progress.clear()
-        reasons.lines(of: done.rejected).forEach(job.output.line)
+        report(done)
         var text = error.description
         if case .interrupted = error { text = "stopped by a signal" }
         text += "\n\(done.written.grouped) \(job.options.unit) are written and \(done.rejected.grouped) rejected"
@@ -166,7 +171,7 @@ final class ImportLedger {
         if keepsState {
             do throws(FileError) { try stateFile.remove() } catch { throw .failure("\(error)") }
         }
-        reasons.lines(of: done.rejected).forEach(job.output.line)
+        report(done)
         let seconds = max(progress.seconds(now), 0.001)
         let rate = Int(Double(done.written - start.written) / seconds)
         let hundredths = Int(seconds * 100)

@@ -32,6 +32,7 @@ extension RejectLayout {
         if let writer = dialect.writer { words.append("dialect=\(writer)") }
         if dialect.trims { words.append("trim=yes") }
         if let count = dialect.cleanup?.trailingCount, count > 0 { words.append("trailing=\(count)") }
+        if !file.folderFields.isEmpty { words.append("folders=\(file.folderFields.count)") }
         if !types.isEmpty { words.append("types=" + types.map(\.rawValue).joined(separator: "/")) }
         let line = names.map { RejectFile.quoted(Array($0.utf8)) }.joined(separator: [UInt8(ascii: ",")])
         self.init(header: String(decoding: Array(line), as: UTF8.self), format: words.joined(separator: " "))
@@ -50,7 +51,10 @@ extension RejectLayout {
         if dialect.format == .ndjson { return (dialect, nil) }
         let tokenizer = CSVTokenizer(dialect)
         guard words.first == "csv", Array(header.utf8).withView(tokenizer.feed) == .record else { return nil }
-        let names = options.columns.map { (options.rowNumber.map { [$0.name] } ?? []) + $0 } ?? tokenizer.fields.pointee.texts
+        let kept = tokenizer.fields.pointee.texts
+        let number = options.rowNumber.map { [$0.name] } ?? []
+        let folderCount = words.compactMap { $0.hasPrefix("folders=") ? UInt8($0.dropFirst("folders=".count)) : nil }.first ?? 0
+        let names = options.columns.map { number + kept.dropFirst(number.count).prefix(Int(folderCount)) + $0 } ?? kept
         dialect.cleanup = RecordReader.Dialect.Cleanup(fieldCount: names.count)
         for word in words.dropFirst() {
             let key = word.prefix { $0 != "=" }
@@ -64,7 +68,7 @@ extension RejectLayout {
             case ("dialect", _): dialect.writer = ImportDialect(rawValue: String(value))
             case ("trim", _): dialect.trims = true
             case ("trailing", _): dialect.cleanup?.trailingCount = Int(value) ?? 0
-            case ("types", _): break
+            case ("types", _), ("folders", _): break
             default: return nil
             }
         }

@@ -46,7 +46,7 @@ final class ArchiveSource: ByteSource {
         archive_read_set_read_callback(archive) { _, context, buffer in
             context.map { Unmanaged<ArchiveSource>.fromOpaque($0).takeUnretainedValue().refill(buffer) } ?? -1
         }
-        if source is FileByteSource {
+        if source is FileByteSource || source is S3ByteSource {
             archive_read_set_seek_callback(archive) { _, context, offset, whence in
                 context.map { Unmanaged<ArchiveSource>.fromOpaque($0).takeUnretainedValue().seek(offset, whence) } ?? -1
             }

@@ -34,6 +34,12 @@ struct InputBytes {
         identity = FileIdentity(path: path, size: size, checksum: head.withView { Checksum.xxh3($0) })
     }
 
+    init(identity: FileIdentity, open: @escaping Opener) {
+        path = identity.path
+        self.identity = identity
+        self.open = open
+    }
+
     /// These bytes after a conversion, such as decompression.
     func converted(by convert: @escaping (any ByteSource) throws(ImportError) -> any ByteSource) -> InputBytes {
         var result = self
@@ -60,7 +66,7 @@ struct InputBytes {
     }
 }
 
-/// What tells one file from another: path, size, and the checksum of the first 64 KiB.
+/// What tells one file from another: path, size, and the checksum of the first 64 KiB or of the ETag.
 struct FileIdentity: Equatable, Sendable {
     let path: String
     let size: Int

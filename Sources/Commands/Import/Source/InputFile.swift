@@ -2,6 +2,7 @@
 
 internal import Bytes
 internal import Environment
+internal import Parquet
 
 /// One file of an import: its format, dialect and header, and how to read its records.
 struct InputFile {
@@ -17,6 +18,10 @@ struct InputFile {
     private(set) var documentTypes: [FieldType] = []
     /// The field that is added to each record; in `header` it is the first.
     private(set) var rowNumber: RowNumber?
+    /// The fields that its folders add to each record; in `header` they follow the row number.
+    private(set) var folderFields: [FolderField] = []
+    /// The columns of a Parquet file, whose rows are read as CSV or JSON; nil for other formats.
+    private(set) var parquetFields: [ParquetType.Field]?
     /// The first of the examined lines that is not UTF-8, if no encoding is known.
     private(set) var undecodedLine: Int?
     /// Whether the file has nothing but blanks.
@@ -45,6 +50,19 @@ struct InputFile {
         self.header = header
         isRejectFile = true
         notes = ["a reject file; importing its record column"]
+    }
+
+    /// The rows of a Parquet file.
+    init(parquet bytes: InputBytes, copies: ParquetCopies, job: ImportJob) throws(ImportError) {
+        let (fields, rows) = try ParquetSource.open(bytes, copies: copies, job: job)
+        self.bytes = rows
+        parquetFields = fields
+        rowNumber = job.options.rowNumber
+        dialect = RecordReader.Dialect(format: job.options.isDocuments ? .ndjson : .csv)
+        dialect.escape = 0
+        guard !job.options.isDocuments else { return }
+        header = fields.map(\.name) + (fields.count == 1 ? ["-"] : [])
+        try addRowNumberToHeader()
     }
 
     /// Examines a decompressed file that begins with `head`.
@@ -100,9 +118,29 @@ struct InputFile {
             if let columns = layout.columns { (header, hasHeader) = (columns, false) }
         }
         try readHeader(after: skipped, hasHeader: hasHeader, job)
+        try addRowNumberToHeader()
+    }
+
+    private mutating func addRowNumberToHeader() throws(ImportError) {
         guard let rowNumber else { return }
         guard header?.contains(rowNumber.name) != true else { throw .usage("\(path): \(rowNumber.conflict)") }
         header?.insert(rowNumber.name, at: 0)
+    }
+
+    /// Adds those of the fields that the file does not have itself.
+    mutating func add(_ fields: [FolderField]) {
+        let own = header ?? parquetFields?.map(\.name) ?? []
+        folderFields = fields.filter { !own.contains(where: $0.isNamed) }
+        header?.insert(contentsOf: folderFields.map(\.name), at: rowNumber == nil ? 0 : 1)
+    }
+
+    /// A rejected record with the fields that the import has added to it.
+    ///
+    /// - Parameter index: its place among the records of all files, from 0.
+    func completed(_ record: ByteView, index: Int) -> [UInt8] {
+        let csv = header == nil ? nil : dialect
+        let text = folderFields.reversed().reduce(record.array) { $1.added(to: $0, dialect: csv) }
+        return text.withView { rowNumber?.added(to: $0, index: index, delimiter: csv?.delimiter) } ?? text
     }
 
     private mutating func findJSONRecords(_ head: [UInt8], _ job: ImportJob) throws(ImportError) {
@@ -187,6 +225,7 @@ struct InputFile {
         let isResumed = position.offset > start.offset
         let (offset, line) = isResumed ? (position.offset, position.line) : start
         let reader = try RecordReader(source, dialect: dialect, offset: offset, line: line, isResumed: isResumed)
+        reader.folderFields = folderFields
         reader.rowNumber = rowNumber
         reader.rowNumber?.value += position.read
         var left = isResumed ? 0 : skipRecords

@@ -3,20 +3,26 @@
 internal import Bytes
 internal import Environment
 internal import TextFormat
+internal import ToolSupport
 
-/// Turns the paths of an import into its files: lists folders and zip archives, decompresses, and unwraps reject files.
+/// Turns the paths of an import into its files: lists folders, patterns and zip archives, decompresses, and unwraps reject files.
 struct InputFinder {
     private let job: ImportJob
     /// The table that the files go into, if it exists: its column names identify a header row.
     private let table: ImportTable?
+    private let store: InputStore
+    private let copies: ParquetCopies = ParquetCopies()
 
     private static let dataEndings: Set<Substring> = ["csv", "tsv", "tab", "psv", "json", "ndjson", "jsonl", "bson"]
-    private static let folderDepthMax: Int = 16
+    private static let parquetEndings: Set<Substring> = ["parquet", "parq", "pq"]
+    /// What macOS, Hadoop and Spark leave beside data.
+    private static let markers: Set<Substring> = ["__MACOSX", "_SUCCESS", "_temporary", "_metadata", "_common_metadata"]
     private static let packingDepthMax: Int = 3
 
     init(_ job: ImportJob, table: ImportTable?) {
         self.job = job
         self.table = table
+        store = InputStore(environment: job.environment, interruption: job.interruption)
     }
 
     /// Returns the files in order, and reports what was detected in them.
@@ -24,19 +30,39 @@ struct InputFinder {
         guard job.options.files.count(where: { $0 == "-" }) <= 1 else { throw .usage("standard input (-) can be read only once") }
         var files: [InputFile] = []
         for path in job.options.files {
-            guard path != "-", try isFolder(path) else {
+            guard let listed = try listedFiles(path) else {
                 files += try open(path, isListed: false)
                 continue
             }
-            let names = try list(path, below: "", depth: 0)
             var found: [InputFile] = []
-            for index in select(names, in: path) { found += try open(FilePath.join(path, names[index]), isListed: true) }
+            let names = listed.map { String($0.trimmingPrefix(InputStore.join(path, ""))) }
+            for index in select(names, in: path) { found += try open(listed[index], isListed: true) }
             guard !found.isEmpty else { throw .usage("\(path) has no files to import") }
             say("\(path): \(found.count.grouped) \(found.count == 1 ? "file" : "files"), read in the order of their names")
             files += found
         }
         report(files)
+        if job.options.detects { try addFolderFields(to: &files) }
         return files
+    }
+
+    private func addFolderFields(to files: inout [InputFile]) throws(ImportError) {
+        let fields = files.map { $0.isRejectFile || $0.format == .bson ? [] : FolderField.all(in: $0.path) }
+        var unknown: Set<String> = []
+        if let table {
+            let mapping = try FieldMapping(table, renames: job.options.values.fieldColumns)
+            unknown = Set(fields.joined().map(\.name)).filter { mapping.target($0) == nil }
+        }
+        for name in unknown.sorted() where !job.options.ignoreUnknown {
+            say("warning: the table has no column for \"\(name)\" in the folders' names, so it is left out; see --map")
+        }
+        let texts = Set(fields.joined().filter { !$0.isPlainInteger }.map(\.name))
+        for index in files.indices {
+            let known = fields[index].filter { !unknown.contains($0.name) && $0.name != job.options.rowNumber?.name }
+            files[index].add(known.map { FolderField(name: $0.name, text: $0.text, isInteger: !texts.contains($0.name)) })
+        }
+        let added = Set(files.flatMap(\.folderFields).map(\.name)).sorted()
+        if !added.isEmpty { say("fields from the folders' names: \(FieldName.list(added)) (--map FIELD=- leaves one out)") }
     }
 
     /// Prints each note once, however many files share it.
@@ -55,32 +81,49 @@ struct InputFinder {
 
     // MARK: Folders
 
-    private func isFolder(_ path: String) throws(ImportError) -> Bool {
-        do throws(FileError) { return try job.environment.fileSystem.kind(path) == .directory } catch { throw .usage("\(error)") }
+    /// The files that a folder or a pattern stands for; nil for any other path.
+    private func listedFiles(_ path: String) throws(ImportError) -> [String]? {
+        guard path != "-" else { return nil }
+        let kind = try store.kind(path)
+        if kind == .folder { return try list(path, depth: 0) }
+        guard kind == nil, InputStore.isPattern(path) else { return nil }
+        let matches = try store.matches(of: path, isWanted: isWanted)
+        guard !matches.isEmpty else { throw .usage("no file matches \(path)") }
+        var files: [String] = []
+        for match in matches { files += match.kind == .folder ? try list(match.path, depth: 0) : [match.path] }
+        return files
     }
 
-    /// The files in a folder and its subfolders, relative to `root`.
-    private func list(_ root: String, below prefix: String, depth: Int) throws(ImportError) -> [String] {
-        let folder = prefix.isEmpty ? root : FilePath.join(root, prefix)
-        guard depth <= Self.folderDepthMax else {
+    /// The files in a folder and its subfolders.
+    private func list(_ folder: String, depth: Int) throws(ImportError) -> [String] {
+        try InputStore.check(depth: depth, of: folder)
+        var names: Set<String> = []
+        let entries = try store.entries(of: folder) { name in
+            names.insert(name)
+            return isWanted(name)
+        }
+        guard names.isDisjoint(with: ["_delta_log", ".hoodie"]) else {
             throw .usage(
-                "\(folder) is more than \(Self.folderDepthMax) folders deep, perhaps through a link; name the files instead"
+                "\(folder) is a Delta Lake or Hudi table, whose files also hold deleted rows; write it as plain Parquet first"
             )
         }
-        let names: [String]
-        do throws(FileError) { names = try job.environment.fileSystem.list(folder) } catch { throw .usage("\(error)") }
+        if names.contains(ExportFolder.manifest), !names.contains(ExportFolder.success) {
+            say("warning: \(folder) is an export that is not complete; run that export again to finish it")
+        }
         var found: [String] = []
-        for name in names where !Self.isHidden(name) && !isOwn(name) {
-            let path = prefix + name
-            found += try isFolder(FilePath.join(root, path)) ? try list(root, below: path + "/", depth: depth + 1) : [path]
+        for (name, kind) in entries {
+            let path = InputStore.join(folder, name)
+            found += kind == .folder ? try list(path, depth: depth + 1) : [path]
         }
         return found
     }
 
-    /// Whether a path is that of a hidden file, or of the markers that macOS and Hadoop leave beside data.
+    private func isWanted(_ name: String) -> Bool { !Self.isHidden(name) && !isOwn(name) }
+
+    /// Whether a path is that of a hidden file or of a marker.
     static func isHidden(_ path: String) -> Bool {
         path.split(separator: "/").contains {
-            ($0.hasPrefix(".") && $0 != "." && $0 != "..") || $0 == "__MACOSX" || $0 == "_SUCCESS"
+            ($0.hasPrefix(".") && $0 != "." && $0 != "..") || markers.contains($0)
         }
     }
 
@@ -101,7 +144,15 @@ struct InputFinder {
             // mongodump writes each collection's options as JSON beside it.
             return hasDump ? ending == "bson" : Self.dataEndings.contains(ending) || names[index].lowercased().hasSuffix(".zip")
         }
+        let parquet = names.indices.filter { Self.parquetEndings.contains(InputFile.ending(of: names[$0])) }
+        // Beside other data files, Parquet may well be a copy of them. A name such as _manifest.json is no data.
+        let hasOthers = chosen.contains { !FilePath.name(of: names[$0]).hasPrefix("_") }
+        let isParquet = !parquet.isEmpty && (!hasOthers || job.options.format == .parquet)
+        if isParquet { chosen = parquet }
         if chosen.isEmpty { chosen = Array(names.indices) }
+        if !isParquet, !parquet.isEmpty {
+            say("warning: \(container): its Parquet files are skipped; --format parquet reads those instead of the others")
+        }
         let others = Set(names.indices).subtracting(chosen).sorted().map { names[$0] }
         if !others.isEmpty {
             let more = others.count > 5 ? " and \((others.count - 5).grouped) more" : ""
@@ -114,7 +165,7 @@ struct InputFinder {
 
     /// - Parameter isListed: whether the file was found in a folder, where an empty one is no error.
     private func open(_ path: String, isListed: Bool) throws(ImportError) -> [InputFile] {
-        let bytes = try InputBytes(path: path, environment: job.environment, interruption: job.interruption)
+        let bytes = try store.bytes(path)
         guard let identity = bytes.identity, Packing(head: try bytes.head(job.environment)) == .zip else {
             return try open(bytes, isListed: isListed)
         }
@@ -138,12 +189,18 @@ struct InputFinder {
             bytes = bytes.converted(by: packing.unpacking)
             head = try bytes.head(job.environment)
         }
+        if isParquet(bytes.path, head: head) { return [try InputFile(parquet: bytes, copies: copies, job: job)] }
         if let advice = Packing.unsupported(head: head) { throw .usage("\(bytes.path) is \(advice)") }
         if head.isEmpty, isListed { return [] }
         // A table with these columns is meant to hold a reject file as it is.
         let holdsRejects = table?.columns.count { $0.name == "reason" || $0.name == "record" } == 2
         if !holdsRejects, let files = try RejectSource.files(in: bytes, head: head, job: job) { return files }
         return [try InputFile(bytes, head: head, table: table, job: job)]
+    }
+
+    private func isParquet(_ path: String, head: [UInt8]) -> Bool {
+        if let format = job.options.format { return format == .parquet }
+        return head.starts(with: "PAR1\u{15}".utf8) || Self.parquetEndings.contains(InputFile.ending(of: path))
     }
 }
 

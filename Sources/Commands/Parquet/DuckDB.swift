@@ -1,0 +1,161 @@
+// SPDX-License-Identifier: Apache-2.0
+
+@preconcurrency import Glibc
+internal import ToolSupport
+
+package enum ParquetError: Error, CustomStringConvertible {
+    /// DuckDB cannot be started.
+    case unavailable(String)
+    case failure(String)
+    case interrupted
+
+    static func system(_ action: String) -> ParquetError { .failure("\(action): \(String(cString: strerror(errno)))") }
+
+    package var description: String {
+        switch self {
+        case .unavailable(let text), .failure(let text): text
+        case .interrupted: "stopped"
+        }
+    }
+}
+
+/// One run of DuckDB's command-line program, which reads and writes Parquet.
+///
+/// A child process keeps DuckDB's C++ runtime and its crashes out of this one. Releasing the object ends the process.
+package final class DuckDB {
+    /// Nothing is downloaded or spilled. One thread keeps the order of the rows, and holds one row group in memory.
+    private static let settings: String = """
+        SET autoinstall_known_extensions = false; SET autoload_known_extensions = false;
+        SET threads = 1; SET temp_directory = '';
+
+        """
+
+    private let errors: OpenFile
+    /// The files that the process reads through their descriptors.
+    private let files: [OpenFile]
+    private let interruption: Interruption
+    private let output: Int32
+    private var input: Int32
+    /// 0 once the process has ended.
+    private var process: pid_t = 0
+
+    init(running statements: String, reading file: OpenFile? = nil, interruption: Interruption) throws(ParquetError) {
+        let script = try OpenFile()
+        try script.append(Array((Self.settings + statements + "\n").utf8))
+        errors = try OpenFile()
+        files = [script] + (file.map { [$0] } ?? [])
+        self.interruption = interruption
+        var inward: [Int32] = [-1, -1]
+        var outward: [Int32] = [-1, -1]
+        guard pipe(&inward) == 0, pipe(&outward) == 0 else { throw .system("cannot create a pipe") }
+        for descriptor in inward + outward { _ = fcntl(descriptor, F_SETFD, FD_CLOEXEC) }
+        _ = fcntl(inward[1], F_SETFL, O_NONBLOCK)
+        input = inward[1]
+        output = outward[0]
+        defer { for descriptor in [inward[0], outward[1]] { close(descriptor) } }
+        let arguments = ["-init", "/dev/null", "-batch", "-bail", "-list", "-noheader", "-f", script.path]
+        process = try Self.spawn(arguments, descriptors: [inward[0], outward[1], errors.descriptor])
+    }
+
+    deinit {
+        if process != 0 {
+            kill(-process, SIGKILL)
+            _ = waitForExit()
+        }
+        closeInput()
+        close(output)
+    }
+
+    /// - Parameter descriptors: its standard input, output and error.
+    private static func spawn(_ arguments: [String], descriptors: [Int32]) throws(ParquetError) -> pid_t {
+        let program = getenv("THOLOS_DUCKDB").map { String(cString: $0) }.flatMap { $0.isEmpty ? nil : $0 } ?? "duckdb"
+        var actions = posix_spawn_file_actions_t()
+        posix_spawn_file_actions_init(&actions)
+        defer { posix_spawn_file_actions_destroy(&actions) }
+        for (target, descriptor) in descriptors.enumerated() {
+            posix_spawn_file_actions_adddup2(&actions, descriptor, Int32(target))
+        }
+        // In a group of its own it gets no Ctrl-C, and ends together with the launcher that pip installs.
+        var attributes = posix_spawnattr_t()
+        posix_spawnattr_init(&attributes)
+        defer { posix_spawnattr_destroy(&attributes) }
+        posix_spawnattr_setflags(&attributes, Int16(POSIX_SPAWN_SETPGROUP))
+        let words = ([program] + arguments).map { strdup($0) }
+        defer { for word in words { free(word) } }
+        var process: pid_t = 0
+        let code = posix_spawnp(&process, program, &actions, &attributes, words + [nil], __environ)
+        guard code == 0 else {
+            throw .unavailable(
+                "Parquet needs DuckDB 1.4 or later, but \(program) cannot be run (\(String(cString: strerror(code)))). "
+                    + "Install it with `pip install duckdb-cli`, or name the program in THOLOS_DUCKDB"
+            )
+        }
+        return process
+    }
+
+    /// Reads its output. Returns 0 only after the process has ended without an error.
+    package func read(into buffer: UnsafeMutableRawBufferPointer) throws(ParquetError) -> Int {
+        while process != 0 {
+            _ = try wait(toWrite: false)
+            let count = Glibc.read(output, buffer.baseAddress, buffer.count)
+            if count > 0 { return count }
+            if count < 0 {
+                guard errno == EINTR else { throw .system("cannot read from DuckDB") }
+                continue
+            }
+            let status = waitForExit()
+            guard status != 0 else { break }
+            let message = errors.beginning.split(separator: "\n").first.map(String.init)
+            let ending = status & 0x7F == 0 ? "exit code \(status >> 8)" : "signal \(status & 0x7F)"
+            throw .failure(files.reduce(message ?? "DuckDB ended with \(ending)") { $0.replacing(" '\($1.path)'", with: "") })
+        }
+        return 0
+    }
+
+    /// The next bytes of its output; empty at the end.
+    func read() throws(ParquetError) -> [UInt8] {
+        let buffer = UnsafeMutableRawBufferPointer.allocate(byteCount: 64 << 10, alignment: 1)
+        defer { buffer.deallocate() }
+        return Array(buffer.prefix(try read(into: buffer)))
+    }
+
+    /// Writes to its input, and returns the output that has come meanwhile.
+    func write(_ bytes: [UInt8]) throws(ParquetError) -> [UInt8] {
+        var rest = bytes[...]
+        var received: [UInt8] = []
+        while !rest.isEmpty {
+            guard process != 0 else { throw .failure("DuckDB ended before it had read all rows") }
+            if try wait(toWrite: true) {
+                received += try read()
+                continue
+            }
+            let count = rest.withUnsafeBytes { Glibc.write(input, $0.baseAddress, $0.count) }
+            // A closed pipe means that the process is ending, and `read` then says why.
+            if count < 0, errno == EPIPE { received += try read() }
+            rest = rest.dropFirst(max(count, 0))
+        }
+        return received
+    }
+
+    func closeInput() {
+        if input >= 0 { close(input) }
+        input = -1
+    }
+
+    /// Waits for output, or for room in the input. Returns whether there is output.
+    private func wait(toWrite: Bool) throws(ParquetError) -> Bool {
+        var waiting = [pollfd(fd: output, events: Int16(POLLIN), revents: 0)]
+        if toWrite { waiting.append(pollfd(fd: input, events: Int16(POLLOUT), revents: 0)) }
+        while poll(&waiting, toWrite ? 2 : 1, 200) <= 0 {
+            if interruption.isRequested { throw .interrupted }
+        }
+        return waiting[0].revents != 0
+    }
+
+    private func waitForExit() -> Int32 {
+        var status: Int32 = 0
+        while waitpid(process, &status, 0) < 0, errno == EINTR {}
+        process = 0
+        return status
+    }
+}

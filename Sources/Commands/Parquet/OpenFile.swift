@@ -1,0 +1,42 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Bytes
+internal import Environment
+import Glibc
+
+/// An open file that another process can read.
+///
+/// DuckDB gets its descriptor's path and never its name, which it could take for a pattern or a URL.
+package final class OpenFile {
+    let descriptor: Int32
+
+    var path: String { "/proc/\(getpid())/fd/\(descriptor)" }
+
+    package init(path: String) throws(ParquetError) {
+        descriptor = open(path, O_RDONLY | O_CLOEXEC)
+        guard descriptor >= 0 else { throw .system("cannot open it") }
+    }
+
+    /// Creates a temporary file without a name, so that no crash leaves it behind.
+    package init() throws(ParquetError) {
+        let folder = getenv("TMPDIR").map { String(cString: $0) } ?? "/tmp"
+        var template = Array((folder + "/tholos-parquet-" + String(repeating: "X", count: 6)).utf8CString)
+        descriptor = mkstemp(&template)
+        guard descriptor >= 0 else { throw .system("cannot create a temporary file in \(folder) (TMPDIR)") }
+        unlink(template)
+        _ = fcntl(descriptor, F_SETFD, FD_CLOEXEC)
+    }
+
+    deinit { close(descriptor) }
+
+    package func append(_ bytes: [UInt8]) throws(ParquetError) {
+        if let reason = StandardOutput.write(bytes, to: descriptor) { throw .failure("cannot write a file in TMPDIR: \(reason)") }
+    }
+
+    /// The first kilobyte.
+    var beginning: String {
+        var bytes = [UInt8](repeating: 0, count: 1024)
+        let count = pread(descriptor, &bytes, 1024, 0)
+        return String(decoding: bytes.prefix(max(count, 0)), as: UTF8.self)
+    }
+}

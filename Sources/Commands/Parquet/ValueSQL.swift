@@ -1,0 +1,140 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import BSON
+internal import Model
+
+/// Builds the SQL expressions that turn Parquet values into the text that the import reads. Each gives NULL for a null.
+struct ValueSQL {
+    /// Whether JSON is Extended JSON, which names the types, and not that of a column whose type is known.
+    let isForDocuments: Bool
+    /// Makes the variables of nested lambdas differ.
+    var depth: Int = 0
+
+    /// A value as a field of CSV.
+    func text(_ value: String, _ type: ParquetType) -> String {
+        switch type {
+        case .list, .map, .record: json(value, type)
+        // DuckDB writes .5 if no digit stands before the point.
+        case .decimal(let precision, let scale) where precision == scale: #"regexp_replace(\#(value)::VARCHAR, '0?\.', '0.')"#
+        case .scalar(.blob): "'0x' || hex(\(value))"
+        case .scalar(.timeInUTC): "\(value)::TIME"
+        case .scalar(.date):
+            // Outside the years 1 to 9999 it is CQL's day number.
+            """
+            CASE WHEN \(value) BETWEEN DATE '0001-01-01' AND DATE '9999-12-31' OR NOT isfinite(\(value)) THEN \(value)::VARCHAR
+            ELSE (\(value) - DATE '1970-01-01' + 2147483648)::VARCHAR END
+            """
+        case .scalar(.interval):
+            """
+            (year(\(value)) * 12 + month(\(value))) || 'mo' || day(\(value)) || 'd' || hour(\(value)) || 'h' || minute(\(value)) || 'm'
+            || microsecond(\(value)) || 'us'
+            """
+        case .scalar(let scalar) where scalar.isTimestamp: timestamp(value, scalar)
+        case .scalar, .decimal: value
+        }
+    }
+
+    /// ISO 8601 with all its digits, so that the import can warn of those that it drops; milliseconds where that has no year.
+    private func timestamp(_ value: String, _ scalar: ParquetType.Scalar) -> String {
+        let hasNanoseconds = scalar == .timestampNanoseconds || scalar == .localTimestampNanoseconds
+        let clock = hasNanoseconds ? "make_timestamp_ns(epoch_ns(\(value)))" : "make_timestamp(epoch_us(\(value)))"
+        let isUTC = scalar == .timestamp || scalar == .timestampNanoseconds
+        let iso =
+            isForDocuments
+            ? #"'{"$date":"' || replace(\#(clock)::VARCHAR, ' ', 'T') || 'Z"}'"# : "\(clock)::VARCHAR" + (isUTC ? " || 'Z'" : "")
+        // Infinity has no number, and must be rejected instead of becoming null.
+        let infinite = isForDocuments ? #"'{"$date":"infinity"}'"# : "'infinity'"
+        return """
+            CASE WHEN NOT isfinite(\(value)) THEN \(infinite)
+            WHEN epoch_us(\(value)) BETWEEN -62135596800000000 AND 253402300799999999 THEN \(iso)
+            ELSE '{"$date":{"$numberLong":"' || (epoch_us(\(value)) // 1000) || '"}}' END
+            """
+    }
+
+    private func json(_ value: String, _ type: ParquetType) -> String {
+        let inner = ValueSQL(isForDocuments: isForDocuments, depth: depth + 1)
+        let element = "e\(depth)"
+        func joined(_ list: String, _ member: String) -> String {
+            "array_to_string(list_transform(\(list), lambda \(element): \(member)), ',')"
+        }
+        let whole: String
+        switch type {
+        case .list(let type): whole = "'[' || \(joined(value, "coalesce(\(inner.json(element, type)), 'null')")) || ']'"
+        case .map(let keyType, let valueType):
+            let plain = ValueSQL(isForDocuments: false, depth: depth + 1)
+            let key = quoted(plain.text("struct_extract_at(\(element), 1)", keyType))
+            let entry = "\(key) || ':' || coalesce(\(inner.json("struct_extract_at(\(element), 2)", valueType)), 'null')"
+            whole = "'{' || \(joined("map_entries(\(value))", entry)) || '}'"
+        case .record(let fields):
+            let members = fields.enumerated().map { ("struct_extract_at(\(value), \($0 + 1))", $1) }
+            whole = type.isTuple && !isForDocuments ? array(members) : object(members)
+        case .scalar, .decimal: return isForDocuments ? extendedJSON(value, type) : plainJSON(value, type)
+        }
+        return "CASE WHEN \(value) IS NOT NULL THEN \(whole) END"
+    }
+
+    private func array(_ members: [(value: String, field: ParquetType.Field)]) -> String {
+        "'[' || concat_ws(',', " + members.map { "coalesce(\(json($0, $1.type)), 'null')" }.joined(separator: ", ") + ") || ']'"
+    }
+
+    func object(_ members: [(value: String, field: ParquetType.Field)]) -> String {
+        let parts = members.map { value, field in
+            let text = json(value, field.type)
+            // concat_ws leaves out a NULL.
+            return CQLIdentifier.stringLiteral(ExtendedJSON.quoted(field.name) + ":")
+                + " || " + (field.isSparse ? "(\(text))" : "coalesce(\(text), 'null')")
+        }
+        return "'{' || concat_ws(',', \(parts.joined(separator: ", "))) || '}'"
+    }
+
+    private func plainJSON(_ value: String, _ type: ParquetType) -> String {
+        switch type {
+        case .decimal, .scalar(.boolean), .scalar(.float), .scalar(.double): "(\(text(value, type)))::VARCHAR"
+        case .scalar(let scalar) where scalar.integerBits != nil: "\(value)::VARCHAR"
+        default: quoted(text(value, type))
+        }
+    }
+
+    private func extendedJSON(_ value: String, _ type: ParquetType) -> String {
+        func wrapped(_ name: String, _ text: String) -> String { #"'{"$\#(name)":"' || (\#(text))::VARCHAR || '"}'"# }
+        guard case .scalar(let scalar) = type else { return wrapped("numberDecimal", text(value, type)) }
+        switch scalar {
+        case .int64, .uint32: return wrapped("numberLong", value)
+        case .uint64:
+            let long = wrapped("numberLong", value)
+            return "CASE WHEN \(value) <= \(Int64.max) THEN \(long) ELSE \(wrapped("numberDecimal", value)) END"
+        case .float, .double:
+            return wrapped(
+                "numberDouble",
+                "replace(replace(replace(\(value)::DOUBLE::VARCHAR, '-nan', 'nan'), 'nan', 'NaN'), 'inf', 'Infinity')"
+            )
+        case .blob: return #"'{"$binary":{"base64":"' || to_base64(\#(value)) || '","subType":"00"}}'"#
+        case .uuid, .uuidText: return #"'{"$uuid":' || \#(quoted(value)) || '}'"#
+        case .objectID: return #"'{"$oid":' || \#(quoted(value)) || '}'"#
+        // Parsing it keeps a changed value from ending its document.
+        case .extendedJSON: return "json(\(value))::VARCHAR"
+        case .date: return timestamp("\(value)::TIMESTAMP", .localTimestamp)
+        default: return scalar.isTimestamp ? timestamp(value, scalar) : plainJSON(value, type)
+        }
+    }
+
+    private func quoted(_ text: String) -> String { "to_json((\(text))::VARCHAR)::VARCHAR" }
+}
+
+extension ParquetType.Scalar {
+    package var isTimestamp: Bool {
+        [.timestamp, .timestampNanoseconds, .localTimestamp, .localTimestampNanoseconds].contains(self)
+    }
+
+    /// The size of the smallest signed integer that holds its values; nil if it is no integer.
+    package var integerBits: Int? {
+        switch self {
+        case .int8: 8
+        case .int16, .uint8: 16
+        case .int32, .uint16: 32
+        case .int64, .uint32: 64
+        case .uint64: 128
+        default: nil
+        }
+    }
+}

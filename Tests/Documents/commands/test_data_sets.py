@@ -1,0 +1,69 @@
+# SPDX-License-Identifier: Apache-2.0
+"""`tholos import` of many files: folders with fields, patterns, shared types and repeated keys."""
+
+import pytest
+from nodes import BINARY
+
+
+@pytest.fixture
+def load(remote_tools, node):
+    """Writes files, and imports into the table `t`."""
+
+    def load(arguments, files=None, code=0):
+        for name, text in (files or {}).items():
+            (remote_tools.folder / name).parent.mkdir(parents=True, exist_ok=True)
+            (remote_tools.folder / name).write_text(text)
+        place = remote_tools.import_place if "--documents" in arguments else ["--host", "127.0.0.1", "--port", str(node.cql_port)]
+        done = remote_tools.run([BINARY, "import", *place, f"{remote_tools.database}.t", *arguments.split()], code=code)
+        return done.stdout + done.stderr
+
+    return load
+
+
+def rows(tools, columns):
+    return sorted(tuple(row.values()) for row in tools.query(f"SELECT {columns} FROM t"))
+
+
+def test_folders_give_fields_also_to_rejected_records(load, remote_tools):
+    files = {
+        "set/year=2024/city=a%2Cb/0.csv": "id,zip\n1,10115\n2\n",
+        "set/year=2025/city=__HIVE_DEFAULT_PARTITION__/0.json": '{"id": 3, "zip": "01067", "new": true}\n{"id": 4, "year": 7}\n',
+        "set/_temporary/0.csv": "id\n9\n",
+    }
+    assert "--pad-rows" in load("--create --key id set", files, code=1)
+    load(f"--pad-rows {remote_tools.database}.t.rejects.csv")
+    assert rows(remote_tools, "id, year, city, zip, new") == [
+        (1, 2024, "a,b", "10115", None),
+        (2, 2024, "a,b", None, None),
+        (3, 2025, None, "01067", True),
+        (4, 7, None, None, None),
+    ]
+    assert 'no column for "run"' in load("run=1/*.csv", {"run=1/a.csv": "id\n5\n"})
+    assert "no file matches" in load("run=1/*.tsv", code=2)
+
+
+def test_a_column_of_documents_has_one_type_in_all_files(load, db):
+    load("--documents m=*/?.csv", {"m=01/a.csv": "_id,zip\n1,10115\n", "m=10/b.csv": "_id,zip\n2,01067\n", "m=10/cc.csv": "_id\n3\n"})
+    assert list(db.t.find().sort("_id")) == [{"_id": 1, "m": "01", "zip": "10115"}, {"_id": 2, "m": "10", "zip": "01067"}]
+
+
+def test_records_that_overwrite_each_other_are_counted(load):
+    files = {"a.csv": "id,v\n1,a\n2,b\n", "b.csv": "id,v\n2,c\n1,d\n3,e\n"}
+    assert "2 records would overwrite" in load("--dry-run --key id a.csv b.csv", files)
+    assert "overwr" not in load("--create --key id a.csv")
+    assert "2 records overwrote an earlier record with the same key, as at b.csv:2" in load("a.csv b.csv")
+    assert "2 records would be rejected" in load("--documents --dry-run --map id=_id a.csv b.csv")
+
+
+def test_a_proposed_key_spreads_the_rows(load):
+    text = "side,account\n" + "".join(f"{side},{n}\n" for n in range(100) for side in "ab")
+    assert "--key '(account, side)'" in load("--dry-run a.csv", {"a.csv": text})
+
+
+def test_unknown_fields_inside_a_type_can_be_ignored(load, remote_tools):
+    load("--create --key id a.json", {"a.json": '{"id": 1}'})
+    remote_tools.query("CREATE TYPE place (city text); ALTER TABLE t ADD home frozen<place>")
+    files = {"a.json": '{"id": 1, "home": {"floor": [{"a": "}"}, 2], "city": "Oslo", "x": null}}'}
+    assert "--ignore-unknown" in load("a.json", files, code=1)
+    load("--ignore-unknown a.json")
+    assert rows(remote_tools, "home") == [({"city": "Oslo"},)]

@@ -1,0 +1,171 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Parquet in `tholos import` and `tholos export`, checked against pyarrow."""
+
+import datetime
+import json
+import pathlib
+import random
+import uuid
+from decimal import Decimal
+
+import bson
+import duckdb_cli
+import pyarrow as pa
+import pyarrow.parquet as pq
+import pytest
+from nodes import BINARY
+
+MOMENT = datetime.datetime(2024, 3, 5, 10, 15, 0, 250000, datetime.UTC)
+ID = uuid.UUID("818640b9-6ac9-432b-8c3b-133b761595a4")
+TEXT = "NA,\"a'\n\\n\0é"
+
+
+@pytest.fixture(autouse=True)
+def duckdb(monkeypatch):
+    monkeypatch.setenv("THOLOS_DUCKDB", str(pathlib.Path(duckdb_cli.__file__).with_name("duckdb")))
+
+
+@pytest.fixture
+def run(remote_tools, node):
+    """Runs the import or the export against the shared node. `@` stands for the test's keyspace."""
+
+    def run(command, *arguments, code=0):
+        words = [word.replace("@", remote_tools.database) for word in [*command.split(), *arguments]]
+        place = remote_tools.import_place if "--documents" in words else ["--host", "127.0.0.1", "--port", str(node.cql_port)]
+        done = remote_tools.run([BINARY, words[0], *place, *words[1:]], code=code)
+        return done.stdout + done.stderr
+
+    return run
+
+
+def rows(path):
+    return sorted(pq.read_table(path).to_pylist(), key=lambda row: row["id"])
+
+
+def test_a_file_of_pyarrow_comes_back_with_equal_values(run, tmp_path):
+    place = pa.struct([("a b", pa.int64()), ("c'\"", pa.list_(pa.decimal128(5, 2))), ("at", pa.timestamp("ms", "UTC"))])
+    columns = {
+        "id": pa.array([1, 2, 3], pa.int8()),
+        "huge": pa.array([2**64 - 1, 0, None], pa.uint64()),
+        "real": pa.array([0.1, float("-inf"), None], pa.float32()),
+        "wide": pa.array([1e300, 5e-324, None]),
+        "price": pa.array([Decimal("-12345678901234567890123456789012345.67"), Decimal("0.00"), None], pa.decimal128(38, 2)),
+        "share": pa.array([Decimal("-0.50"), Decimal("0.01"), None], pa.decimal128(2, 2)),
+        "at": pa.array([MOMENT, MOMENT.replace(year=1), None], pa.timestamp("us", "UTC")),
+        "day": pa.array([datetime.date(1, 1, 1), MOMENT.date(), None]),
+        "data": [b"\0\xff", b"", None],
+        "words": [TEXT, "", None],
+        "tags": [[TEXT, ""], ["null"], None],
+        "counts": pa.array([[(-1, True), (2, False)], [(0, True)], None], pa.map_(pa.int32(), pa.bool_())),
+        "place": pa.array([{"a b": 1, "c'\"": [Decimal("1.50")], "at": MOMENT}, {"c'\"": []}, None], place),
+    }
+    name = "it's [a] *.parquet"
+    pq.write_table(pa.table(columns), tmp_path / "in.parquet")
+    expected = rows(tmp_path / "in.parquet")
+    (tmp_path / "in.parquet").rename(tmp_path / name)
+    said = run("import --create --key id @.t", name)
+    assert all(f" {column}," in said for column in ["id tinyint", "price decimal", "counts map<int, boolean>", "place frozen<t_place>"])
+    run("export @.t out.parquet --compression zstd")
+    assert rows(tmp_path / "out.parquet") == expected
+
+
+def test_a_table_keeps_its_types(run, remote_tools, tmp_path):
+    name = remote_tools.database
+    types = {
+        "u": ("timeuuid", "5b6962dd-3f90-11ef-8c3b-133b761595a4"),
+        "s": ("set<inet>", "{'::1', '10.0.0.1'}"),
+        "m": ("map<uuid, frozen<list<decimal>>>", f"{{{ID}: [1.25, -0.01]}}"),
+        "t": ("frozen<tuple<time, duration, varint>>", "('01:02:03.000000004', 1mo2d3ns, -5)"),
+        "v": ("vector<float, 2>", "[0.5, 1]"),
+        "far": ("timestamp", "-99999999999999"),
+        "big": ("decimal", "1e100"),
+        "f0": ("date", "'2024-03-05'"),
+    }
+    remote_tools.shell(
+        "-e",
+        f"CREATE KEYSPACE {name} WITH replication = {{'class': 'SimpleStrategy', 'replication_factor': 1}}; USE {name};"
+        f"CREATE TABLE t (id int PRIMARY KEY, {', '.join(f'{column} {kind}' for column, (kind, _) in types.items())});"
+        f"INSERT INTO t (id, {', '.join(types)}) VALUES (1, {', '.join(value for _, value in types.values())});"
+        "INSERT INTO t (id) VALUES (2)",
+    )
+    assert "big need more than 38 digits" in run("export @.t t.parquet")
+    assert pq.read_table(tmp_path / "t.parquet", columns=["m"])["m"][0].as_py() == [(str(ID), [Decimal("1.25"), Decimal("-0.01")])]
+    run("import --create --key id @.again t.parquet")
+    columns = f"SELECT column_name, type FROM system_schema.columns WHERE keyspace_name = '{name}' AND table_name ="
+    found = remote_tools.query(f"SELECT * FROM t; {columns} 't'; SELECT * FROM again; {columns} 'again'")
+    assert found[:11] == found[11:]
+
+
+def test_decimals_of_any_scale_keep_their_values(run, tmp_path):
+    generator = random.Random(7)
+    values = [Decimal(generator.randint(-(10**12), 10**12)).scaleb(generator.randint(-15, 8)) for _ in range(100)] + [Decimal("0E+3")]
+    (tmp_path / "in.csv").write_text("id,n\n" + "".join(f"{index},{value}\n" for index, value in enumerate(values)))
+    run("import --create --key id --type n=decimal @.t in.csv")
+    run("export @.t out.parquet")
+    assert [row["n"] for row in rows(tmp_path / "out.parquet")] == values
+
+
+def test_a_collection_comes_back(run, db, tmp_path):
+    documents = [
+        {"_id": bson.ObjectId(), "n": bson.Int64(1), "at": MOMENT, "price": bson.Decimal128("1.50"), "x": 1, "none": None},
+        {"_id": bson.ObjectId(), "x": {"$a": bson.Regex("a")}, "none": 1.5, "in": {"list": [{"k": TEXT}, {}, None], "b": b"\0"}},
+        {"_id": bson.ObjectId(), "none": float("inf"), "u": bson.Binary.from_uuid(ID), "cases": {"a": 1, "A": 2}},
+    ]
+    db.c.insert_many(documents)
+    run("export --documents @.c c.parquet")
+    first = min(pq.read_table(tmp_path / "c.parquet").to_pylist(), key=lambda row: row["_id"])
+    assert (first["_id"], first["at"], first["price"]) == (str(documents[0]["_id"]), MOMENT, Decimal("1.50"))
+    run("import --documents @.again c.parquet")
+    stored, again = ([bson.encode(dict(sorted(each.items()))) for each in db[name].find().sort("_id")] for name in ("c", "again"))
+    assert again == stored
+
+
+def test_the_parts_of_a_data_set_may_differ(run, remote_tools, db, tmp_path):
+    parts = {
+        "year=2024": {"id": pa.array([1], pa.int32()), "zip": pa.nulls(1), "u": pa.array([ID.bytes], pa.uuid())},
+        "year=2025": {"id": [2**40, 3], "zip": ["10115", None], "tags": [[1], [None]]},
+    }
+    for folder, columns in parts.items():
+        (tmp_path / "set" / folder).mkdir(parents=True)
+        pq.write_table(pa.table(columns), tmp_path / "set" / folder / "part-0.parquet")
+    (tmp_path / "set/_SUCCESS").touch()
+    assert "an element is null" in run("import --create --key id @.t set", code=1)
+    assert sorted(remote_tools.query("SELECT id, year, zip, u FROM t"), key=lambda row: row["id"]) == [
+        {"id": 1, "year": 2024, "zip": None, "u": str(ID)},
+        {"id": 2**40, "year": 2025, "zip": "10115", "u": None},
+    ]
+    run("import --documents @.c set/**/*.parquet")
+    assert db.c.find_one({"id": 3}, {"_id": 0}) == {"year": 2025, "id": 3, "zip": None, "tags": [None]}
+
+
+def test_damage_and_unsupported_types_are_named_before_anything_is_written(run, db, tmp_path, monkeypatch):
+    pq.write_table(pa.table({"id": range(1000)}), tmp_path / "good.parquet")
+    pq.write_table(pa.table({"id": [1], "n": pa.array([Decimal("1.5")], pa.decimal256(50, 1))}), tmp_path / "wide.parquet")
+    whole = (tmp_path / "good.parquet").read_bytes()
+    (tmp_path / "cut.parquet").write_bytes(whole[:-9])
+    (tmp_path / "page.parquet").write_bytes(whole[:8] + b"\xff" * 200 + whole[208:])
+    for name, reason in [("cut", "cannot be read"), ("page", "cannot be read"), ("wide", '"n" has decimals of 50 digits')]:
+        said = run(f"import --documents @.c good.parquet {name}.parquet", code=2)
+        assert f"{name}.parquet" in said and reason in said
+    assert db.list_collection_names() == []
+    run("import --documents --map n=- @.c wide.parquet")
+    assert list(db.c.find({}, {"_id": 0})) == [{"id": 1}]
+    monkeypatch.setenv("THOLOS_DUCKDB", str(tmp_path / "absent"))
+    for command in ["import --documents @.c good.parquet", "export --documents @.c out.parquet"]:
+        assert "pip install duckdb-cli" in run(command, code=2)
+    assert not list(tmp_path.glob("out*"))
+
+
+def test_an_export_in_parts_writes_only_those_that_are_missing(run, tmp_path):
+    (tmp_path / "in.ndjson").write_text("".join(json.dumps({"id": n, "n": n / 4}) + "\n" for n in range(60)))
+    run("import --create --key id --type n=decimal @.t in.ndjson")
+    command = "export --parts 3 --format parquet @.t out"
+    run(command)
+    assert "complete export" in run(command, code=2)
+    kept = (tmp_path / "out/part-00000.parquet").stat().st_ino
+    (tmp_path / "out/_SUCCESS").unlink()
+    (tmp_path / "out/part-00001.parquet").rename(tmp_path / "out/part-00001.parquet.1.partial")
+    assert "other options" in run(command.replace("3", "4"), code=2)
+    assert "2 of 3 parts" in run(command)
+    assert (tmp_path / "out/part-00000.parquet").stat().st_ino == kept
+    assert rows(tmp_path / "out") == [{"id": n, "n": Decimal(n) / 4} for n in range(60)]
