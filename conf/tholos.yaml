@@ -220,7 +220,8 @@
 # Values: a duration from 1s to 1h.
 # document_transaction_lifetime: 1m
 
-# How long a plain write waits for an open transaction that has written its document; 0 never waits.
+# How long a plain write waits for an open transaction that has written its document; 0 never
+# waits.
 # Values: a duration from 0ms to 1h.
 # document_transaction_wait: 2s
 

@@ -93,6 +93,16 @@ def test_a_unique_key_is_read_in_the_snapshot(client, db):
         session.abort_transaction()
 
 
+def test_a_client_that_reuses_a_unique_value_never_conflicts_with_itself(client, db):
+    db.c.create_index("u", unique=True)
+    with client.start_session() as session:
+        for _ in range(20):
+            with session.start_transaction():
+                db.c.insert_one({"u": 1}, session=session)
+            with session.start_transaction():
+                assert db.c.delete_one({"u": 1}, session=session).deleted_count == 1
+
+
 def check_that_others_give_way(first, second):
     """`first` and `second` are one collection, perhaps through different nodes."""
     first.insert_many([{"_id": key, "n": 0} for key in range(2)])

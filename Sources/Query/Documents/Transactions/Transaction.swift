@@ -9,7 +9,7 @@ internal import Node
 /// An open transaction: its snapshot, and the writes that it has buffered.
 final class Transaction: @unchecked Sendable {  // Owner: the command that has its turn in the `OpenTransactions`.
     static let sizeMax: Int = 64 << 20
-    /// Each document and each new unique value beyond the first `freePartitionCount` counts as so many more bytes.
+    /// Each document and each new unique value beyond the first `freePartitionCount` counts with its key and so many more bytes.
     private static let partitionOverhead: Int = 128
     private static let freePartitionCount: Int = 10_000
     /// How often a first statement is run again on a later snapshot.
@@ -45,7 +45,7 @@ final class Transaction: @unchecked Sendable {  // Owner: the command that has i
     var written: [(buffer: WriteBuffer, id: [UInt8])] = []
     /// How many writes it has made, also to the same document.
     var writeCount: Int = 0
-    /// The bytes of the written documents, each in the larger of its old and its new state.
+    /// The bytes of the written documents, each in the larger of its old and its new state, and what `noteKey` adds.
     var size: Int = 0
     /// The bytes of the old documents and of the unique values that the buffers hold.
     var heldSize: Int = 0
@@ -146,13 +146,17 @@ final class Transaction: @unchecked Sendable {  // Owner: the command that has i
         }
     }
 
+    /// Call it for each new partition. The decision of the commit lists all their keys in one record, which this bounds.
+    func noteKey(ofSize keySize: Int) {
+        if partitionCount > Self.freePartitionCount { size += Self.partitionOverhead + keySize }
+    }
+
     /// Checks the limit, and draws on the budget.
     func reserve() throws(DocumentError) {
-        let total: Int = size + Self.partitionOverhead * max(partitionCount - Self.freePartitionCount, 0)
-        guard total <= Self.sizeMax else {
+        guard size <= Self.sizeMax else {
             throw DocumentError(
                 .transactionTooLarge,
-                "the transaction writes \(written.count) documents and \(claimCount) unique values, which count as \(total) bytes; "
+                "the transaction writes \(written.count) documents and \(claimCount) unique values, which count as \(size) bytes; "
                     + "the limit is \(Self.sizeMax >> 20) MiB; split it into several"
             )
         }

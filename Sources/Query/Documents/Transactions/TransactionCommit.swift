@@ -81,6 +81,13 @@ struct TransactionCommit {
         GroupPart(rows: [row], mutation: mutation) { (try? DocumentRow($0[0], knownVersion: version))?.version == version }
     }
 
+    /// A claim that was released after it was read is no conflict. Releases follow their writes by a while, also the client's own.
+    private static func part(claiming row: RowKey, at version: Int64, _ mutation: [UInt8]) -> GroupPart {
+        GroupPart(rows: [row], mutation: mutation) { fragments in
+            (try? DocumentRow(fragments[0])).map { $0.version == version || $0.document == nil } ?? false
+        }
+    }
+
     /// Judges the claims that others hold, and takes each on the condition that it has not changed since.
     private func claimParts(of buffer: WriteBuffer) async throws(DocumentError) -> [GroupPart] {
         guard !buffer.gained.isEmpty else { return [] }
@@ -111,7 +118,7 @@ struct TransactionCommit {
                 if let row = request.claim.row {
                     var mutation: RowMutation = RowMutation(timestamp: now)
                     mutation.put(Claims.Holder.document(owner: request.owner, version: request.version), at: row.key, in: row.table)
-                    parts.append(Self.part(row, at: rows[position].version, mutation.bytes))
+                    parts.append(Self.part(claiming: row, at: rows[position].version, mutation.bytes))
                 }
                 position += 1
             }

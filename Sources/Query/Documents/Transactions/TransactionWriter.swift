@@ -230,6 +230,7 @@ final class TransactionWriter {
             storedSize = stored.document?.size ?? 0
             buffer.stored[id] = stored
             transaction.written.append((buffer, id))
+            transaction.noteKey(ofSize: id.count)
             transaction.heldSize += storedSize + 2 * id.count
         }
         transaction.size += max(storedSize, new?.size ?? 0)
@@ -312,6 +313,7 @@ final class TransactionWriter {
         }
         buffer.gained[term] = id
         transaction.claimCount += 1
+        transaction.noteKey(ofSize: term.bytes.count)
         transaction.heldSize += term.bytes.count
         gains.append((results.count, claim))
     }
@@ -352,8 +354,27 @@ final class TransactionWriter {
         let isPartial = gains.contains { $0.claim.index.definition.partialFilter != nil }
         try await buffer.view.findChanges(of: isPartial ? nil : indexed, among: [], operation)
         guard !buffer.view.changes.entries.isEmpty else { return }
+        // Claims are released a while after their writes, so a release may be newer than a snapshot that has its write.
+        let isTaken: Bool = rows.contains { $0.document != nil && $0.version > buffer.view.time }
+        if !isTaken, try await !changesHold(gains.map(\.claim)) { return }
         transaction.isOutdated = true
         throw .writeConflict("a unique value of \(namespace) has been taken or given up since the transaction's snapshot")
+    }
+
+    /// Whether a document that has changed since the snapshot had one of some unique values in it.
+    private func changesHold(_ claims: [Claim]) async throws(DocumentError) -> Bool {
+        try await operation.run { () throws(DocumentError) in
+            try charge(32 * claims.count)
+            let wanted = Set(claims)
+            for id in buffer.view.changes.log {
+                guard let document = buffer.view.changes.entries[id]?.document else { continue }
+                for index in buffer.collection.uniqueIndexes {
+                    try charge(64 + document.size / 16)
+                    if try Claim.all(of: document, in: index).contains(where: wanted.contains) { return true }
+                }
+            }
+            return false
+        }
     }
 
     private func duplicate(_ claim: Claim, in document: Document?) -> DocumentError {
