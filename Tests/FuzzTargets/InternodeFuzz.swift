@@ -31,6 +31,7 @@ enum InternodeFuzz {
         case .metadata: body.withView { metadata($0) }
         case .write: read(body, as: WriteRequest.self)
         case .read where body.first == FoldRequest.flag: read(body, as: FoldRequest.self)
+        case .read where body.first == FoldListRequest.flag: read(body, as: FoldListRequest.self)
         case .read where body.first == KeyListRequest.flag: read(body, as: KeyListRequest.self)
         case .read:
             read(body, as: ReadRequest.self)
@@ -39,6 +40,7 @@ enum InternodeFuzz {
         case .readAnswer:
             read(body, as: ReadAnswer.self)
             read(body, as: FoldAnswer.self)
+            read(body, as: FoldListAnswer.self)
             read(body, as: KeyListAnswer.self)
         case .orderedRead: read(body, as: OrderedReadRequest.self)
         case .orderedReadAnswer: read(body, as: OrderedReadAnswer.self)

@@ -138,21 +138,24 @@ package struct RepairSchedule: Sendable, Equatable {
         now: Int64,
         settings: Settings = .init()
     ) -> Job? {
-        var best: Job?
+        due(tables: tables, ranges: ranges, now: now, settings: settings).min { $0.deadline < $1.deadline }
+    }
+
+    /// All parts that are due, table by table.
+    package func due(tables: [Table], ranges: [TokenRange], now: Int64, settings: Settings = .init()) -> [Job] {
+        var jobs: [Job] = []
         for table in tables {
             for range in ranges {
                 let time = provenTime(table.id, range) ?? 0
                 guard now - time >= table.grace / 100 * settings.duePercent else { continue }
-                let deadline = time + table.grace
-                if let best, best.deadline <= deadline { continue }
                 let isWaiting = failures.contains {
                     $0.table == table.id && $0.range == range && $0.retryTime > now
                 }
                 if isWaiting { continue }
-                best = Job(table: table.id, range: range, provenTime: time, deadline: deadline)
+                jobs.append(Job(table: table.id, range: range, provenTime: time, deadline: time + table.grace))
             }
         }
-        return best
+        return jobs
     }
 
     /// The parts that are beyond their grace, oldest deadline first: what an operator must know.
@@ -194,6 +197,7 @@ package struct RepairSchedule: Sendable, Equatable {
 
     /// Forgets tables that are gone.
     package mutating func keepOnly(_ tables: [UUID]) {
+        let tables: Set<UUID> = Set(tables)
         proven = proven.filter { tables.contains($0.key) }
         failures.removeAll { !tables.contains($0.table) }
     }

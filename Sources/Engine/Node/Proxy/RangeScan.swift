@@ -39,10 +39,6 @@ package struct ScanRequest: Sendable {
     package var filter: Filter?
     /// Takes the rows instead of the page.
     package var sink: (any RowSink)?
-    /// What `sink` does, for `ScanPrograms`.
-    ///
-    /// Unless it is empty, replicas run it where they agree on the rows.
-    package var program: [UInt8] = []
 
     package init(_ table: TableSchema, at level: Consistency, bounds: KeyBounds? = nil, filter: Filter? = nil) {
         self.table = table
@@ -64,12 +60,6 @@ package struct ScanPage: Sendable {
     package internal(set) var examinedCount = 0
     /// The keys still to be read; nil at the end of the scan.
     package internal(set) var remaining: KeyBounds?
-    /// The program's output if a replica has run it.
-    ///
-    /// The sink got no rows then.
-    package internal(set) var output: [UInt8]?
-    /// Whether a replica could not run the program, so that it is not worth sending again.
-    package internal(set) var isProgramRefused = false
 }
 
 /// Reads one page of a scan, from the shard or the replicas that own its first key.
@@ -115,13 +105,7 @@ final class RangeScan: @unchecked Sendable {  // Owner: the shard's executor.
                 return readLocally(shard)
             }
             if let refusal = proxy.refusal(ofScanning: request.table, on: shard) { return completion(.failure(refusal)) }
-            guard !request.program.isEmpty else { return read(from: source) }
-            let fold = CoordinatedFold(scan: request, now: now, proxy: proxy, coordinator: source.coordinator, owner: shard)
-            fold.start { [self] outcome in
-                if case .page(let folded) = outcome { return completion(.success(folded)) }
-                if case .refused = outcome { page.isProgramRefused = true }
-                read(from: source)
-            }
+            read(from: source)
         }
     }
 

@@ -76,7 +76,10 @@ final class RepairRun: @unchecked Sendable {  // Owner: the member's control exe
         self.options = options
         let view = member.coordinator.view
         var parts: [Part] = []
-        for table in member.node.schema.tables where keyspace == nil || table.keyspace == keyspace {
+        let schema: Schema = member.node.schema
+        // A scheduled repair names one of what may be thousands.
+        let named: TableSchema? = names.count == 1 ? keyspace.flatMap { schema.table($0, names[0]) } : nil
+        for table in named.map({ [$0] }) ?? schema.tables where keyspace == nil || table.keyspace == keyspace {
             guard names.isEmpty || names.contains(table.name), let placement = view.placement(of: table.keyspace)
             else { continue }
             for range in ranges(placement.map) {

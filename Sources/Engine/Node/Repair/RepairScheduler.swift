@@ -12,7 +12,7 @@ internal import Storage
 ///
 ///     DATA/repairs: what is proven, and as of when (`RepairSchedule`)
 final class RepairScheduler: @unchecked Sendable {  // Owner: the member's control executor.
-    private typealias Work = (table: RepairSchedule.Table, ranges: [TokenRange], map: ReplicaMap)
+    private typealias Work = (table: RepairSchedule.Table, ranges: [TokenRange])
 
     /// Between two looks, in nanoseconds.
     private static let pace: UInt64 = 10_000_000_000
@@ -24,6 +24,8 @@ final class RepairScheduler: @unchecked Sendable {  // Owner: the member's contr
     private let file: CheckedFile
     private var schedule = RepairSchedule()
     private var known: Set<UUID> = []
+    /// What was due at the last look, the most urgent last. To look at all tables takes too long to do it after each repair.
+    private var queue: [(job: RepairSchedule.Job, work: Work)] = []
     private var isRunning = false
     private var isSaved = true
     private(set) var counts = RepairCounts()
@@ -54,19 +56,32 @@ final class RepairScheduler: @unchecked Sendable {  // Owner: the member's contr
         counts.overdue = work.reduce(0) {
             $0 + schedule.overdue(tables: [$1.table], ranges: $1.ranges, now: now).count
         }
-        runNext(of: work, member)
+        fillQueue(work, now: now)
+        runNext(member)
     }
 
-    private func runNext(of work: [Work], _ member: ClusterMember) {
+    private func fillQueue(_ all: [Work], now: Int64) {
+        let due: [(job: RepairSchedule.Job, work: Work)] = all.flatMap { work in
+            schedule.due(tables: [work.table], ranges: work.ranges, now: now).map { ($0, work) }
+        }
+        queue = due.sorted { $0.job.deadline < $1.job.deadline }.reversed()
+    }
+
+    private func runNext(_ member: ClusterMember) {
         guard !member.isStopped, !isRunning else { return }
         let nodes = member.coordinator.view.nodes
         let down = Set(nodes.filter { $0.state.ownsTokens && !member.coordinator.isAlive($0.id) }.map(\.id))
         let isSteady = down.isEmpty && !nodes.contains(where: \.state.isUnderWay) && member.coordinator.view.replicationChanges.isEmpty
         let now = member.node.environment.clock.microsecondsSinceEpoch()
-        let due = work.compactMap { work in
-            schedule.next(tables: [work.table], ranges: isSteady ? work.ranges : Self.ranges(of: work, without: down), now: now)
+        while let (job, work) = queue.popLast() {
+            // The ring may have changed since the look, and the range may have been repaired or the table dropped.
+            guard let table = member.node.schema.table(id: job.table),
+                let map = member.coordinator.view.placement(of: table.keyspace)?.map,
+                isSteady || Self.isRepairable(job.range, in: map, without: down),
+                schedule.next(tables: [work.table], ranges: [job.range], now: now) != nil
+            else { continue }
+            return run(job, of: table, begun: now, member)
         }
-        if let job = due.min(by: { $0.deadline < $1.deadline }) { run(job, begun: now, member) }
     }
 
     /// A table that is made while this node looks has nothing to be proven but what was written since.
@@ -101,20 +116,17 @@ final class RepairScheduler: @unchecked Sendable {  // Owner: the member's contr
             let ranges = last?.map === placement.map ? last?.ranges : nil
             let own = ranges ?? placement.map.primaryRanges(of: view.local)
             last = (placement.map, own)
-            return (RepairSchedule.Table(id: table.id, grace: grace * 1_000_000), own, placement.map)
+            return (RepairSchedule.Table(id: table.id, grace: grace * 1_000_000), own)
         }
     }
 
-    /// The ranges that stay where they are and that none of some nodes owns: a repair asks all replicas, and proves nothing of what
+    /// Whether a range stays where it is and none of some nodes owns it: a repair asks all replicas, and proves nothing of what
     /// is moving.
-    private static func ranges(of work: Work, without down: Set<NodeID>) -> [TokenRange] {
-        work.ranges.filter { range in
-            work.map.ranges(in: range).map(\.replicas).allSatisfy { $0.pending.isEmpty && down.isDisjoint(with: $0.natural) }
-        }
+    private static func isRepairable(_ range: TokenRange, in map: ReplicaMap, without down: Set<NodeID>) -> Bool {
+        map.ranges(in: range).map(\.replicas).allSatisfy { $0.pending.isEmpty && down.isDisjoint(with: $0.natural) }
     }
 
-    private func run(_ job: RepairSchedule.Job, begun now: Int64, _ member: ClusterMember) {
-        guard let table = member.node.schema.tables.first(where: { $0.id == job.table }) else { return }
+    private func run(_ job: RepairSchedule.Job, of table: TableSchema, begun now: Int64, _ member: ClusterMember) {
         isRunning = true
         member.repair(
             "scheduled repair",
@@ -133,7 +145,8 @@ final class RepairScheduler: @unchecked Sendable {  // Owner: the member's contr
                 return schedule.failed(job.table, job.range, now: now)
             }
             counts.done += 1
-            runNext(of: work(member), member)
+            if queue.isEmpty { fillQueue(work(member), now: member.node.environment.clock.microsecondsSinceEpoch()) }
+            runNext(member)
         }
     }
 

@@ -83,6 +83,7 @@ package final class QueryProcessor: Sendable {
         let sharedReads = node.shards.map { _ in SharedReads(of: node) }
         self.sharedReads = sharedReads
         trips = node.shards.map { OutgoingTrips(from: $0, among: node.shards, sharedReads) }
+        node.scanPrograms.register { [weak node] program in node.flatMap { AggregateFold.load(program, $0.schema) } }
     }
 
     /// `limits` with the present `pageTimeMax`.

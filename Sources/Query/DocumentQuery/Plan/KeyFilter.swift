@@ -94,18 +94,39 @@ package final class KeyFilter: @unchecked Sendable {  // Nothing changes its buf
 
     /// For a term that is not admitted: how far a scan may jump without missing one that is.
     package func nextBound(after term: ByteView, isReversed: Bool) -> [UInt8]? {
-        var (fields, next): (KeyFields, Int) = (KeyFields(term, layout), 1)
-        var failed: Node?
-        while next < nodes.count {
-            let node: Node = nodes[next]
-            if node.kind == .within, node.field < failed?.field ?? .max, !holds(next, &fields) { failed = node }
-            next = node.end
+        var fields: KeyFields = KeyFields(term, layout)
+        return nextBound(0, &fields, isReversed: isReversed)
+    }
+
+    /// The same for one condition; nil if it holds.
+    private func nextBound(_ number: Int, _ fields: inout KeyFields, isReversed: Bool) -> [UInt8]? {
+        let node: Node = nodes[number]
+        switch node.kind {
+        case .matches: return nil
+        case .within:
+            guard !holds(number, &fields), let offset = fields.offset(of: node.field) else { return nil }
+            let own: Range<Int> = node.operands
+            let (prefix, place): ([UInt8], Int) = (
+                fields.term.prefix(offset).array, place(of: fields.term.dropFirst(offset), in: own)
+            )
+            // No key begins with 0x00 or 0xFF.
+            guard isReversed else { return prefix + (place < own.upperBound ? ranges[place].lower.array : [0xFF]) }
+            return prefix + (place > own.lowerBound ? ranges[place - 1].upper.array : [0])
+        case .all, .any:
+            // A conjunction fails up to the farthest bound of its parts, and a disjunction up to the nearest.
+            let wantsLeast: Bool = (node.kind == .any) != isReversed
+            var best: [UInt8]?
+            var part: Int = number + 1
+            while part < node.end {
+                if let bound = nextBound(part, &fields, isReversed: isReversed) {
+                    if best.map({ bound.lexicographicallyPrecedes($0) == wantsLeast }) ?? true { best = bound }
+                } else if node.kind == .any {
+                    return nil
+                }
+                part = nodes[part].end
+            }
+            return best
         }
-        guard let own = failed?.operands, let field = failed?.field, let offset = fields.offset(of: field) else { return nil }
-        let (prefix, place): ([UInt8], Int) = (term.prefix(offset).array, place(of: term.dropFirst(offset), in: own))
-        // No key begins with 0x00 or 0xFF.
-        guard isReversed else { return prefix + (place < own.upperBound ? ranges[place].lower.array : [0xFF]) }
-        return prefix + (place > own.lowerBound ? ranges[place - 1].upper.array : [0])
     }
 
     /// The first of some ranges that does not lie below a key.

@@ -131,6 +131,8 @@ final class DocumentSink: ScanProgram, @unchecked Sendable {  // Owner: the shar
         return output
     }
 
+    var outputSize: Int { size }
+
     func finish() -> [UInt8]? {
         // The coordinator can leave its shard, and so gets the rows instead.
         guard deferred.isEmpty, let output = try? takeOutput(isLast: true) else { return nil }

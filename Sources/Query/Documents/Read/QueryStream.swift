@@ -223,7 +223,7 @@ final class QueryStream: FoldableStream {
                 if case .collection = plan.access { return try await scanAll(collection, by: plan, scan, wanted: wanted) }
                 let stream: any PlanStream = try await opener.stream(for: plan, scan)
                 refusal = try await stream.start(wanted: plan.isSorted ? wanted : .max)
-                if refusal == nil { return use(stream, of: plan, in: collection, scan) }
+                if refusal == nil { return use(whole(stream, of: plan, in: collection, scan), of: plan, in: collection, scan) }
             }
             rejected = []
             let index: Collection.Index? = collection.indexes.first { $0.schema.id == refusal?.index }
@@ -234,6 +234,19 @@ final class QueryStream: FoldableStream {
             }
             index.multikeyFields.bitwiseOr(fields, ordering: .relaxed)
         }
+    }
+
+    /// Lets a plan that reads all of `_id_`, as a dump does, turn to the files' order.
+    private func whole(
+        _ stream: any PlanStream,
+        of plan: QueryPlan,
+        in collection: Collection,
+        _ scan: ScanContext
+    ) -> any DocumentStream {
+        guard query.filter.isEmpty, query.limit == nil, query.skip == 0, query.min == nil, query.max == nil,
+            let access = plan.indexScan, access.index.isID, !access.isReversed, let index = stream as? IndexStream
+        else { return stream }
+        return IDOrderScan(index, scan, of: query, on: collection)
     }
 
     /// Counts the use of a plan's indexes, and adds what is left to do to its stream.
@@ -272,9 +285,10 @@ final class QueryStream: FoldableStream {
         let shardCount = operation.service.node.shards.count
         let stream = IndexStream(IDOrderScan.request(for: query, on: collection, shardCount: shardCount), scan)
         // Without a filter, every term stands for a match.
-        if query.filter.isEmpty, query.skip >= PlanOpener.unreadSkipMin, view == nil { stream.skipCount = query.skip }
+        let skips: Bool = query.filter.isEmpty && query.skip >= PlanOpener.unreadSkipMin && view == nil
+        if skips { stream.skipCount = query.skip }
         guard try await stream.start(wanted: wanted) == nil else { return try sortedByID(scan) }
-        return inSnapshot(query.filter.isEmpty ? stream : IDOrderScan(stream, scan, query.context), isSorted: true)
+        return inSnapshot(skips ? stream : IDOrderScan(stream, scan, of: query, on: collection), isSorted: true)
     }
 
     /// Reads a capped collection in the order of its inserts, or in the reverse if `$natural` says so.

@@ -34,6 +34,9 @@ final class QueryWorkspace: Sendable {
 
     var canSpill: Bool { diskLimit > 0 }
 
+    /// The bytes that a query may spill that could also do without: half of what is left, so that others are not refused.
+    var spareDisk: Int { (diskLimit - usedDisk.load(ordering: .relaxed)) / 2 }
+
     func cleanUp(_ job: @escaping @Sendable () -> Void) { environment.computing.execute(job) }
 
     func makeFile() throws(DocumentError) -> any SpillFile {

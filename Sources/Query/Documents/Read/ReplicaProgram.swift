@@ -60,7 +60,7 @@ struct ReplicaProgram {
         return try? operation.attempt { () throws(DocumentError) in
             let fold: GroupFold? =
                 if let group = fields["group"]?.asDocument { try GroupFold(group, context: context) } else { nil }
-            return DocumentSink(try Filter(source, context: context), fold, share: 4, operation)
+            return DocumentSink(try Filter(source, context: context), fold, share: 2, operation)
         }
     }
 

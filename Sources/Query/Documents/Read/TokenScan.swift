@@ -42,7 +42,10 @@ final class TokenScan: DocumentStream {
     private let laneCount: Int
     private var waiting: ArraySlice<KeyBounds>
     private var lanes: [Lane] = []
+    /// What replicas run; empty if the rows are read.
     private var program: [UInt8]
+    /// The ranges whose next page replicas could not run it on.
+    private var unfolded: [KeyBounds] = []
     /// Whether the last page had a row that only the first lane may read.
     private var hasLargeRows: Bool = false
 
@@ -54,12 +57,16 @@ final class TokenScan: DocumentStream {
         self.scan = scan
         self.fold = fold
         laneCount = 2 * node.shards.count
-        program = node.proxy.isAlone ? [] : ReplicaProgram.of(scan, fold)
-        waiting = (ranges?.map { KeyBounds($0) } ?? node.proxy.shardRanges)[...]
+        program = node.proxy.isAlone || !node.proxy.isEnabled(.replicaScans) ? [] : ReplicaProgram.of(scan, fold)
+        let all: [KeyBounds] = ranges?.map { KeyBounds($0) } ?? node.proxy.shardRanges
+        waiting = (program.isEmpty ? all : all.flatMap { node.proxy.splitByReplicas($0, in: scan.table.keyspace) })[...]
     }
 
     func next(wanted: Int) async throws(DocumentError) -> [Document]? {
-        while lanes.count < laneCount, let bounds = waiting.popFirst() {
+        // A replica's page is a full one, so a few documents without a filter are cheaper to read as rows.
+        let usesProgram: Bool = !program.isEmpty && (fold != nil || !scan.filter.isEmpty || wanted >= 1024)
+        if usesProgram, lanes.isEmpty, unfolded.isEmpty, !waiting.isEmpty { return try await runOnReplicas() }
+        while lanes.count < laneCount, let bounds = unfolded.popLast() ?? (usesProgram ? nil : waiting.popFirst()) {
             var request: ScanRequest = ScanRequest(scan.table, at: scan.level, bounds: bounds)
             request.durable = scan.operation.isDurable
             lanes.append(Lane(request, DocumentSink(scan.filter, fold, share: laneCount, scan.operation)))
@@ -73,17 +80,15 @@ final class TokenScan: DocumentStream {
                 continue
             }
             try await lane.sink.takeDeferred()
-            let output: DocumentSink.Output =
-                if let remote = page.output { try DocumentSink.Output(remote) } else { try lane.sink.takeOutput() }
+            let output: DocumentSink.Output = try lane.sink.takeOutput()
             results += output.documents
-            scan.replicaPages.add(page.output == nil ? 0 : 1, ordering: .relaxed)
             try scan.note(documents: page.examinedCount, matches: output.matchCount)
-            if page.isProgramRefused { program = [] }
-            if let remaining = page.remaining {
+            if let remaining = page.remaining, !usesProgram {
                 lane.request.bounds = remaining
                 unfinished.append(lane)
             } else {
                 results += try lane.sink.takeOutput(isLast: true).documents
+                if let remaining = page.remaining { waiting.append(remaining) }
             }
         }
         lanes = unfinished
@@ -92,6 +97,33 @@ final class TokenScan: DocumentStream {
         // A page that was folded leaves no document in memory, so others can have their turn.
         if fold != nil, !hasLargeRows, scan.operation.hasTurn { scan.operation.releaseMemory() }
         return results
+    }
+
+    /// Reads a page of the waiting ranges with one request to each node, and one more for its digests.
+    private func runOnReplicas() async throws(DocumentError) -> [Document] {
+        let operation: Operation = scan.operation
+        let ranges: [KeyBounds] = Array(exchange(&waiting, with: []))
+        var query = FoldQuery(scan.table, at: scan.level, program: program, now: operation.service.clock.secondsSinceEpoch())
+        if fold == nil { query.bytesMax = min(operation.pageSize, query.bytesMax) }
+        let results: [FoldedRange]? = await withUnsafeContinuation { continuation in
+            operation.proxy.fold(ranges, query) { continuation.resume(returning: $0) }
+        }
+        if results == nil { program = [] }
+        var documents: [Document] = []
+        for (index, range) in ranges.enumerated() {
+            switch results?[index] {
+            case nil, .notReached: waiting.append(range)
+            case .needsRows: unfolded.append(range)
+            case .page(let bytes, let rowCount, let remaining):
+                let output: DocumentSink.Output = try DocumentSink.Output(bytes)
+                documents += output.documents
+                if let remaining { waiting.append(remaining) }
+                scan.replicaPages.add(1, ordering: .relaxed)
+                try scan.note(documents: rowCount, matches: output.matchCount)
+            }
+        }
+        if fold == nil { operation.notePage(size: documents.reduce(0) { $0 + $1.size }) }
+        return documents
     }
 
     /// A lane whose next row is not admitted gets no page.
@@ -111,8 +143,6 @@ final class TokenScan: DocumentStream {
             for lane in lanes {
                 (lane.sink.wanted, lane.sink.sizeMax, lane.refusedSize) = (wanted, sizeMax, 0)
                 lane.request.rowsMax = scan.filter.isEmpty ? wanted : .max
-                // A replica's page is a full one, so a few documents without a filter are cheaper to read as rows.
-                lane.request.program = scan.filter.isEmpty && wanted < 1024 ? [] : program
                 (lane === lanes[0] ? first : side).scan(lane.request) { result in
                     switch result {
                     case .success(let page):

@@ -58,11 +58,17 @@ struct RowDocuments {
         statics = nil
     }
 
+    /// The `_id` of a key, and the values of its columns.
+    static func id(_ key: [KeyText.Part], in table: TableSchema) throws(MalformedBytes) -> (id: Value, values: [Value]) {
+        let values: [Value] = try key.map { (part) throws(MalformedBytes) in try part.value.withView(part.type.bson) }
+        return (hasPlainID(table) ? values[0] : .document(Document(zip(key.map(\.name), values))), values)
+    }
+
     private func document(_ key: [KeyText.Part], _ cells: [UInt32: Value]) throws(MalformedBytes) -> Document {
-        let keyValues = try key.map { (part) throws(MalformedBytes) in try part.value.withView(part.type.bson) }
+        let (id, keyValues): (Value, [Value]) = try Self.id(key, in: table)
         var builder = DocumentBuilder()
         let isPlain = Self.hasPlainID(table)
-        builder.append("_id", isPlain ? keyValues[0] : .document(Document(zip(key.map(\.name), keyValues))))
+        builder.append("_id", id)
         for (index, column) in table.columns.enumerated() where !(isPlain && index == 0 && column.name == "_id") {
             guard let value = index < keyValues.count ? keyValues[index] : cells[column.id] ?? statics?.cells[column.id] else {
                 continue

@@ -15,6 +15,7 @@ final class TableScan: DocumentStream {
     /// How the caller must sort the documents; nil if it need not.
     let order: SortOrder?
     private let scan: ScanContext
+    private let idRange: TableIDRange?
     private var rows: RowDocuments
     /// The ranges still to be read, the next one last.
     private var ranges: [KeyBounds]
@@ -43,6 +44,7 @@ final class TableScan: DocumentStream {
         let named = query.context.collator == nil ? TableKeyRanges.of(scan.table, filter: scan.filter.source) : nil
         self.scan = scan
         isByKey = named != nil
+        idRange = query.context.collator == nil ? TableIDRange(scan.table, filter: scan.filter.source) : nil
         ranges = named?.reversed() ?? [KeyBounds(TokenRange.all)]
         rows = RowDocuments(scan.table, now: scan.operation.environment.clock.secondsSinceEpoch())
     }
@@ -52,6 +54,7 @@ final class TableScan: DocumentStream {
         var request = ScanRequest(scan.table, at: scan.level, bounds: bounds)
         // Under a filter, few of the rows may be among those that are wanted.
         request.rowsMax = max(wanted, scan.filter.isEmpty ? 1 : 256)
+        if let idRange { request.filter = { idRange.mayHold(key: $0, fragment: $1) } }
         request.durable = scan.operation.isDurable
         request.bytesMax = min(request.bytesMax, scan.operation.pageSize)
         let page = try await scan.operation.reading { (proxy) throws(ProxyError) in try await proxy.scan(request) }
@@ -59,7 +62,7 @@ final class TableScan: DocumentStream {
         if let remaining = page.remaining { ranges.append(remaining) }
         let documents = try convert(page)
         let matches: [Document] = try await scan.matches(among: documents)
-        try scan.note(documents: documents.count, matches: matches.count)
+        try scan.note(documents: documents.count + page.examinedCount - page.rows.count, matches: matches.count)
         return matches
     }
 

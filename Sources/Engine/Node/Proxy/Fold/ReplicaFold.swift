@@ -14,9 +14,17 @@ final class ReplicaFold: RowSink, @unchecked Sendable {  // Owner: the shard tha
     private let terms: RequestTerms
     private let service: ReplicaService
     private let program: (any ScanProgram)?
+    private let digestsRows: Bool
+    private let outputMax: Int
     private var answer: FoldAnswer = FoldAnswer()
 
-    init(_ request: FoldRequest, _ terms: RequestTerms, _ service: ReplicaService) {
+    /// - Parameters:
+    ///   - digestsRows: whether the digest covers all of each row.
+    ///   - outputMax: the page ends when the program's output has so many bytes.
+    init(_ request: FoldRequest, _ terms: RequestTerms, _ service: ReplicaService, digestsRows: Bool = false, outputMax: Int = .max)
+    {
+        self.digestsRows = digestsRows
+        self.outputMax = outputMax
         self.request = request
         self.terms = terms
         self.service = service
@@ -30,8 +38,17 @@ final class ReplicaFold: RowSink, @unchecked Sendable {  // Owner: the shard tha
         read(request.bounds, done)
     }
 
-    /// Cells are hashed rather than the fragment, whose form depends on how the replica has merged it.
     func take(key: ByteView, fragment: ByteView) -> Bool {
+        answer.digest =
+            digestsRows
+            ? Checksum.xxh3(key, seed: answer.digest) &+ (CellDigest.ofRow(fragment) ?? 0) : digest(ofDocument: key, fragment)
+        answer.rowCount += 1
+        guard let program else { return true }
+        return program.take(key: key, fragment: fragment) && program.outputSize < outputMax
+    }
+
+    /// Cells are hashed rather than the fragment, whose form depends on how the replica has merged it.
+    private func digest(ofDocument key: ByteView, _ fragment: ByteView) -> UInt64 {
         var digest: UInt64 =
             request.digestsVersions ? answer.digest ^ Key.token(of: key).biased : Checksum.xxh3(key, seed: answer.digest)
         if var row = try? RowFragment(fragment) {
@@ -46,9 +63,7 @@ final class ReplicaFold: RowSink, @unchecked Sendable {  // Owner: the shard tha
                 digest = Checksum.xxh3(cell.value, seed: seed)
             }
         }
-        answer.digest = digest
-        answer.rowCount += 1
-        return program?.take(key: key, fragment: fragment) ?? true
+        return digest
     }
 
     private func read(_ bounds: KeyBounds, _ done: @escaping Completion) {

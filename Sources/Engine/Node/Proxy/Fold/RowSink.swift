@@ -14,6 +14,9 @@ package protocol RowSink: AnyObject, Sendable {
 
 /// A sink that a replica runs for one page of another node's scan.
 package protocol ScanProgram: RowSink {
+    /// About how many bytes it has copied so far.
+    var outputSize: Int { get }
+
     /// What the rows came to; nil after an error, which the coordinator then meets by reading the rows itself.
     func finish() -> [UInt8]?
 }
@@ -27,7 +30,7 @@ package struct IndexProgram: Sendable {
     package init() {}
 }
 
-/// Turns `ScanRequest.program` into a sink, and `OrderedScan.program` into its tests.
+/// Turns `FoldQuery.program` into a sink, and `OrderedScan.program` into its tests.
 ///
 /// The query languages register that, since a node cannot read their programs.
 package final class ScanPrograms: Sendable {

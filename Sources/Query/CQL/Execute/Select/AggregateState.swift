@@ -27,6 +27,22 @@ struct AggregateState {
     /// Counts a row, whatever is in it.
     mutating func addRow() { count += 1 }
 
+    mutating func addRows(_ number: Int) { count += Int64(number) }
+
+    /// Adds what a replica has made of some values, and takes that out of `partial`, also if it throws halfway.
+    mutating func merge(_ partial: inout FoldedRun.Partial) throws(CQLError) {
+        while let value = partial.values.first {
+            try value.withView { (value) throws(CQLError) in try add(value) }
+            partial.values.removeFirst()
+            partial.count -= 1
+        }
+        let rest: Int = max(exchange(&partial.count, with: 0), 0)
+        if aggregate.kind == .count { addRows(rest) }
+        guard aggregate.kind == .average else { return }
+        // Subtotals are fewer than the numbers that they stand for.
+        ValueCoding.int8(0).withView { zero in for _ in 0..<rest { numbers?.add(zero) } }
+    }
+
     /// Adds the argument's value of a row; if it throws, nothing was added.
     mutating func add(_ value: ByteView?) throws(CQLError) {
         guard let value else { return }

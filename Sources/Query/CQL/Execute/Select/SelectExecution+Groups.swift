@@ -72,6 +72,7 @@ extension SelectExecution {
             firstRow = row
             firstRowBytes = evaluator.takenBytes
         }
+        if folds != nil { try aggregateFolded() }
         index = 0
         aggregateBytes = size
         if size + firstRowBytes >= AnswerSpace.step { try countSpace() }

@@ -15,6 +15,8 @@ extension SelectExecution {
     /// The same while the node lacks memory.
     private static let shortStretchBytesMax: Int = 32 << 10
     private static let stretchRowsMax = 5000
+    /// The rows of a named partition that are read before its replicas aggregate the rest.
+    private static let unfoldedRowsMax: Int = 256
     /// The most pieces that are asked for at once, and the bytes of those that come before their turn.
     private static let piecesMax = 16
     private static let aheadBytesMax = 256 << 10
@@ -42,13 +44,17 @@ extension SelectExecution {
     }
 
     private func fetchChosen(from source: ReplicaSource) {
-        let piece = pieces[pieceIndex]
         stretchPiecesEnd = pieceIndex + 1
         running?.noteFetch()
         if let place, case .workDone = pause(behind: place) { return finish(hasMore: true) }
         vainStretchCount = resumeKey != nil && rowCount == rowCountBefore ? vainStretchCount + 1 : 0
         rowCountBefore = rowCount
         if stretchReservation == nil { reserveStretches() }
+        if !fetchFolded(from: source) { fetchUnfolded(from: source) }
+    }
+
+    func fetchUnfolded(from source: ReplicaSource) {
+        let piece = pieces[pieceIndex]
         if let partition = piece.partition, pieces.first?.partition == partition, pieces.last?.partition == partition {
             if !source.level.isSerial, fetchRows(of: partition, from: source) { return }
         } else if source.level.isSerial {
@@ -72,6 +78,7 @@ extension SelectExecution {
     /// Behind the last piece whose first stretch is asked for together with the current one.
     private func aheadEnd(isSerial: Bool) -> Int {
         if isSerial { return pieces[pieceIndex].isRow ? rowsNamedEnd : min(pieceIndex + Self.piecesMax, pieces.count) }
+        if folds != nil, !plan.restrictions.namesPartitions { return 0 }
         return pieces.count > 1 && stretchReservation != nil ? min(pieceIndex + piecesWanted, pieces.count) : 0
     }
 
@@ -164,6 +171,7 @@ extension SelectExecution {
     /// The rows that a stretch should have: what the page still lacks if every row is given out, and one to
     /// show that there are more.
     private var rowsWanted: Int {
+        if folds != nil, plan.restrictions.namesPartitions, resumeKey == nil { return Self.unfoldedRowsMax }
         let isFiltered = !filters.isEmpty || scanEndings != nil
         guard !isFiltered || !rowConditions.isEmpty, !plan.isAggregate, !plan.isGrouped else {
             return Self.stretchRowsMax

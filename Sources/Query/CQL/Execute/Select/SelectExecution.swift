@@ -90,6 +90,8 @@ final class SelectExecution: @unchecked Sendable {  // Handed from one executor 
     /// The rows that there were when the last stretch was asked for; less than none before the first.
     var rowCountBefore = -1
     var ranges: ReplicaRanges?
+    /// Set while replicas aggregate the rows.
+    var folds: Folds?
     /// The piece with which the page begins.
     private(set) var firstPiece = 0
     /// Behind what the page begins.
@@ -228,6 +230,10 @@ final class SelectExecution: @unchecked Sendable {  // Handed from one executor 
         firstPlace = place
         // Replicas may take long for the first step.
         if remote != nil { waitingSince = node.environment.clock.monotonicNanoseconds() }
+        // Replicas do not report what a fold has read, which `EXPLAIN ANALYZE` shows.
+        if remote != nil, !isSerial, origin.meter == nil, node.proxy.isEnabled(.replicaScans) {
+            folds = AggregateFold.program(for: request).map { Folds(program: $0) }
+        }
     }
 
     private func resume(_ state: PagingState) throws(CQLError) {

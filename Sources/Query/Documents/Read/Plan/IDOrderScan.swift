@@ -3,24 +3,42 @@
 internal import BSON
 internal import DocumentQuery
 internal import Model
+internal import Node
 internal import Storage
 internal import Synchronization
 
 /// Reads the matches of a filter that no index serves, in `_id` order.
 ///
-/// It starts with the index `_id_`, which costs a read by key for each document. If few of those match, it scans in token
-/// order and sorts the matches, as long as they fit in memory.
+/// It starts with the index `_id_`, which costs a read by key for each document. If few of those match, or if each needs a block
+/// that is not cached, it also scans the files in their order and sorts the matches. That scan advances in step with the index,
+/// so that no batch waits for all of it and a cursor that is abandoned has wasted little. It takes over when it is complete.
 final class IDOrderScan: DocumentStream {
-    private static let gatheredMax = 16 << 20
-    /// So many documents are read through the index before it is judged.
-    private static let probeCount = 256
+    /// The scan in token order, which has its own counts.
+    private struct Sort {
+        let scan: ScanContext
+        let stream: SortStream
+    }
 
+    /// Beyond so many bytes the sort spills.
+    private static let sortMemoryMax: Int = 32 << 20
+    /// So many documents are read through the index before it is judged.
+    private static let probeCount: Int = 256
+    /// How many documents are scanned for each one that the index has read. A match counts five times, since it is sorted.
+    private static let pace: Int = 128
+
+    /// Nil once the sort has taken over.
     private var index: IndexStream?
+    private var sort: Sort?
     private let scan: ScanContext
-    private var matchCount = 0
+    private let collection: Collection
+    private let hasLimit: Bool
+    private var context: QueryContext
+    private var matchCount: Int = 0
+    private var matchBytes: Int = 0
+    /// That of the last document that the index has given.
     private var lastID: [UInt8] = []
-    private var hasTriedGathering = false
-    private let lease: MemoryLease
+    private var hasTriedSorting: Bool = false
+    private var estimate: IndexEstimate?
 
     /// The scan of `_id_` to start with.
     ///
@@ -31,50 +49,84 @@ final class IDOrderScan: DocumentStream {
         return request
     }
 
-    init(_ index: IndexStream, _ scan: ScanContext, _ context: QueryContext) {
-        lease = MemoryLease("the scan", context, limit: Self.gatheredMax)
+    /// - Parameter index: a forward scan of all of `_id_` that skips nothing, and has read its first page.
+    init(_ index: IndexStream, _ scan: ScanContext, of query: Query, on collection: Collection) {
         self.index = index
         self.scan = scan
+        self.collection = collection
+        hasLimit = query.limit != nil
+        context = query.context
+        context.collator = nil
+        context.memoryMax = min(context.memoryMax, Self.sortMemoryMax)
     }
 
+    private var examinedCount: Int { scan.documentsExamined.load(ordering: .relaxed) }
+
     func next(wanted: Int) async throws(DocumentError) -> [Document]? {
-        guard let index, var documents = try await index.next(wanted: wanted) else { return nil }
+        guard let index else { return try await sort?.stream.next(wanted: wanted).map(unseen) }
+        if !index.hasPage, !index.isAtEnd {
+            if !hasTriedSorting, await isWorthSorting(wanted: wanted) { try beginSort() }
+            if let first = await advanceSort(wanted: wanted) { return first }
+        }
+        guard let documents = try await index.next(wanted: wanted) else {
+            sort = nil
+            return nil
+        }
         matchCount += documents.count
-        if !index.isAtEnd, let last = documents.last { lastID = DocumentRow.id(of: last) }
-        let examined = scan.documentsExamined.load(ordering: .relaxed)
-        guard !hasTriedGathering, !index.isAtEnd, documents.count < wanted, examined > Self.probeCount + matchCount * 16 else {
-            return documents
-        }
-        hasTriedGathering = true
-        let rest = try await gather()
-        // Each document counts once, though both scans have read some.
-        let counted = rest == nil ? examined : scan.documentsExamined.load(ordering: .relaxed) - examined
-        scan.documentsExamined.store(counted, ordering: .relaxed)
-        scan.matchCount.store(matchCount + (rest?.count ?? 0), ordering: .relaxed)
-        if let rest {
-            documents += rest
-            self.index = nil
-        }
+        guard !index.isAtEnd, let last = documents.last else { return documents }
+        lastID = DocumentRow.id(of: last)
+        matchBytes += documents.count * last.size
         return documents
     }
 
-    /// The matches behind the last one that was returned; nil if there are too many.
-    private func gather() async throws(DocumentError) -> [Document]? {
-        let (tokens, after) = (TokenScan(scan), lastID)
-        var matches: [(id: [UInt8], document: Document)] = []
-        var size = 0
-        while let documents = try await tokens.next(wanted: .max) {
-            for document in documents {
-                let id = DocumentRow.id(of: document)
-                guard after.lexicographicallyPrecedes(id) else { continue }
-                matches.append((id, document))
-                size += document.size + 128
+    private func isWorthSorting(wanted: Int) async -> Bool {
+        let examined: Int = examinedCount
+        let isSparse: Bool = examined > Self.probeCount + 16 * matchCount
+        guard isSparse || !hasLimit && (wanted >= 1024 || examined > 2048) else { return false }
+        if estimate == nil {
+            estimate = await scan.operation.proxy.estimate([], of: collection.indexes[0].schema.id, in: scan.table)
+        }
+        guard isSparse || estimate?.exceedsCache == true else { return false }
+        let size: Double = Double(matchBytes) / Double(max(examined, 1)) * (estimate?.rowCount ?? 0)
+        return size <= Double(max(context.memoryMax, context.allowsDiskUse ? scan.operation.service.workspace.spareDisk : 0))
+    }
+
+    private func beginSort() throws(DocumentError) {
+        hasTriedSorting = true
+        let own: ScanContext = ScanContext(scan.table, filter: scan.filter, context: scan.context, scan.operation)
+        let order: SortOrder = try SortOrder(["_id": 1], context: context)
+        sort = Sort(scan: own, stream: SortStream(TokenScan(own), order: order, limit: nil, context: context))
+    }
+
+    /// Lets the sort catch up with the index, and gives its first documents if it takes over.
+    private func advanceSort(wanted: Int) async -> [Document]? {
+        while let sort {
+            let scanned: Int = sort.scan.documentsExamined.load(ordering: .relaxed)
+            let matches: Int = sort.scan.matchCount.load(ordering: .relaxed)
+            guard scanned + 4 * matches < Self.pace * examinedCount else { return nil }
+            let documents: [Document]?
+            do {
+                documents = try await sort.stream.next(wanted: wanted)
+            } catch {
+                // The index needs neither memory nor disk, and meets any other error again.
+                self.sort = nil
+                return nil
             }
-            guard lease.allows(size) else { return nil }
+            if documents?.isEmpty == true { continue }
+            // Each document counts once, though both scans have read some.
+            scan.documentsExamined.store(scanned, ordering: .relaxed)
+            scan.matchCount.store(matches, ordering: .relaxed)
+            index = nil
+            return unseen(documents ?? [])
         }
-        return try await scan.operation.run { () throws(DocumentError) in
-            try charge(64 * matches.count)
-            return matches.sorted { $0.id.lexicographicallyPrecedes($1.id) }.map(\.document)
-        }
+        return nil
+    }
+
+    /// Drops the sorted documents that the index has given already.
+    private func unseen(_ documents: [Document]) -> [Document] {
+        guard !lastID.isEmpty else { return documents }
+        let count: Int = documents.prefixCount { !lastID.lexicographicallyPrecedes(DocumentRow.id(of: $0)) }
+        if count < documents.count { lastID = [] }
+        return Array(documents.dropFirst(count))
     }
 }

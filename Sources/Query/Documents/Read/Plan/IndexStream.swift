@@ -58,6 +58,9 @@ final class IndexStream: PlanStream {
 
     var isAtEnd: Bool { request == nil && page == nil }
 
+    /// Whether `next` has a page to give without reading.
+    var hasPage: Bool { page != nil }
+
     /// Limits the next page to about so many keys on each shard.
     func limitPage(to keyCount: Int) { request?.keysMax = keyCount }
 

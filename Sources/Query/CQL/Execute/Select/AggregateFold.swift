@@ -1,0 +1,156 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Bytes
+internal import CQLProtocol
+internal import Model
+internal import Node
+
+/// The part of an aggregation that a replica runs over a page of its rows.
+///
+/// It sends the first row of each group, which the coordinator treats like any row, and a `FoldedRun` for the others.
+///
+///     program = "CQL1" storage-id (16) next-column-id columns now (zigzag) is-grouped (1) slots groups aggregates
+///     slots   = count { column-id };  groups = count { slot };  aggregates = count { kind (1) slot }
+///     output  = { key fragment (length-prefixed) run }
+///
+/// Numbers are varints.
+final class AggregateFold: ScanProgram, @unchecked Sendable {  // Owner: the shard that reads the page.
+    private static let mark: [UInt8] = Array("CQL1".utf8)
+    private static let kinds: [Aggregate.Kind] = [.countRows, .count, .min, .max, .sum, .average]
+    /// With more columns or aggregates a row would take too long for a page that is not metered.
+    private static let countMax: Int = 64
+
+    private let decoder: RowDecoder
+    private let now: Int64
+    /// Nil if all rows are one group.
+    private let groupSlots: [Int]?
+    private let slots: [Int]
+    private let partials: [PartialAggregate]
+    private var output: ByteWriter = ByteWriter(capacity: 256)
+    private var partition: [UInt8] = []
+    private var group: ByteWriter = ByteWriter(capacity: 64)
+    private var nextGroup: ByteWriter = ByteWriter(capacity: 64)
+    /// Empty before the first row.
+    private var lastKey: ByteWriter = ByteWriter(capacity: 64)
+    private var rowCount: Int = 0
+    private var hasFailed: Bool = false
+
+    /// Nil unless the statement aggregates and groups plain columns of all rows in its key ranges.
+    static func program(for request: SelectRequest) -> [UInt8]? {
+        let plan: SelectPlan = request.plan
+        func slot(_ selector: Selector) -> Int? { if case .column(let slot) = selector { slot } else { nil } }
+        let arguments: [Int] = request.aggregates.compactMap { $0.argument.map(slot) ?? 0 }
+        let groupSlots: [Int] = request.grouping.compactMap(slot)
+        guard plan.isAggregate || plan.isGrouped, !plan.isDistinct, !plan.isReversed, !plan.isMerged, !plan.decodesDecimals,
+            request.filters.isEmpty, request.rowConditions.isEmpty, request.scanEndings == nil, request.perPartitionLimit == .max,
+            plan.table.statics.isEmpty, !request.pieces.contains(where: \.isRow),
+            arguments.count == request.aggregates.count, groupSlots.count == request.grouping.count,
+            max(plan.slots.count, arguments.count, groupSlots.count) <= countMax
+        else { return nil }
+        var writer: ByteWriter = ByteWriter(capacity: 64)
+        writer.append(mark)
+        writer.appendUUID(plan.table.storageID)
+        writer.appendVarint(Int(plan.table.nextColumnID))
+        writer.appendVarint(plan.table.columns.count)
+        writer.appendSignedVarint(request.now)
+        writer.append(plan.isGrouped ? 1 : 0)
+        for list in [plan.slots.map { Int($0.id) }, groupSlots] {
+            writer.appendVarint(list.count)
+            for number in list { writer.appendVarint(number) }
+        }
+        writer.appendVarint(arguments.count)
+        for (aggregate, slot) in zip(request.aggregates, arguments) {
+            writer.append(UInt8(kinds.firstIndex(of: aggregate.kind) ?? 0))
+            writer.appendVarint(slot)
+        }
+        return writer.array
+    }
+
+    /// Nil if it is another kind of program, or if this node has other columns than the coordinator.
+    static func load(_ program: [UInt8], _ schema: Schema) -> AggregateFold? {
+        guard program.starts(with: mark) else { return nil }
+        return program.withView { view in
+            var reader: ByteReader = ByteReader(view.dropFirst(mark.count))
+            return try? AggregateFold(from: &reader, schema)
+        }
+    }
+
+    private init?(from reader: inout ByteReader, _ schema: Schema) throws(MalformedBytes) {
+        guard let table = schema.table(storageID: try reader.readUUID()), try reader.readVarint() == UInt64(table.nextColumnID),
+            try reader.readVarint() == UInt64(table.columns.count)
+        else { return nil }
+        now = try reader.readSignedVarint()
+        let isGrouped: Bool = try reader.readByte() != 0
+        var columns: [ColumnSchema] = []
+        for _ in 0..<(try reader.readCount(max: Self.countMax)) {
+            let id: UInt64 = try reader.readVarint()
+            guard let column = table.columns.first(where: { UInt64($0.id) == id }) else { return nil }
+            columns.append(column)
+        }
+        var groupSlots: [Int] = []
+        for _ in 0..<(try reader.readCount(max: Self.countMax)) { groupSlots.append(try reader.readCount(max: Self.countMax)) }
+        var slots: [Int] = []
+        var partials: [PartialAggregate] = []
+        for _ in 0..<(try reader.readCount(max: Self.countMax)) {
+            let kind: Aggregate.Kind = Self.kinds[try reader.readCount(max: Self.kinds.count - 1)]
+            let slot: Int = try reader.readCount(max: Self.countMax)
+            guard kind == .countRows || slot < columns.count else { return nil }
+            slots.append(kind == .countRows ? -1 : slot)
+            partials.append(PartialAggregate(kind, of: kind == .countRows ? .bigint : columns[slot].type))
+        }
+        guard groupSlots.allSatisfy({ $0 < columns.count }) else { return nil }
+        self.groupSlots = isGrouped ? groupSlots : nil
+        self.slots = slots
+        self.partials = partials
+        decoder = RowDecoder(table: table, slots: columns)
+    }
+
+    var outputSize: Int { partials.reduce(output.count) { $0 + $1.size } }
+
+    func take(key: ByteView, fragment: ByteView) -> Bool {
+        do {
+            if partition.isEmpty || !partition.withView({ Key.belongs(key, to: $0) }) {
+                partition.refill(Key.partition(of: key))
+                try decoder.enterPartition(key.prefix(partition.count))
+            }
+            // It is left over from a dropped column.
+            guard key[partition.count] != Key.staticRow else { return true }
+            guard try decoder.decode(key: key, partitionLength: partition.count, fragment: fragment, now: now) else { return true }
+            if beginsGroup() {
+                endRun()
+                output.appendLengthPrefixed(key)
+                output.appendLengthPrefixed(fragment)
+            } else {
+                rowCount += 1
+                for index in slots.indices where slots[index] >= 0 { try partials[index].add(decoder.values[slots[index]]) }
+            }
+            lastKey.removeAll()
+            lastKey.append(key)
+        } catch {
+            hasFailed = true
+        }
+        return !hasFailed
+    }
+
+    private func beginsGroup() -> Bool {
+        guard let groupSlots else { return lastKey.count == 0 }
+        nextGroup.removeAll()
+        nextGroup.append(partition)
+        for slot in groupSlots { decoder.appendValue(ofSlot: slot, to: &nextGroup) }
+        guard !nextGroup.view.equals(group.view) else { return false }
+        swap(&group, &nextGroup)
+        return true
+    }
+
+    private func endRun() {
+        guard lastKey.count > 0 else { return }
+        output.appendVarint(exchange(&rowCount, with: 0))
+        output.appendLengthPrefixed(lastKey.view)
+        for partial in partials { partial.drain(into: &output) }
+    }
+
+    func finish() -> [UInt8]? {
+        endRun()
+        return hasFailed ? nil : output.array
+    }
+}
