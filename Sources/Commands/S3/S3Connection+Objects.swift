@@ -18,6 +18,8 @@ extension S3Connection {
         /// The ETags of its parts.
         package var tags: [String] = []
         package var size: Int = 0
+        /// The ETag of the object that it replaces, which `complete` must not take for its own.
+        var replacedTag: String?
     }
 
     /// The objects and prefixes directly below a prefix.
@@ -52,13 +54,12 @@ extension S3Connection {
     package func delete(_ key: String) throws(S3Error) { try find("delete", Request(method: "DELETE", key: key)) }
 
     package func beginUpload(_ key: String) throws(S3Error) -> Upload {
-        // Otherwise `complete` could take an older object for its own.
-        try delete(key)
+        let replaced = try? object(key)
         let request: Request = Request(method: "POST", key: key, query: ["uploads": ""], root: "InitiateMultipartUploadResult")
         guard let id = try send("write", request)["UploadId"].first else {
             throw S3Error(description: "cannot write s3://\(bucket)/\(key): the response has no UploadId")
         }
-        return Upload(key: key, id: id)
+        return Upload(key: key, id: id, replacedTag: replaced?.tag)
     }
 
     package func append(_ part: [UInt8], to upload: inout Upload) throws(S3Error) {
@@ -77,7 +78,11 @@ extension S3Connection {
             return try send("write", request)["ETag"].first ?? ""
         } catch {
             // An earlier attempt may have succeeded and lost its response.
-            if error.code == "NoSuchUpload", let object = try object(upload.key), object.size == upload.size { return object.tag }
+            if error.code == "NoSuchUpload", let object = try object(upload.key), object.size == upload.size,
+                object.tag != upload.replacedTag
+            {
+                return object.tag
+            }
             // It can never be completed, so it must not be resumed.
             if error.code == "InvalidPart" { try abort(upload) }
             throw error

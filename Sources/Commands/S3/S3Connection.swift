@@ -16,7 +16,7 @@ package struct S3Error: Error, CustomStringConvertible {
 /// Sends signed requests to one bucket, and repeats them with back-off.
 ///
 /// Calls block, and take turns.
-package final class S3Connection: @unchecked Sendable {  // `lock` guards the handle and `wasReached`.
+package final class S3Connection: @unchecked Sendable {  // `lock` guards the handle and the variables.
     struct Request {
         var method: String
         var key: String
@@ -46,23 +46,25 @@ package final class S3Connection: @unchecked Sendable {  // `lock` guards the ha
 
     package let bucket: String
     private let settings: S3Settings
-    private let handle: OpaquePointer
+    private var handle: OpaquePointer
     private let lock: Lock = Lock()
     private var wasReached: Bool = false
+    /// Nil before the first request. `renewal` is when to ask for new ones, in seconds since 1970.
+    private var signing: (credentials: S3Credentials, renewal: Int64)?
+
+    /// The size that the user has chosen for all parts of an upload but the last.
+    package var partSize: Int? { settings.partSize }
 
     init(bucket: String, _ settings: S3Settings) throws(S3Error) {
-        guard Self.loadFailure == nil,
-            let handle = tholos_curl_open(
-                "aws:amz:\(settings.region):s3",
-                settings.accessKey,
-                settings.secretKey,
-                settings.authorityFile
-            )
-        else {
+        guard Self.loadFailure == nil, let handle = Self.open(settings, key: "", secret: "") else {
             let reason: String = Self.loadFailure ?? "the installed one cannot sign requests"
             throw S3Error(description: "s3:// needs libcurl 7.88 or later (Debian: libcurl4): \(reason)")
         }
         (self.bucket, self.settings, self.handle) = (bucket, settings, handle)
+    }
+
+    private static func open(_ settings: S3Settings, key: String, secret: String) -> OpaquePointer? {
+        tholos_curl_open("aws:amz:\(settings.region):s3", key, secret, settings.authorityFile)
     }
 
     /// Connects with the endpoint and credentials that the AWS CLI would use.
@@ -98,7 +100,40 @@ package final class S3Connection: @unchecked Sendable {  // `lock` guards the ha
         }
     }
 
+    /// Gets new credentials when half of the life of the last ones is over, but at most ten minutes before they expire.
+    private func renewCredentials() throws(Failure) {
+        let now = SystemClock().secondsSinceEpoch()
+        guard now >= signing?.renewal ?? .min else { return }
+        do {
+            let credentials = try S3Credentials.fetch(from: settings.credentials, send: sendUnsigned)
+            guard let new = Self.open(settings, key: credentials.accessKey, secret: credentials.secretKey) else {
+                throw S3Error(description: "libcurl refuses them")
+            }
+            tholos_curl_close(handle)
+            handle = new
+            signing = (credentials, credentials.expiry.map { max($0 - 600, now + ($0 - now) / 2) } ?? .max)
+        } catch {
+            guard let expiry = signing?.credentials.expiry, expiry > now else {
+                throw Failure(reason: "cannot get credentials: \(error)", attemptsMax: wasReached ? .max : 3)
+            }
+            signing?.renewal = now + 5
+        }
+    }
+
+    private func sendUnsigned(to url: String, header: String, form: String?) throws -> (status: Int, body: [UInt8]) {
+        guard let plain = tholos_curl_open(nil, nil, nil, settings.authorityFile) else {
+            throw S3Error(description: "libcurl has no handle")
+        }
+        defer { tholos_curl_close(plain) }
+        let input = Array((form ?? "").utf8)
+        var output = [UInt8](repeating: 0, count: 1 << 16)
+        let result = tholos_curl_send(plain, form == nil ? "GET" : "POST", url, header, input, input.count, &output, 1 << 16)
+        guard result.status != 0 else { throw S3Error(description: "\(url): \(String(cString: result.error))") }
+        return (result.status, Array(output.prefix(result.size)))
+    }
+
     private func attempt(_ request: Request) throws(Failure) -> Response {
+        try renewCredentials()
         let url: String = settings.url(of: bucket) + S3Address.target(key: request.key, query: request.query)
         var result: tholos_curl_result = tholos_curl_result()
         let capacity: Int = request.method == "GET" ? Self.responseSizeMax : 64 << 10
@@ -144,7 +179,14 @@ package final class S3Connection: @unchecked Sendable {  // `lock` guards the ha
         var hash: [UInt8] = [UInt8](repeating: 0, count: 32)
         EVP_Digest(request.body, request.body.count, &hash, nil, EVP_sha256(), nil)
         var lines: [String] = ["x-amz-content-sha256: \(TextDigits.hexadecimal(hash))", "content-type: application/octet-stream"]
-        if let token = settings.sessionToken { lines.append("x-amz-security-token: \(token)") }
+        if let token = signing?.credentials.sessionToken { lines.append("x-amz-security-token: \(token)") }
+        // A bucket with Object Lock refuses a write without it. OpenSSL has no MD5 in FIPS mode.
+        if request.method == "PUT", EVP_Digest(request.body, request.body.count, &hash, nil, EVP_md5(), nil) == 1 {
+            lines.append("content-md5: \(Data(hash.prefix(16)).base64EncodedString())")
+        }
+        if request.method == "PUT" && request.query.isEmpty || request.query["uploads"] != nil {
+            lines += settings.encryptionHeaders
+        }
         if let range = request.range { lines.append("range: bytes=\(range.lowerBound)-\(range.upperBound - 1)") }
         return lines.joined(separator: "\n")
     }
@@ -157,10 +199,18 @@ package final class S3Connection: @unchecked Sendable {  // `lock` guards the ha
         if let region = header("x-amz-bucket-region") ?? xml?["Region"].first, !region.isEmpty, region != settings.region {
             reason += "; set AWS_REGION=\(region)"
         }
+        if ["ExpiredToken", "TokenRefreshRequired"].contains(code), signing.map({ .fixed($0.credentials) }) != settings.credentials
+        {
+            signing = nil
+            return Failure(code: code, reason: reason, attemptsMax: 3)
+        }
+        // After a redirect the same address is asked again, since no other one is named by the settings.
         let isTransient: Bool =
-            [408, 429, 500, 502, 503, 504].contains(status)
-            || ["InternalError", "ServiceUnavailable", "SlowDown", "RequestTimeout", "IncompleteBody", "XAmzContentSHA256Mismatch"]
-                .contains(code)
+            [307, 408, 429, 500, 502, 503, 504].contains(status)
+            || [
+                "InternalError", "ServiceUnavailable", "SlowDown", "RequestTimeout", "IncompleteBody", "XAmzContentSHA256Mismatch",
+                "BadDigest", "OperationAborted",
+            ].contains(code)
         return Failure(code: code, reason: reason, attemptsMax: isTransient ? .max : 1)
     }
 }

@@ -5,52 +5,51 @@ import Foundation
 
 /// The endpoint and credentials, from the variables and files of the AWS CLI.
 struct S3Settings {
-    let accessKey: String
-    let secretKey: String
-    let sessionToken: String?
+    let credentials: S3Credentials.Source
     let region: String
     /// Nil for AWS.
     let endpoint: String?
     let authorityFile: String?
     let attemptsMax: Int
+    /// Whether the bucket is a part of the host name; nil to decide by the endpoint and the bucket's name.
+    let isVirtualHosted: Bool?
+    /// The headers that ask the server to encrypt a new object.
+    let encryptionHeaders: [String]
+    /// The size of all parts of an upload but the last, if the user has chosen one.
+    let partSize: Int?
 
     /// `read` returns the content of a file, or nil if there is none.
     init(environment: [String: String], read: (String) throws -> [UInt8]?) throws {
         // Secrets that come from files often end with a line feed.
         let variables: [String: String] = environment.mapValues { Self.trimmed($0) }.filter { !$0.value.isEmpty }
         let profile: [String: String] = try Self.profile(variables, read)
-        let hasKeyVariables: Bool = variables["AWS_ACCESS_KEY_ID"] != nil || variables["AWS_SECRET_ACCESS_KEY"] != nil
         let ownEndpoint: String? = variables["AWS_ENDPOINT_URL_S3"] ?? variables["AWS_ENDPOINT_URL"]
-        if !hasKeyVariables, profile["role_arn"] != nil {
-            throw AdminFailure(.badRequest, "role_arn in an AWS profile is not supported; use aws configure export-credentials")
-        }
         // Ignoring these would send the backup to another server.
         if ownEndpoint == nil, let name = ["services", "s3.endpoint_url"].first(where: { profile[$0] != nil }) {
             throw AdminFailure(.badRequest, "\(name) in an AWS profile is not supported; set AWS_ENDPOINT_URL")
         }
-        func credential(_ name: String) throws -> String? {
-            let value: String? = hasKeyVariables ? variables[name] : profile[name.lowercased()]
-            if value?.utf8.contains(where: { $0 < 32 }) == true {
-                throw AdminFailure(.badRequest, "\(name) has a control character")
-            }
-            return value
-        }
-        guard let key = try credential("AWS_ACCESS_KEY_ID"), let secret = try credential("AWS_SECRET_ACCESS_KEY") else {
-            throw AdminFailure(
-                .badRequest,
-                "no credentials for S3; set both AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or put them in ~/.aws/credentials"
-                    + " (instance roles, web identities, SSO and credential_process are not supported)"
-            )
-        }
-        (accessKey, secretKey, sessionToken) = (key, secret, try credential("AWS_SESSION_TOKEN"))
         region = variables["AWS_REGION"] ?? variables["AWS_DEFAULT_REGION"] ?? profile["region"] ?? "us-east-1"
         guard region.count <= 64, region.utf8.allSatisfy(S3Address.isUnreserved) else {
             throw AdminFailure(.badRequest, "AWS_REGION: expected a name such as eu-west-1, got \"\(region)\"")
         }
-        endpoint = (ownEndpoint ?? profile["endpoint_url"]).map { $0.hasSuffix("/") ? String($0.dropLast()) : $0 }
-        if let endpoint, !["http://", "https://"].contains(where: endpoint.hasPrefix) || endpoint.contains(where: "@?# ".contains) {
-            let shown: String = endpoint.contains("@") ? "one with a user name" : "\"\(endpoint)\""
-            throw AdminFailure(.badRequest, "AWS_ENDPOINT_URL: expected a URL such as https://HOST:PORT, got \(shown)")
+        endpoint = try Self.endpoint(ownEndpoint ?? profile["endpoint_url"], variable: "AWS_ENDPOINT_URL")
+        credentials = try S3Credentials.Source(
+            variables: variables,
+            profile: profile,
+            region: region,
+            hasOwnEndpoint: endpoint != nil
+        )
+        let style = variables["THOLOS_S3_ADDRESSING_STYLE"] ?? profile["s3.addressing_style"] ?? "auto"
+        guard ["auto", "path", "virtual"].contains(style) else {
+            throw AdminFailure(.badRequest, "THOLOS_S3_ADDRESSING_STYLE: expected auto, path or virtual, got \"\(style)\"")
+        }
+        isVirtualHosted = style == "auto" ? nil : style == "virtual"
+        encryptionHeaders = try Self.encryptionHeaders(variables["THOLOS_S3_SSE"], key: variables["THOLOS_S3_SSE_KMS_KEY_ID"])
+        partSize = try variables["THOLOS_S3_PART_MIB"].map { text in
+            guard let size = Int(text), (5...1024).contains(size) else {
+                throw AdminFailure(.badRequest, "THOLOS_S3_PART_MIB: expected 5 to 1024, got \"\(text)\"")
+            }
+            return size << 20
         }
         authorityFile = variables["AWS_CA_BUNDLE"] ?? profile["ca_bundle"]
         let attempts: String = variables["AWS_MAX_ATTEMPTS"] ?? profile["max_attempts"] ?? "12"
@@ -60,11 +59,36 @@ struct S3Settings {
 
     /// The URL of a bucket, without a last slash.
     func url(of bucket: String) -> String {
-        if let endpoint { return "\(endpoint)/\(bucket)" }
-        let host: String = "s3.\(region).amazonaws.com" + (region.hasPrefix("cn-") ? ".cn" : "")
         // The certificate of AWS covers only one more label.
         let isLabel: Bool = bucket.allSatisfy { $0.isLowercase || $0.isNumber || $0 == "-" }
-        return isLabel ? "https://\(bucket).\(host)" : "https://\(host)/\(bucket)"
+        let server = endpoint ?? "https://s3.\(Self.domain(of: region))"
+        guard isVirtualHosted ?? (endpoint == nil && isLabel) else { return "\(server)/\(bucket)" }
+        return server.replacing("://", with: "://\(bucket).", maxReplacements: 1)
+    }
+
+    static func domain(of region: String) -> String { "\(region).amazonaws.com" + (region.hasPrefix("cn-") ? ".cn" : "") }
+
+    /// A checked URL without a last slash.
+    static func endpoint(_ text: String?, variable: String) throws(AdminFailure) -> String? {
+        guard let endpoint = text.map({ $0.hasSuffix("/") ? String($0.dropLast()) : $0 }) else { return nil }
+        guard ["http://", "https://"].contains(where: endpoint.hasPrefix), !endpoint.contains(where: "@?# ".contains) else {
+            let shown: String = endpoint.contains("@") ? "one with a user name" : "\"\(endpoint)\""
+            throw AdminFailure(.badRequest, "\(variable): expected a URL such as https://HOST:PORT, got \(shown)")
+        }
+        return endpoint
+    }
+
+    private static func encryptionHeaders(_ method: String?, key: String?) throws(AdminFailure) -> [String] {
+        guard method == nil || ["AES256", "aws:kms", "aws:kms:dsse"].contains(method) else {
+            throw AdminFailure(.badRequest, "THOLOS_S3_SSE: expected AES256, aws:kms or aws:kms:dsse, got \"\(method ?? "")\"")
+        }
+        if let key, method?.hasPrefix("aws:kms") != true || key.utf8.contains(where: { $0 <= 32 }) {
+            throw AdminFailure(.badRequest, "THOLOS_S3_SSE_KMS_KEY_ID needs THOLOS_S3_SSE=aws:kms, and a key id without spaces")
+        }
+        return [
+            method.map { "x-amz-server-side-encryption: \($0)" }, key.map { "x-amz-server-side-encryption-aws-kms-key-id: \($0)" },
+        ]
+        .compactMap { $0 }
     }
 
     private static func profile(_ variables: [String: String], _ read: (String) throws -> [UInt8]?) throws -> [String: String] {

@@ -16,6 +16,7 @@ FUNCTIONS(DECLARE)
 
 struct tholos_curl {
     CURL *easy;
+    bool is_signed;
     char *output;
     size_t size, capacity;
     char error[CURL_ERROR_SIZE];
@@ -45,8 +46,11 @@ tholos_curl *tholos_curl_open(const char *provider, const char *key, const char 
     tholos_curl *curl = calloc(1, sizeof *curl);
     if (!curl) return NULL;
     CURL *easy = curl->easy = easy_init();
-    if (!easy || easy_setopt(easy, CURLOPT_AWS_SIGV4, provider) || easy_setopt(easy, CURLOPT_USERNAME, key) ||
-        easy_setopt(easy, CURLOPT_PASSWORD, secret) || (authority && easy_setopt(easy, CURLOPT_CAINFO, authority))) {
+    curl->is_signed = provider != NULL;
+    if (!easy ||
+        (provider && (easy_setopt(easy, CURLOPT_AWS_SIGV4, provider) || easy_setopt(easy, CURLOPT_USERNAME, key) ||
+                      easy_setopt(easy, CURLOPT_PASSWORD, secret))) ||
+        (authority && easy_setopt(easy, CURLOPT_CAINFO, authority))) {
         tholos_curl_close(curl);
         return NULL;
     }
@@ -79,6 +83,8 @@ tholos_curl_result tholos_curl_send(tholos_curl *curl, const char *method, const
     curl->capacity = capacity;
     curl->size = 0;
     easy_setopt(curl->easy, CURLOPT_URL, url);
+    // An agent for credentials is on this machine or its link, and its token must not go through a proxy in the clear.
+    if (!curl->is_signed && !strcmp(method, "GET") && !strncmp(url, "http://", 7)) easy_setopt(curl->easy, CURLOPT_PROXY, "");
     easy_setopt(curl->easy, CURLOPT_HTTPHEADER, list);
     easy_setopt(curl->easy, CURLOPT_POSTFIELDSIZE_LARGE, (curl_off_t)body_size);
     easy_setopt(curl->easy, CURLOPT_POSTFIELDS, body_size ? body : "");

@@ -26,7 +26,8 @@ typedef struct {
 /// Loads libcurl. Returns NULL, or why it failed. Call it once, before the other functions.
 const char *tholos_curl_load(void);
 
-/// A handle for one thread at a time, which keeps its connection open. `authority` may be NULL. Returns NULL on failure.
+/// A handle for one thread at a time, which keeps its connection open. Returns NULL on failure.
+/// If `provider` is NULL, it signs nothing. `authority` may be NULL too.
 tholos_curl *tholos_curl_open(const char *provider, const char *key, const char *secret, const char *authority);
 
 void tholos_curl_close(tholos_curl *curl);
