@@ -113,6 +113,15 @@ groups:
           summary: "The last complete backup began {{ $value | humanizeDuration }} ago."
           description: "Read the output of the job that runs 'tholos admin backup', and run it again."
 
+      # It ends after a day, so that a backup whose following was stopped on purpose does not alert for ever.
+      - alert: TholosBackupBehind
+        expr: time() - (max by (job) (max_over_time(tholos_followed_backup_timestamp_seconds[1d])) > 0) > 120 < 86400
+        labels:
+          severity: warning
+        annotations:
+          summary: "The followed backup lacks the writes of the last {{ $value | humanizeDuration }}."
+          description: "Read the output of 'tholos admin backup --follow', and run it again if it has stopped."
+
       - alert: TholosBackupMissing
         expr: max by (job) (tholos_last_backup_timestamp_seconds) == 0
         for: 26h

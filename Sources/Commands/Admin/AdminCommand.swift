@@ -67,7 +67,8 @@ package struct AdminCommand: AsyncParsableCommand {
             CommandGroup(
                 name: "Backups and snapshots",
                 subcommands: [
-                    BackupCommand.self, RestoreCommand.self, ListBackupsCommand.self, VerifyBackupCommand.self, Snapshot.self,
+                    BackupCommand.self, RestoreCommand.self, ListBackupsCommand.self, VerifyBackupCommand.self,
+                    ListChangesCommand.self, Snapshot.self,
                     ListSnapshots.self, RestoreSnapshot.self, ClearSnapshot.self,
                 ]
             ),

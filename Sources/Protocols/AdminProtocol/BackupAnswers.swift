@@ -52,6 +52,8 @@ package struct BackupTime: Codable, Sendable, Equatable {
     package var time: Int64
     /// The databases that have a history.
     package var databases: [String]
+    /// The time from which each of these histories is complete; nil from a node that does not know `backuprecords`.
+    package var horizons: [Int64]?
 
     package init(time: Int64, databases: [String]) { (self.time, self.databases) = (time, databases) }
 }
@@ -66,7 +68,48 @@ package struct BackupChanges: Codable, Sendable, Equatable {
         package init(id: String, blocks: [String]) { (self.id, self.blocks) = (id, blocks) }
     }
 
+    /// The writes of collections.
     package var tables: [Table] = []
+    /// Those of CQL tables: whole rows, and an empty value for one that is gone. Nil from a node of release 0.2.0.
+    package var rows: [Table]?
+    /// The ids of the tables whose rows have changed without records.
+    package var gaps: [String]?
+    /// The argument `from` of the next request; nil at the end.
+    package var next: String?
+    /// Whether the history no longer reaches back to `after`.
+    package var isLost: Bool = false
+
+    package init() {}
+}
+
+/// The answer to `backuprecords`.
+package struct BackupRecords: Codable, Sendable, Equatable {
+    /// `BackupRecord`s in the order of their times, in base64.
+    package var records: String = ""
+    /// The argument `from` of the next request; nil at the end.
+    package var next: String?
+    /// Whether the history no longer reaches back to `after`.
+    package var isLost: Bool = false
+
+    package init() {}
+}
+
+/// The answer to `countchanges`.
+package struct ChangeCounts: Codable, Sendable, Equatable {
+    package struct Interval: Codable, Sendable, Equatable {
+        /// Its start, in seconds since 1970.
+        package var time: Int64
+        package var inserts: Int = 0
+        package var updates: Int = 0
+        package var deletes: Int = 0
+        /// Changes of the catalog, such as `drop orders`.
+        package var events: [String] = []
+
+        package init(time: Int64) { self.time = time }
+    }
+
+    /// The seconds that have a change.
+    package var seconds: [Interval] = []
     /// The argument `from` of the next request; nil at the end.
     package var next: String?
     /// Whether the history no longer reaches back to `after`.

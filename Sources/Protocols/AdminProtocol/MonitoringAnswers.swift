@@ -86,6 +86,10 @@ package struct HistoryStatistics: Codable, Sendable, Equatable {
     package var openTransactions: Int = 0
     package var openChangeStreams: Int = 0
     package var openWrites: Int = 0
+    /// When the last whole backup through this node began, in seconds since 1970; nil if there was none.
+    package var lastBackup: Int64?
+    /// Up to when `backup --follow` has saved the history through this node, in seconds since 1970; nil if it never has.
+    package var followedBackup: Int64?
 
     package init() {}
 }

@@ -53,9 +53,14 @@ tests:
       - {series: 'tholos_last_backup_timestamp_seconds{job="never"}', values: 0x330}
       - {series: 'tholos_last_backup_timestamp_seconds{job="good", instance="other"}', values: 60x330}
       - {series: 'tholos_last_backup_timestamp_seconds{job="good", instance="gone"}', values: 0x290 86400x10}
+      - {series: 'tholos_followed_backup_timestamp_seconds{job="good"}', values: 0+300x330}
+      - {series: 'tholos_followed_backup_timestamp_seconds{job="never"}', values: 0x330}
+      - {series: 'tholos_followed_backup_timestamp_seconds{job="old"}', values: 60x330}
+      - {series: 'tholos_followed_backup_timestamp_seconds{job="behind"}', values: 0+300x320 96000x10}
     promql_expr_test:
       - expr: count by (alertname, job) (ALERTS{alertstate="firing"})
         eval_time: 27h
         exp_samples:
           - {labels: '{alertname="TholosBackupOld", job="old"}', value: 1}
+          - {labels: '{alertname="TholosBackupBehind", job="behind"}', value: 1}
           - {labels: '{alertname="TholosBackupMissing", job="never"}', value: 1}

@@ -2,6 +2,7 @@
 
 import AdminProtocol
 internal import ArgumentParser
+internal import Bytes
 import Environment
 import Model
 
@@ -28,9 +29,17 @@ struct BackupCommand: ConnectedCommand {
             For s3://BUCKET/PREFIX, it reads AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY, AWS_REGION and AWS_ENDPOINT_URL, or the \
             files in ~/.aws. Run the same command again to resume an interrupted upload.
 
+            With --incremental and --keep, the backups in the folder above that were taken of the same keyspaces form a series. Give \
+            each cluster a folder of its own.
+
+            With --follow, it starts the histories of the databases, and after the backup keeps adding them to it, so that restore --at \
+            can bring back any second. Run the same command again to resume.
+
             EXAMPLES
               tholos admin backup /backups/friday
               tholos admin backup s3://backups/shop-friday shop
+              tholos admin backup --incremental --keep 14 /backups/$(date +%F)
+              tholos admin backup --follow s3://backups/march
             """
     )
 
@@ -47,38 +56,96 @@ struct BackupCommand: ConnectedCommand {
     @Option(help: "How many replicas to read. (default: all, or quorum if some replica does not answer)")
     var consistency: Level?
 
+    @Flag(help: "Store only what has changed since the newest backup of the series.")
+    var incremental: Bool = false
+
+    @Option(help: ArgumentHelp("With --incremental, make every Nth backup a full one. (default: 7)", valueName: "n"))
+    var fullEvery: Int?
+
+    @Option(help: ArgumentHelp("Then delete all but the newest N backups of the series, and those that they need.", valueName: "n"))
+    var keep: Int?
+
+    @Flag(help: "Keep adding the history to the backup, until the command is stopped.")
+    var follow: Bool = false
+
     @OptionGroup var connection: AdminCommand.Connection
     @ParentCommand var parent: AdminCommand
 
+    func validate() throws {
+        if let keep, keep < 1 { throw ValidationError("--keep: expected 1 or more, got \(keep)") }
+        if let fullEvery, !(1...Backup.chainLengthMax).contains(fullEvery) {
+            throw ValidationError("--full-every: expected 1 to \(Backup.chainLengthMax), got \(fullEvery)")
+        }
+        if fullEvery != nil, !incremental { throw ValidationError("--full-every needs --incremental") }
+        if follow, let consistency, ![.all, .quorum].contains(consistency) {
+            throw ValidationError("--follow needs --consistency all or quorum, got \(consistency.rawValue)")
+        }
+    }
+
     func run() async throws {
         let (client, progress): (AdminClient, ProgressText) = (try connect(), ProgressText())
-        let report: BackupReport = try await showing(progress: { progress.value }) { () async throws(AdminError) in
+        let report: BackupReport? = try await showing(progress: { progress.value }) { () async throws(AdminError) in
             var state: String?
             do { return try await write(client, progress, state: &state) } catch { throw AdminError(error, state: state) }
         }
-        try report.print("Backed up", "to", asJSON: isJSON)
+        try report?.print("Backed up", "to", asJSON: isJSON)
+        guard follow else { return }
+        do {
+            let follower = try BackupFollower(Backup(BackupFolder(store: BackupLocation.open(folder))), client)
+            try await follower.run { Terminal.write(TerminalText.escaped($0) + "\n", toError: true) }
+        } catch {
+            throw self.report(AdminError(error, state: nil))
+        }
     }
 
-    /// Sets `state` to what a failure would leave.
-    private func write(_ client: AdminClient, _ progress: ProgressText, state: inout String?) async throws -> BackupReport {
+    /// Sets `state` to what a failure would leave. Returns nil if there is a backup to follow already.
+    private func write(_ client: AdminClient, _ progress: ProgressText, state: inout String?) async throws -> BackupReport? {
         let (clock, random): (SystemClock, SystemRandom) = (SystemClock(), SystemRandom())
         let start: UInt64 = clock.monotonicNanoseconds()
         let output: BackupFolder = BackupFolder(store: try BackupLocation.open(folder))
-        var scan: BackupScan = try await BackupScan(keyspaces, at: consistency?.rawValue, from: client, to: output)
+        let selection = Set(keyspaces).sorted()
+        if follow, try await prepareToFollow(output, selection, client) { return nil }
+        var notes: [String] = []
+        let series = incremental ? try BackupSeries(beside: output.store, of: selection) : nil
+        let base = series?.base(chainLength: fullEvery ?? 7, warnings: &notes)
+        var scan = try await BackupScan(keyspaces, at: consistency?.rawValue, base: base, from: client, to: output)
         let checkpoint: BackupCheckpoint? = try output.prepare()
         state = "The backup in \(folder) is incomplete. Run the command again."
         try await scan.resume(from: checkpoint)
         try await scan.saveTables(progress)
         let (manifest, schema): (BackupManifest, Schema) = try scan.commit(id: Model.UUID(random: random.next(), random.next()))
         var report: BackupReport = BackupReport(manifest, schema, folder: folder)
+        report.warnings += notes + scan.notes
         if scan.resumedBytes > 0 {
             report.warnings.append(
                 "resumed after \(AnswerText.size(scan.resumedBytes)); writes since \(manifest.created) may be missing from the backup"
             )
         }
         report.warnings += await recordCompletion(client, age: max(clock.secondsSinceEpoch() - scan.started, 0))
+        if let keep {
+            var deleted: [String] = []
+            do {
+                try BackupSeries(beside: output.store, of: selection).prune(keeping: keep, deleted: &deleted)
+            } catch {
+                report.warnings.append("the backup is complete, but older ones cannot be deleted: \(AdminError(error, state: nil))")
+            }
+            report.deleted = deleted
+        }
         report.milliseconds = Int((clock.monotonicNanoseconds() - start) / 1_000_000)
         return report
+    }
+
+    /// Starts the histories, and returns whether the folder has a complete backup already.
+    private func prepareToFollow(_ output: BackupFolder, _ selection: [String], _ client: AdminClient) async throws -> Bool {
+        let names = try output.list() ?? []
+        let isComplete = BackupFolder.isBackup(names) && !names.contains(BackupFolder.incomplete)
+        if isComplete, let saved = try output.open().manifest.keyspaces, saved != selection {
+            let text = saved.isEmpty ? "all keyspaces" : AnswerText.list(saved)
+            throw BackupError.wrongFolder("the backup in \(folder) was taken of \(text); name the same ones, or a new folder")
+        }
+        try await client.closedTime(of: keyspaces).requireRecords()
+        _ = try await client.closedTime(of: keyspaces, startingHistories: true)
+        return isComplete
     }
 
     /// Tells the node for its metric, and returns a warning if that fails.

@@ -23,11 +23,27 @@ struct BackupManifest: Codable {
         /// The number of live rows or documents.
         var rows: Int
         var data: BlockFile.Summary
+        /// If the file is a `Delta`, the name of the file in the base that it changes.
+        var base: String?
     }
 
-    static let currentFormat: Int = 3
+    /// The backup that an incremental one is based on, in a folder beside it.
+    struct Base: Codable {
+        var name: String
+        var id: String
+    }
 
-    /// Only a backup with `changes` has format 3, so that older releases restore the others.
+    /// Closed times of the histories, in microseconds since 1970.
+    struct Times: Codable {
+        /// Before the schema and the rows were read.
+        var start: Int64
+        /// As of which the tables with a history are saved.
+        var end: Int64
+    }
+
+    static let currentFormat: Int = 4
+
+    /// The lowest that has what the backup uses, so that older releases restore it if they can.
     var format: Int = 2
     var id: String
     /// When the backup began, in ISO 8601.
@@ -41,6 +57,11 @@ struct BackupManifest: Codable {
     var warnings: [String]?
     /// The writes made during the backup (`BackupHistory`); nil if there were none.
     var changes: BlockFile.Summary?
+    var base: Base?
+    /// Those that were named, sorted; empty for all, and nil before release 0.3.0.
+    var keyspaces: [String]?
+    /// Nil if `--follow` cannot add a history.
+    var times: Times?
 }
 
 /// The folder of a backup (docs/formats/backup.md).
@@ -48,11 +69,13 @@ struct BackupManifest: Codable {
 /// `INCOMPLETE` is created first and removed last, so an interrupted backup is never taken for a whole one.
 struct BackupFolder {
     static let incomplete: String = "INCOMPLETE"
-    private static let manifest: String = "manifest.json"
+    /// The content of `INCOMPLETE` that stands for its absence, in a bucket that forbids deletes.
+    static let completion: [UInt8] = Array("complete\n".utf8)
+    static let manifest: String = "manifest.json"
     private static let checksum: String = "checksum.txt"
     private static let schema: String = "schema.bin"
     private static let statements: String = "schema.cql"
-    private static let changes: String = "changes.bin"
+    static let changes: String = "changes.bin"
 
     let store: any BackupStore
 
@@ -68,21 +91,40 @@ struct BackupFolder {
 
     /// Creates the folder, or takes over one that holds an interrupted backup, and returns its checkpoint.
     func prepare() throws -> BackupCheckpoint? {
-        let names: [String] = try store.list() ?? []
-        let own: [String] = [Self.incomplete, Self.manifest, Self.checksum, Self.schema, Self.statements, Self.changes].flatMap {
-            [$0, "\($0).new"]
-        }
-        guard names.isEmpty || names.contains(Self.incomplete) && names.allSatisfy({ own.contains($0) || $0.hasSuffix(".rows") })
-        else {
+        let names: [String] = try list() ?? []
+        guard names.isEmpty || names.contains(Self.incomplete) && names.allSatisfy(Self.isOwn) else {
             throw BackupError.wrongFolder("\(path) is not empty; name a new or empty folder")
         }
         return try store.begin()
     }
 
+    private static func isOwn(_ name: String) -> Bool {
+        [incomplete, manifest, checksum, schema, statements, changes].contains { name == $0 || name == "\($0).new" }
+            || name.hasSuffix(".rows") || name.hasSuffix(HistoryLog.suffix) || name == LocalBackupStore.unfinishedName
+    }
+
+    /// Deletes the backup with its history. It is marked as incomplete first, and files of others stay.
+    func delete() throws {
+        let history = store.child(HistoryLog.folderName)
+        let stores = try history.list()?.isEmpty == false ? [history, store] : [store]
+        for store in stores {
+            // Nothing may be harmed in a bucket that forbids deletes, or under a follower.
+            guard try store.removeIfPermitted(LocalBackupStore.unfinishedName) else {
+                throw BackupError.wrongFolder("\(store.path) may not be deleted with these credentials")
+            }
+            _ = try store.begin()
+        }
+        for store in stores {
+            for name in try store.list() ?? [] where Self.isOwn(name) && name != Self.incomplete { try store.remove(name) }
+            try store.commit()
+            store.removeIfEmpty()
+        }
+    }
+
     /// Removes the files of an interrupted backup, except those of some tables.
     func clear(keeping tables: [TableSchema]) throws {
         let kept: Set<String> = Set(tables.map(Self.fileName) + [Self.incomplete])
-        for name in try store.list() ?? [] where !kept.contains(name) { try store.remove(name) }
+        for name in try store.list() ?? [] where !kept.contains(name) { _ = try store.removeIfPermitted(name) }
     }
 
     private func write(_ bytes: [UInt8], to name: String) throws {
@@ -129,7 +171,7 @@ struct BackupFolder {
     /// All other files must be durable.
     func commit(_ manifest: BackupManifest) throws {
         for name in try store.list() ?? [] where name.hasSuffix(".rows") && manifest.tables[name] == nil {
-            try store.remove(name)
+            _ = try store.removeIfPermitted(name)
         }
         let encoder: JSONEncoder = JSONEncoder()
         encoder.outputFormatting = [.prettyPrinted, .sortedKeys, .withoutEscapingSlashes]
@@ -146,8 +188,17 @@ struct BackupFolder {
         names.contains(incomplete) || names.contains(checksum) || names.contains(manifest) && names.contains(schema)
     }
 
+    /// The names of its files; nil if there is no such folder.
+    func list() throws -> [String]? {
+        let names = try store.list()
+        guard let names, names.contains(Self.incomplete), names.contains(Self.checksum), let mark = try store.open(Self.incomplete),
+            mark.size == Self.completion.count, try mark.read(mark.size) == Self.completion
+        else { return names }
+        return names.filter { $0 != Self.incomplete }
+    }
+
     func names() throws -> [String] {
-        guard let names = try store.list() else { throw BackupError.wrongFolder("there is no folder \(path)") }
+        guard let names = try list() else { throw BackupError.wrongFolder("there is no folder \(path)") }
         return names
     }
 
@@ -186,37 +237,6 @@ struct BackupFolder {
         return (manifest, try Schema(encoded))
     }
 
-    /// Reads and verifies the blocks of a schema's tables, and then their writes during the backup.
-    func forEachBlock(
-        of schema: Schema,
-        in manifest: BackupManifest,
-        progress: (String) -> Void,
-        _ body: (TableSchema, [UInt8]) async throws -> Void = { _, _ in }
-    ) async throws {
-        let total: Int = max(BackupReport(manifest, schema, folder: path).bytes, 1)
-        var done: Int = 0
-        for table in schema.baseTables {
-            let name: String = Self.fileName(of: table)
-            guard let entry = manifest.tables[name] else {
-                throw BackupError.damaged(store.path(of: Self.manifest), "it lacks \(table.title)")
-            }
-            var reader: BlockFile.Reader = try BlockFile.Reader(name, entry.data, in: store)
-            while let block = try reader.next() {
-                try await body(table, block)
-                progress("\(table.title): \((done + reader.offset) * 100 / total) % of the backup")
-            }
-            done += reader.offset
-        }
-        var changes: BlockFile.Reader? = try manifest.changes.map { try BlockFile.Reader(Self.changes, $0, in: store) }
-        while let block = try changes?.next() {
-            // The others are of tables that are not restored, or of collections that were dropped during the backup.
-            let storageID: Model.UUID? = Array(block.prefix(16)).withView { Model.UUID($0) }
-            guard let table = storageID.flatMap(schema.table(storageID:)) else { continue }
-            try await body(table, Array(block.dropFirst(16)))
-            progress("the writes made during the backup")
-        }
-    }
-
     private func read(_ name: String, checksum: String? = nil) throws -> [UInt8] {
         guard let file = try store.open(name) else { throw BackupError.damaged(store.path(of: name), "it is missing") }
         let bytes: [UInt8] = try file.read(min(file.size, 1 << 30))
@@ -234,7 +254,15 @@ extension Schema {
             var reader: ByteReader = ByteReader(view)
             while !reader.isAtEnd { edits.append(try SchemaEdit(from: &reader)) }
         }
-        self.init(edits: edits, epoch: 0, version: Model.UUID(high: 0, low: 0))
+        self.init(edits)
+    }
+
+    init(_ edits: [SchemaEdit]) { self.init(edits: edits, epoch: 0, version: Model.UUID(high: 0, low: 0)) }
+
+    var encoded: [UInt8] {
+        var writer = ByteWriter()
+        for edit in edits { edit.encode(to: &writer) }
+        return writer.array
     }
 
     /// The tables and collections, without views, which a restore derives from them.

@@ -14,6 +14,10 @@ struct BackupHistory {
     private(set) var incomplete: Set<String> = []
     /// The ids of the collections that were written before they were saved.
     private(set) var skipped: Set<Model.UUID> = []
+    /// The ids of the saved tables whose rows have changed without records.
+    private(set) var broken: Set<Model.UUID> = []
+    /// Whether writes of CQL tables are saved, which needs format 4.
+    private(set) var hasRows: Bool = false
     /// The time from which the writes are saved.
     private(set) var start: BackupTime?
 
@@ -22,7 +26,9 @@ struct BackupHistory {
     /// Empty for all.
     private let keyspaces: [String]
     /// The result of the last call.
-    private var last: BackupTime = BackupTime(time: 0, databases: [])
+    private(set) var last: BackupTime = BackupTime(time: 0, databases: [])
+    /// The tables that were ever saved, by id. The last saved write of a row counts, so none may be left out after the first.
+    private var tables: [Model.UUID: TableSchema] = [:]
     private var writer: BlockFile.Writer?
 
     init(_ keyspaces: [String], from client: AdminClient, to output: BackupFolder) {
@@ -35,15 +41,19 @@ struct BackupHistory {
     mutating func resume(from start: BackupTime?, _ saved: [Model.UUID: TableSchema]) async throws -> Set<String> {
         if let start { (self.start, last) = (start, start) }
         let started: Set<String> = try await catchUp(saved)
-        defer { incomplete = [] }
-        return started.union(incomplete)
+        defer {
+            incomplete = []
+            broken = []
+        }
+        return started.union(incomplete).union(broken.compactMap { saved[$0]?.keyspace })
     }
 
     /// Saves the writes since the last call to the `saved` tables, which are given by id.
     ///
     /// Returns the databases whose history has started since the last call, so that it does not cover their copies.
     mutating func catchUp(_ saved: [Model.UUID: TableSchema]) async throws -> Set<String> {
-        let now: BackupTime = try await client.call("backuptime", ["keyspaces": .texts(keyspaces)])
+        tables.merge(saved) { $1 }
+        let now = try await client.closedTime(of: keyspaces)
         incomplete.formUnion(Set(last.databases).subtracting(now.databases))
         for database in now.databases where last.databases.contains(database) && !incomplete.contains(database) {
             var arguments: [String: AdminRequest.Value] = [
@@ -52,7 +62,9 @@ struct BackupHistory {
             repeat {
                 let page: BackupChanges = try await client.call("backupchanges", arguments)
                 if page.isLost { incomplete.insert(database) }
-                for part in page.tables { try append(part, saved) }
+                for part in page.tables { try append(part) }
+                for part in page.rows ?? [] where try append(part) { hasRows = true }
+                broken.formUnion((page.gaps ?? []).compactMap { Model.UUID($0) }.filter { saved[$0] != nil })
                 arguments["from"] = page.next.map { .text($0) }
             } while arguments["from"] != nil
         }
@@ -64,14 +76,16 @@ struct BackupHistory {
     /// Makes the file durable; nil if nothing was written meanwhile.
     func finish() throws -> BlockFile.Summary? { try writer?.finish() }
 
-    private mutating func append(_ part: BackupChanges.Table, _ saved: [Model.UUID: TableSchema]) throws {
+    /// Returns false if the table is not saved yet.
+    @discardableResult private mutating func append(_ part: BackupChanges.Table) throws -> Bool {
         guard let id = Model.UUID(part.id) else { throw AdminFailure(.failed, "the node's answer has no table id") }
-        guard let table = saved[id] else {
+        guard let table = tables[id] else {
             skipped.insert(id)
-            return
+            return false
         }
         if writer == nil { writer = try output.changesWriter() }
-        for block in part.blocks { try writer?.append(table.storageID.bytes + BackupScan.bytes(block)) }
+        for block in part.blocks { try writer?.append(table.storageID.bytes + AdminClient.bytes(block)) }
         try writer?.file.flushIfFull { nil }
+        return true
     }
 }

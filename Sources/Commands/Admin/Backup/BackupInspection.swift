@@ -19,16 +19,26 @@ struct ListBackupsCommand: ConnectedCommand {
         var tables: [String]?
         var rows: Int?
         var bytes: Int?
+        /// The name of the backup that an incremental one is based on.
+        var base: String?
+        /// The first and last second that `restore --at` can bring back.
+        var earliest: String?
+        var latest: String?
 
         /// Nil if the folder holds no backup.
         init?(_ backup: BackupFolder) throws {
             folder = backup.store.path
             do {
-                let names: [String] = try backup.store.list() ?? []
+                let names: [String] = try backup.list() ?? []
                 guard BackupFolder.isBackup(names) else { return nil }
                 guard !names.contains(BackupFolder.incomplete) else { return }
-                let (manifest, schema): (BackupManifest, Schema) = try backup.open()
-                let report: BackupReport = BackupReport(manifest, schema, folder: folder)
+                let opened = try Backup(backup)
+                let report: BackupReport = BackupReport(opened.manifest, opened.schema, folder: folder)
+                let history = try opened.history()
+                base = report.base
+                earliest = history?.range.map(ClusterTime.rounded)?.first
+                latest = history?.range.map(ClusterTime.rounded)?.last
+                problem = history?.hole.map { AdminError($0, state: nil).description }
                 (state, created, keyspaces) = ("complete", report.created, report.keyspaces)
                 (tables, rows, bytes) = (report.tables, report.rows, report.bytes)
             } catch let error as S3Error where error.code == nil {
@@ -60,11 +70,11 @@ struct ListBackupsCommand: ConnectedCommand {
         }
         guard !isJSON else { return try Terminal.write(json: ["backups": entries]) }
         guard !entries.isEmpty else { return Terminal.write("There are no backups in \(TerminalText.escaped(folder))\n") }
-        var table: TextTable = TextTable(["Backup", "State", "Created", "Rows", "Size", "Keyspaces"])
+        var table: TextTable = TextTable(["Backup", "State", "Created", "Rows", "Size", "Keyspaces", "Base", "Restorable times"])
         for entry in entries {
             let cells: [String?] = [
                 entry.folder, entry.state, entry.created, entry.rows?.description, entry.bytes.map(AnswerText.size),
-                entry.keyspaces.map { AnswerText.list($0) },
+                entry.keyspaces.map { AnswerText.list($0) }, entry.base, entry.earliest.map { "\($0) to \(entry.latest ?? $0)" },
             ]
             table.add(cells.map { TerminalText.escaped($0 ?? "-") })
         }
@@ -77,7 +87,9 @@ struct VerifyBackupCommand: ConnectedCommand {
     static let configuration: CommandConfiguration = CommandConfiguration(
         commandName: "verifybackup",
         abstract: "Read a whole backup and verify its checksums, without restoring it.",
-        discussion: "It needs no node. The exit code is 1 if the backup is incomplete or damaged."
+        discussion:
+            "It needs no node. It also reads the backups that it is based on, and its history. The exit code is 1 if any of them is "
+            + "missing, incomplete or damaged."
     )
 
     @Argument(help: "The backup's folder or s3:// address.", completion: .directory, transform: BackupLocation.parse)
@@ -89,9 +101,18 @@ struct VerifyBackupCommand: ConnectedCommand {
     func run() async throws {
         let start: UInt64 = SystemClock().monotonicNanoseconds()
         var report: BackupReport = try await inspect(folder) { backup, progress in
-            let (manifest, schema): (BackupManifest, Schema) = try backup.open()
-            try await backup.forEachBlock(of: schema, in: manifest, progress: { progress.value = "Verifying \($0)" })
-            return BackupReport(manifest, schema, folder: folder)
+            let opened = try Backup(backup)
+            try opened.prepare(opened.schema.baseTables)
+            try await opened.forEachBlock(of: opened.schema.baseTables, progress: { progress.value = "Verifying \($0)" }) { _, _ in
+            }
+            var report = BackupReport(opened.manifest, opened.schema, folder: folder)
+            guard let history = try opened.history() else { return report }
+            progress.value = "Verifying the history"
+            try history.read(history.segments) { _ in true }
+            if let hole = history.hole { throw hole }
+            report.earliest = history.range.map(ClusterTime.rounded)?.first
+            report.latest = history.range.map(ClusterTime.rounded)?.last
+            return report
         }
         report.milliseconds = Int((SystemClock().monotonicNanoseconds() - start) / 1_000_000)
         try report.print("Verified", "at", asJSON: isJSON)

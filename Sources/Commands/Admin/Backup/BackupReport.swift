@@ -13,36 +13,60 @@ struct BackupReport: Encodable {
     let tables: [String]
     let views: [String]
     var roles: [String]
-    let rows: Int
-    let bytes: Int
+    var rows: Int = 0
+    var bytes: Int = 0
     var milliseconds: Int = 0
-    var warnings: [String]
+    var warnings: [String] = []
+    /// The name of the backup that an incremental one is based on.
+    var base: String?
+    /// The paths of the backups that `--keep` has deleted.
+    var deleted: [String]?
+    /// The time as of which `--at` has restored.
+    var time: String?
+    /// The first and last second that `--at` can restore.
+    var earliest: String?
+    var latest: String?
+    /// How many restored rows are hidden by newer writes or deletions, after `--merge`.
+    var hidden: Int?
+    /// What a dry run would change.
+    var changes: [RowComparison]?
 
-    init(_ manifest: BackupManifest, _ saved: Schema, restoredAs renamed: Schema? = nil, folder: String) {
-        let schema: Schema = renamed ?? saved
-        let entries: [BackupManifest.Table] = saved.baseTables.compactMap { manifest.tables[BackupFolder.fileName(of: $0)] }
+    init(_ schema: Schema, folder: String, created: String) {
         self.folder = folder
-        created = manifest.created
+        self.created = created
         keyspaces = schema.keyspaceNames
         tables = schema.baseTables.map(\.title)
         views = schema.tables.filter { $0.view != nil }.map(\.title)
         roles = schema.roles.all.map(\.name)
+    }
+
+    init(_ manifest: BackupManifest, _ saved: Schema, restoredAs renamed: Schema? = nil, folder: String) {
+        self.init(renamed ?? saved, folder: folder, created: manifest.created)
+        let entries: [BackupManifest.Table] = saved.baseTables.compactMap { manifest.tables[BackupFolder.fileName(of: $0)] }
         warnings = manifest.warnings ?? ["the backup has format 1, which holds no users, roles or grants"]
         rows = entries.reduce(0) { $0 + $1.rows }
         bytes = entries.reduce(manifest.changes?.bytes ?? 0) { $0 + $1.data.bytes }
+        base = manifest.base?.name
     }
 
     /// Prints the warnings, and one line of the form "VERB shop PREPOSITION FOLDER in 5 ms: …".
     func print(_ verb: String, _ preposition: String, asJSON: Bool, subject: String? = nil) throws {
         guard !asJSON else { return try Terminal.write(json: self) }
         var counts: [String] = [
-            AnswerText.count(tables.count, "table"), AnswerText.count(views.count, "view"), AnswerText.count(rows, "row"),
-            AnswerText.size(bytes),
+            AnswerText.count(tables.count, "table"), AnswerText.count(views.count, "view"),
+            AnswerText.count(rows, "row") + (hidden ?? 0 > 0 ? " (\(hidden ?? 0) hidden)" : ""), AnswerText.size(bytes),
         ]
         if !roles.isEmpty { counts.insert(AnswerText.count(roles.count, "role"), at: 2) }
-        let subject: String = subject ?? (keyspaces.isEmpty ? "no keyspaces" : AnswerText.list(keyspaces))
-        let summary: String = "\(verb) \(subject) \(preposition) \(folder) in \(milliseconds) ms: \(counts.joined(separator: ", "))"
-        Terminal.write((warnings.map { "Warning: \($0)" } + [summary]).map { TerminalText.escaped($0) + "\n" }.joined())
+        if let base { counts.append("based on \(base)") }
+        if let earliest, let latest { counts.append("with the history from \(earliest) to \(latest)") }
+        var subject: String = subject ?? (keyspaces.isEmpty ? "no keyspaces" : AnswerText.list(keyspaces))
+        if let time { subject += " as of \(time)" }
+        var lines = warnings.map { "Warning: \($0)" } + (deleted ?? []).map { "Deleted \($0)" }
+        lines += (changes ?? []).map {
+            "\($0.table): would insert \(AnswerText.count($0.inserts, "row")), change \($0.updates) and delete \($0.deletes)"
+        }
+        lines.append("\(verb) \(subject) \(preposition) \(folder) in \(milliseconds) ms: \(counts.joined(separator: ", "))")
+        Terminal.write(lines.map { TerminalText.escaped($0) + "\n" }.joined())
     }
 }
 

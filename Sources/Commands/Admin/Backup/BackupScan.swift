@@ -17,6 +17,8 @@ struct BackupScan {
         let data: BlockFile.Summary
         /// Where the scan continues; nil at the end of the table.
         var next: String?
+        /// The file of the base, if only the differences from it are saved.
+        var base: String?
 
         func fits(_ other: TableSchema) -> Bool { table.storageID == other.storageID && table.columns == other.columns }
     }
@@ -31,6 +33,12 @@ struct BackupScan {
     /// Empty for all.
     private let keyspaces: [String]
     private let first: Schema
+    /// A closed time from before the schema was read; nil if the node or the consistency level rules out `--follow`.
+    private var startTime: Int64?
+    /// Set for an incremental backup.
+    private let base: Backup?
+    /// What the user should know of this run, and a restore need not repeat.
+    private(set) var notes: [String] = []
     private var latest: (answer: BackupSchema, schema: Schema)
     /// By table id.
     private var saved: [Model.UUID: Saved] = [:]
@@ -43,15 +51,20 @@ struct BackupScan {
     /// The size of what was kept of an interrupted run.
     private(set) var resumedBytes: Int = 0
 
-    init(_ keyspaces: [String], at level: String?, from client: AdminClient, to output: BackupFolder) async throws {
+    init(_ keyspaces: [String], at level: String?, base: Backup?, from client: AdminClient, to output: BackupFolder) async throws {
         (self.keyspaces, self.client, self.output) = (keyspaces, client, output)
         consistency = level ?? "all"
         isLevelAutomatic = level == nil
-        latest = try await Self.schema(of: keyspaces, client)
-        first = latest.schema
+        self.base = base
+        latest = try await client.schema(of: keyspaces)
         if latest.answer.histories != nil, ["all", "quorum"].contains(consistency) {
             history = BackupHistory(keyspaces, from: client, to: output)
+            // A follower starts at that time, and must see each change of the catalog that the schema lacks.
+            let closed = try await client.closedTime(of: keyspaces)
+            startTime = closed.horizons == nil ? nil : closed.time
+            latest = try await client.schema(of: keyspaces)
         }
+        first = latest.schema
     }
 
     /// Keeps the copies of an interrupted run that are still valid, and removes its other files.
@@ -77,12 +90,13 @@ struct BackupScan {
         resumedBytes = saved.values.reduce(0) { $0 + $1.data.bytes }
         guard !saved.isEmpty else { return }
         started = earlier.started
+        if startTime != nil { startTime = earlier.historyStart?.time }
         consistency = earlier.consistency
     }
 
     private func checkpoint(with partial: Saved? = nil) -> BackupCheckpoint {
         let copies: [Saved] = (Array(saved.values) + [partial].compactMap { $0 }).filter {
-            $0.data.bytes >= BackupCheckpoint.tableSizeMin
+            $0.data.bytes >= BackupCheckpoint.tableSizeMin && $0.base == nil
         }
         return BackupCheckpoint(
             keyspaces: keyspaces,
@@ -129,9 +143,11 @@ struct BackupScan {
         return try await history?.catchUp(tables) ?? []
     }
 
-    /// Makes the next round save the collections of some databases again.
+    /// Makes the next round save the tables with a history of some databases again.
     private mutating func forgetCollections(of databases: Set<String>) {
-        saved = saved.filter { $0.value.table.collection == nil || !databases.contains($0.value.table.keyspace) }
+        saved = saved.filter {
+            $0.value.table.collection == nil && !$0.value.table.options.cdc || !databases.contains($0.value.table.keyspace)
+        }
     }
 
     /// The databases with a new collection that may hold a part of a saved transaction.
@@ -148,6 +164,10 @@ struct BackupScan {
         guard let history else { return warnings(latest.answer.histories ?? [], "use --consistency all or quorum") }
         return warnings(history.incomplete, "its history was trimmed or dropped meanwhile; see document_history_retention")
             + warnings(unfinished.subtracting(history.incomplete), "it got new collections each time it was read")
+            + warnings(
+                latest.schema.baseTables.filter { history.broken.contains($0.id) }.map(\.title),
+                "it was truncated or restored meanwhile, or got writes that its history lacks"
+            )
     }
 
     /// Writes the schema of the saved tables and the manifest.
@@ -168,23 +188,26 @@ struct BackupScan {
             }
             warnings.append("\(table.title) is not in the backup: it was replaced, truncated or altered each time it was read")
         }
-        var encoded: ByteWriter = ByteWriter()
-        for edit in schema.edits { edit.encode(to: &encoded) }
         var manifest: BackupManifest = try output.write(
-            schema: encoded.array,
+            schema: schema.encoded,
             statements: latest.answer.statements,
             id: id,
             created: Date(timeIntervalSince1970: Double(started)).formatted(.iso8601)
         )
-        for table in schema.baseTables where table.options.isTransactional {
-            warnings.append("the backup of \(table.title) is not atomic: it may hold parts of CQL transactions that ran meanwhile")
+        for table in schema.baseTables where table.options.isTransactional && !(table.options.cdc && startTime != nil) {
+            warnings.append(
+                "the backup of \(table.title) is not atomic: it may hold parts of CQL transactions that ran meanwhile"
+                    + (table.options.cdc ? "" : "; set cdc = true")
+            )
         }
         if isLevelAutomatic, consistency != "all" {
             warnings.append("some replicas did not answer, so the backup may lack writes that fewer than a majority acknowledged")
         }
         manifest.warnings = warnings + atomicityWarnings
         manifest.changes = try history?.finish()
-        if manifest.changes != nil { manifest.format = BackupManifest.currentFormat }
+        if manifest.changes != nil { manifest.format = history?.hasRows == true ? 4 : 3 }
+        manifest.keyspaces = Set(keyspaces).sorted()
+        if let startTime, let end = history?.last.time { manifest.times = BackupManifest.Times(start: startTime, end: end) }
         for table in schema.baseTables {
             guard let copy = copy(of: table) else { continue }
             try output.move(copy.table, to: table)
@@ -192,8 +215,12 @@ struct BackupScan {
                 keyspace: table.keyspace,
                 name: table.name,
                 rows: copy.rows,
-                data: copy.data
+                data: copy.data,
+                base: copy.base
             )
+            guard copy.base != nil, let base else { continue }
+            manifest.format = 4
+            manifest.base = BackupManifest.Base(name: base.folder.store.name, id: base.manifest.id)
         }
         try output.commit(manifest)
         return (manifest, schema)
@@ -209,6 +236,13 @@ struct BackupScan {
     }
 
     private mutating func save(_ table: TableSchema, after partial: Saved?, progress: (_ rows: Int) -> Void) async throws -> Saved {
+        if partial == nil, let old = base?.schema.table(id: table.id) ?? base?.schema.table(table.keyspace, table.name) {
+            do {
+                return try await saveDelta(of: table, from: BackupFolder.fileName(of: old), progress: progress)
+            } catch BackupError.damaged(let path, let text) {
+                notes.append("\(table.title) is saved in full, because \(path) is damaged: \(text)")
+            }
+        }
         let resumed: BlockFile.Writer? = try partial.flatMap { try output.writer(for: table, after: $0.data) }
         var writer: BlockFile.Writer = try resumed ?? output.writer(for: table)
         var arguments: [String: AdminRequest.Value] = ["table": .encoded(table.encode)]
@@ -217,7 +251,7 @@ struct BackupScan {
         repeat {
             progress(rows)
             let page: BackupRows = try await readPage(arguments)
-            for block in page.blocks { try writer.append(Self.bytes(block)) }
+            for block in page.blocks { try writer.append(AdminClient.bytes(block)) }
             rows += page.rows
             arguments["from"] = page.next.map { .text($0) }
             if let next = page.next {
@@ -225,6 +259,27 @@ struct BackupScan {
             }
         } while arguments["from"] != nil
         return Saved(table: table, rows: rows, data: try writer.finish())
+    }
+
+    /// Saves how a table differs from a file of the base. An interruption starts it over.
+    private mutating func saveDelta(of table: TableSchema, from name: String, progress: (_ rows: Int) -> Void) async throws -> Saved
+    {
+        let encoder = Delta.Encoder(base: try base?.entries(in: name) ?? { nil })
+        var writer = try output.writer(for: table)
+        var arguments: [String: AdminRequest.Value] = ["table": .encoded(table.encode)]
+        var rows = 0
+        repeat {
+            progress(rows)
+            let page = try await readPage(arguments)
+            for block in page.blocks {
+                if let steps = try await encoder.add(Entry.all(in: AdminClient.bytes(block))) { try writer.append(steps) }
+                try writer.file.flushIfFull { nil }
+            }
+            rows += page.rows
+            arguments["from"] = page.next.map { .text($0) }
+        } while arguments["from"] != nil
+        try writer.append(await encoder.finish())
+        return Saved(table: table, rows: rows, data: try writer.finish(), base: name)
     }
 
     private mutating func readPage(_ arguments: [String: AdminRequest.Value]) async throws -> BackupRows {
@@ -244,30 +299,10 @@ struct BackupScan {
 
     /// The schema as it is now, in which named keyspaces may be missing.
     private func currentSchema() async throws -> (answer: BackupSchema, schema: Schema) {
-        guard !keyspaces.isEmpty else { return try await Self.schema(of: [], client) }
+        guard !keyspaces.isEmpty else { return try await client.schema(of: []) }
+        let current = try await client.existingSchema(of: keyspaces)
         var answer: BackupSchema = latest.answer
-        answer.statements = ""
-        var edits: [SchemaEdit] = []
-        for name in Set(keyspaces).sorted() {
-            do {
-                let part: (answer: BackupSchema, schema: Schema) = try await Self.schema(of: [name], client)
-                answer.statements += part.answer.statements
-                edits += part.schema.edits
-            } catch AdminError.refused(let failure) where failure.kind == .badRequest {
-                continue
-            }
-        }
-        return (answer, Schema(edits: edits, epoch: 0, version: first.version))
-    }
-
-    private static func schema(of keyspaces: [String], _ client: AdminClient) async throws -> (answer: BackupSchema, schema: Schema)
-    {
-        let answer: BackupSchema = try await client.call("backupschema", ["keyspaces": .texts(keyspaces)])
-        return (answer, try Schema(bytes(answer.schema) + bytes(answer.roles ?? "")))
-    }
-
-    static func bytes(_ base64: String) throws(AdminFailure) -> [UInt8] {
-        guard let data = Data(base64Encoded: base64) else { throw AdminFailure(.failed, "the node's answer is not base64") }
-        return Array(data)
+        answer.statements = current.statements
+        return (answer, current.schema)
     }
 }

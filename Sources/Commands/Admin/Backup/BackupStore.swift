@@ -11,6 +11,11 @@ internal import S3
 protocol BackupStore: AnyObject {
     /// The path or address, for messages.
     var path: String { get }
+    /// The last part of the path, and the folder that has it.
+    var name: String { get }
+    var parent: any BackupStore { get }
+
+    func child(_ name: String) -> any BackupStore
 
     /// The names of its files and folders; nil if there is no such folder.
     func list() throws -> [String]?
@@ -24,10 +29,15 @@ protocol BackupStore: AnyObject {
     func begin() throws -> BackupCheckpoint?
     func save(_ checkpoint: BackupCheckpoint) throws
     func create(_ name: String) throws -> any BackupOutput
+    /// Creates a file that gets its name, durably, only when it is finished.
+    func createAtomically(_ name: String) throws -> any BackupOutput
     /// Continues the file that a checkpoint left with `size` bytes; nil if these are gone.
     func resume(_ name: String, size: Int) throws -> (any BackupOutput)?
     func rename(_ name: String, to newName: String) throws
     func remove(_ name: String) throws
+    /// Removes a file if there is one, and returns false if the store forbids deletes.
+    func removeIfPermitted(_ name: String) throws -> Bool
+    func removeIfEmpty()
     /// Removes `INCOMPLETE`, once all finished files are durable.
     func commit() throws
 }
@@ -59,6 +69,12 @@ enum BackupLocation {
             throw ValidationError("\(problem), or s3://BUCKET/PREFIX")
         }
         return text
+    }
+
+    /// Whether an argument that may also be the name of a keyspace or table names a backup.
+    static func isLocation(_ text: String) -> Bool {
+        let keyspace = RestoreSelection.split(text).keyspace
+        return keyspace.isEmpty || keyspace.contains("/") || BackupFolder.isBackup((try? POSIXFileSystem().list(text)) ?? [])
     }
 
     static func open(_ text: String) throws -> any BackupStore {

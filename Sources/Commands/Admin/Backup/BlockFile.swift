@@ -54,15 +54,16 @@ enum BlockFile {
     struct Reader {
         private let file: BackupInput
         private let path: String
-        private let expected: Summary
+        private let expected: Summary?
         private var checksum: UInt64 = 0
         private(set) var offset: Int = 0
 
-        init(_ name: String, _ expected: Summary, in store: any BackupStore) throws {
+        /// `expected` is nil for a file whose last block tells that it is whole.
+        init(_ name: String, _ expected: Summary?, in store: any BackupStore) throws {
             path = store.path(of: name)
             guard let file = try store.open(name) else { throw BackupError.damaged(path, "it is missing") }
             (self.file, self.expected) = (file, expected)
-            guard file.size == expected.bytes else {
+            if let expected, file.size != expected.bytes {
                 throw BackupError.damaged(path, "it has \(file.size) bytes instead of \(expected.bytes)")
             }
         }
@@ -70,7 +71,7 @@ enum BlockFile {
         /// The next block; nil after the last.
         mutating func next() throws -> [UInt8]? {
             guard offset < file.size else {
-                guard String(checksum, radix: 16) == expected.checksum else {
+                if let expected, String(checksum, radix: 16) != expected.checksum {
                     throw BackupError.damaged(path, "it belongs to another backup")
                 }
                 return nil

@@ -2,6 +2,7 @@
 
 internal import Bytes
 import Environment
+import Foundation
 
 /// A backup in a local folder.
 ///
@@ -9,8 +10,12 @@ import Environment
 final class LocalBackupStore: BackupStore {
     private final class Output: BackupOutput {
         private let file: any AppendableFile
+        private let publish: () throws -> Void
 
-        init(_ file: any AppendableFile) { self.file = file }
+        init(_ file: any AppendableFile, publish: @escaping () throws -> Void = {}) {
+            self.file = file
+            self.publish = publish
+        }
 
         func append(_ bytes: ByteView) throws { try file.append(bytes) }
 
@@ -19,8 +24,12 @@ final class LocalBackupStore: BackupStore {
         func finish() throws {
             defer { file.close() }
             try file.sync()
+            try publish()
         }
     }
+
+    /// The name of a file until it is finished.
+    static let unfinishedName: String = "unfinished.new"
 
     let path: String
     private let fileSystem: any FileSystem
@@ -29,6 +38,12 @@ final class LocalBackupStore: BackupStore {
     init(path: String, fileSystem: any FileSystem) { (self.path, self.fileSystem) = (path, fileSystem) }
 
     deinit { lock?.close() }
+
+    private var url: URL { URL(fileURLWithPath: path).absoluteURL.resolvingSymlinksInPath() }
+    var name: String { url.lastPathComponent }
+    var parent: any BackupStore { LocalBackupStore(path: url.deletingLastPathComponent().path, fileSystem: fileSystem) }
+
+    func child(_ name: String) -> any BackupStore { LocalBackupStore(path: path(of: name), fileSystem: fileSystem) }
 
     func list() throws -> [String]? { try fileSystem.kind(path) == .directory ? fileSystem.list(path) : nil }
 
@@ -66,11 +81,26 @@ final class LocalBackupStore: BackupStore {
 
     func create(_ name: String) throws -> any BackupOutput { Output(try fileSystem.create(path(of: name))) }
 
+    func createAtomically(_ name: String) throws -> any BackupOutput {
+        guard try fileSystem.kind(path(of: BackupFolder.incomplete)) != nil else { throw BackupError.takenOver(path) }
+        return Output(try fileSystem.create(path(of: Self.unfinishedName))) { [self] in
+            try rename(Self.unfinishedName, to: name)
+            try fileSystem.syncDirectory(path)
+        }
+    }
+
     func resume(_ name: String, size: Int) -> (any BackupOutput)? { nil }
 
     func rename(_ name: String, to newName: String) throws { try fileSystem.rename(path(of: name), to: path(of: newName)) }
 
     func remove(_ name: String) throws { try fileSystem.remove(path(of: name)) }
+
+    func removeIfPermitted(_ name: String) throws -> Bool {
+        if try fileSystem.kind(path(of: name)) != nil { try remove(name) }
+        return true
+    }
+
+    func removeIfEmpty() { try? fileSystem.removeDirectory(path) }
 
     func commit() throws {
         try fileSystem.syncDirectory(path)

@@ -10,7 +10,7 @@ import Model
 struct RestoreCommand: ConnectedCommand {
     static let configuration: CommandConfiguration = CommandConfiguration(
         commandName: "restore",
-        abstract: "Restore a backup into a cluster of any size.",
+        abstract: "Restore a backup into a cluster of any size, or bring back the data of an earlier time.",
         discussion: """
             Run it once, against any node. It first verifies the backup's checksums and looks for conflicts, and changes nothing if it \
             finds a problem. Then it creates the missing keyspaces, types, tables, views, indexes and collections, and writes the data to \
@@ -20,24 +20,31 @@ struct RestoreCommand: ConnectedCommand {
             Unless keyspaces or tables are named, a superuser's restore also creates the users and roles that are missing, with their \
             passwords and grants. Existing ones stay as they are.
 
+            With --at and no backup, it reads the history in the cluster, which covers collections and tables with cdc, also dropped \
+            collections. With --at and a backup, it reads the history that backup --follow has added.
+
             EXAMPLES
               tholos admin restore /backups/friday
               tholos admin restore --dry-run s3://backups/friday shop
               tholos admin restore /backups/friday shop.orders --as shop.old_orders
+              tholos admin restore --at 2026-03-06T14:01:00Z shop.orders --replace
+              tholos admin restore --at 2026-03-06T14:01:00Z s3://backups/march
             """
     )
 
     @Argument(
-        help: "The folder or s3:// address that tholos admin backup wrote.",
-        completion: .directory,
-        transform: BackupLocation.parse
+        help: ArgumentHelp(
+            "The folder or s3:// address that tholos admin backup wrote. With --at it is optional.",
+            valueName: "folder"
+        ),
+        completion: .directory
     )
-    var folder: String
+    var first: String?
 
     @Argument(
         help: ArgumentHelp("Keyspaces or databases, or tables or collections as KEYSPACE.TABLE. (default: all)", valueName: "name")
     )
-    var names: [String] = []
+    var rest: [String] = []
 
     @Option(
         name: .customLong("as"),
@@ -48,13 +55,36 @@ struct RestoreCommand: ConnectedCommand {
     @Flag(help: "Restore into tables that already contain data. The newer write or deletion wins.")
     var merge: Bool = false
 
-    @Flag(help: "Only check the backup and the cluster.")
+    @Flag(help: "Replace existing tables, all at once when their rows are restored.")
+    var replace: Bool = false
+
+    @Option(
+        help: ArgumentHelp("Restore the data of this time, such as 2026-03-06T14:01:00Z.", valueName: "time"),
+        transform: ClusterTime.parse
+    )
+    var at: Int64?
+
+    @Flag(help: "Only check the backup and the cluster. With --replace or --at, also count what would change.")
     var dryRun: Bool = false
 
     @OptionGroup var connection: AdminCommand.Connection
     @ParentCommand var parent: AdminCommand
 
+    /// Nil if the history in the cluster is read.
+    private var folder: String? { first.flatMap { at == nil || BackupLocation.isLocation($0) ? $0 : nil } }
+    private var names: [String] { (folder == nil ? [first].compactMap { $0 } : []) + rest }
+
     func validate() throws {
+        if first == nil, at == nil { throw ValidationError("Missing expected argument '<folder>'") }
+        if let folder {
+            do { _ = try BackupLocation.parse(folder) } catch {
+                throw ValidationError("The value '\(folder)' is invalid for '<folder>': \(error)")
+            }
+        }
+        if merge, replace { throw ValidationError("--merge and --replace exclude each other") }
+        if merge, at != nil {
+            throw ValidationError("--merge would let the later writes win over those of --at; pass --replace or --as")
+        }
         guard let newName else { return }
         guard names.count == 1 else { throw ValidationError("--as needs exactly one keyspace or table after the backup's folder") }
         let isTable: Bool = RestoreSelection.split(names[0]).table != nil
@@ -83,53 +113,147 @@ struct RestoreCommand: ConnectedCommand {
     {
         let clock: SystemClock = SystemClock()
         let start: UInt64 = clock.monotonicNanoseconds()
-        let input: BackupFolder = BackupFolder(store: try BackupLocation.open(folder))
-        let (manifest, whole): (BackupManifest, Schema) = try input.open()
-        var selection: RestoreSelection = try RestoreSelection(names, from: whole)
+        let backup = try folder.map { try Backup(BackupFolder(store: BackupLocation.open($0))) }
+        progress.value = "Reading the history"
+        let source = try await open(backup, client)
+        var warnings = try check(source.problems)
+        var selection = try RestoreSelection(names, from: source.schema, source: backup == nil ? "the history" : "the backup")
         if let newName { selection.rename(to: newName) { UUID(random: SystemRandom().next(), SystemRandom().next()) } }
-        let schema: Schema = selection.restored
-        var report: BackupReport = BackupReport(manifest, selection.saved, restoredAs: schema, folder: folder)
-        func forEachBlock(_ verb: String, _ body: (TableSchema, [UInt8]) async throws -> Void) async throws {
-            try await input.forEachBlock(of: selection.saved, in: manifest, progress: { progress.value = "\(verb) \($0)" }, body)
-        }
-        // The id marks the tables of an unfinished restore. Another source must not continue it.
-        let source: UInt64 = newName == nil ? 0 : Array(names[0].utf8).withView { Checksum.xxh3($0) }
-        let mark: UUID? = UUID(manifest.id).map { UUID(high: $0.high, low: $0.low ^ source) }
-        let id: AdminRequest.Value = .text(mark?.description ?? manifest.id)
-        let identity: [String: AdminRequest.Value] = [
-            "id": id, "schema": .encoded { for edit in schema.edits { edit.encode(to: &$0) } },
-        ]
+        let tables = selection.saved.baseTables
+        var report =
+            backup.map { BackupReport($0.manifest, selection.saved, restoredAs: selection.restored, folder: folder ?? "") }
+            ?? BackupReport(selection.restored, folder: "the history", created: ClusterTime.text(at ?? 0))
+        report.time = at.map(ClusterTime.text)
+        var common: [String: AdminRequest.Value] = ["id": .text(mark(of: backup))]
+        if replace { common["replace"] = .flag(true) }
+        let identity = common.merging(["schema": .encoded { $0.append(selection.restored.encoded) }]) { $1 }
         func begin(isDryRun: Bool) async throws -> RestoreStep {
-            var arguments: [String: AdminRequest.Value] = identity.merging(["merge": .flag(merge), "dry_run": .flag(isDryRun)]) {
-                $1
-            }
+            var arguments = identity.merging(["merge": .flag(merge), "dry_run": .flag(isDryRun)]) { $1 }
             if newName != nil { arguments["renamed"] = .flag(true) }
             return try await client.call("restoreschema", arguments)
         }
         // Conflicts are found in a moment, while checksums can take an hour.
-        var warnings: [String] = try await begin(isDryRun: true).warnings
-        var roles: RestoreStep = try await restoreRoles(of: whole, client, isDryRun: true)
-        try await forEachBlock("Verifying") { _, _ in }
+        var step = try await begin(isDryRun: true)
+        var roles: RestoreStep = try await restoreRoles(of: source.schema, client, isDryRun: true)
+        try await source.prepare(tables)
+        if backup != nil { try await source.forEachBlock(of: tables, progress: { progress.value = "Verifying \($0)" }) { _, _ in } }
         var violations: [String] = []
         if !dryRun {
-            warnings = try await begin(isDryRun: false).warnings
-            state = "The restore is incomplete. Run the command again to complete it."
-            try await forEachBlock("Restoring") { table, block in
-                let step: RestoreStep = try await client.call(
-                    "restorerows",
-                    ["id": id, "table": .encoded(selection.source(of: table).encode), "block": .encoded { $0.append(block) }]
-                )
-                warnings += step.warnings.filter { !warnings.contains($0) }
-            }
+            step = try await begin(isDryRun: false)
+            state = "The restore is incomplete\(replace ? ", and has replaced nothing" : ""). Run the command again to complete it."
+            let loaded = try await load(selection, from: source, common, client, progress)
+            step.warnings += loaded.warnings
+            if at != nil { (report.rows, report.bytes) = (loaded.rows, loaded.bytes) }
             // Before the last step, after which a second run would find tables with data.
-            roles = try await restoreRoles(of: whole, client, isDryRun: false)
+            roles = try await restoreRoles(of: source.schema, client, isDryRun: false)
             progress.value = "Building unique indexes"
+            state = "The restore may be incomplete. Run the command again to complete it."
             violations = (try await client.call("restorefinish", identity) as RestoreStep).warnings
+            state = nil
         }
+        progress.value = "Comparing the rows"
+        if dryRun, replace || at != nil {
+            report.changes = try await compare(tables, selection, source, client)
+            report.rows = report.changes?.reduce(0) { $0 + $1.savedCount } ?? 0
+        }
+        warnings += selection.warnings + step.warnings + roles.warnings
+        if merge, !dryRun { warnings += await countHiddenRows(selection, source, client, into: &report) }
         report.roles = roles.roles ?? []
-        report.warnings += selection.warnings + warnings + roles.warnings + violations
+        report.warnings += warnings + violations
         report.milliseconds = Int((clock.monotonicNanoseconds() - start) / 1_000_000)
         return (report, violations.isEmpty)
+    }
+
+    private func open(_ backup: Backup?, _ client: AdminClient) async throws -> any RestoreSource {
+        if let backup { return try at.map { try ReplayedBackup(backup, at: $0) as any RestoreSource } ?? backup }
+        return try await PastCluster(at: at ?? 0, of: Set(names.map { RestoreSelection.split($0).keyspace }).sorted(), client)
+    }
+
+    /// Throws if a chosen table cannot be restored, and returns the warnings about the others.
+    private func check(_ problems: [RestoreProblem]) throws(AdminFailure) -> [String] {
+        var warnings: [String] = []
+        var refusals: [String] = []
+        for problem in problems.sorted(by: { $0.title < $1.title }) {
+            let isNamed = names.contains(problem.title)
+            guard isNamed || names.isEmpty || names.contains(RestoreSelection.split(problem.title).keyspace) else { continue }
+            switch problem.effect {
+            case .warning: warnings.append("\(problem.title) \(problem.text)")
+            case .omission where !isNamed: warnings.append("\(problem.title) is not restored: it \(problem.text)")
+            case .omission, .refusal: refusals.append("\(problem.title) \(problem.text)")
+            }
+        }
+        guard refusals.isEmpty else { throw AdminFailure(.failed, "nothing was restored: " + refusals.joined(separator: "\n")) }
+        return warnings
+    }
+
+    /// The id that marks the tables of an unfinished restore. Another source must not continue it.
+    private func mark(of backup: Backup?) -> String {
+        let source: UInt64 = newName == nil ? 0 : Array(names[0].utf8).withView { Checksum.xxh3($0) }
+        guard let id = backup.map({ UUID($0.manifest.id) }) ?? UUID(high: 0, low: 0) else { return backup?.manifest.id ?? "" }
+        return UUID(high: id.high ^ UInt64(at ?? 0), low: id.low ^ source).description
+    }
+
+    /// Sends all rows. They are counted only with `--at`, for which no manifest has their number.
+    private func load(
+        _ selection: RestoreSelection,
+        from source: any RestoreSource,
+        _ arguments: [String: AdminRequest.Value],
+        _ client: AdminClient,
+        _ progress: ProgressText
+    ) async throws -> (rows: Int, bytes: Int, warnings: [String]) {
+        var loaded: (rows: Int, bytes: Int, warnings: [String]) = (0, 0, [])
+        var lastRow: (table: UUID, key: [UInt8])?
+        let now = SystemClock().secondsSinceEpoch()
+        try await source.forEachBlock(of: selection.saved.baseTables, progress: { progress.value = "Restoring \($0)" }) {
+            table,
+            block in
+            var arguments = arguments
+            arguments["table"] = .encoded(selection.source(of: table).encode)
+            arguments["block"] = .encoded { $0.append(block) }
+            let step: RestoreStep = try await client.call("restorerows", arguments)
+            loaded.warnings += step.warnings.filter { !loaded.warnings.contains($0) }
+            loaded.bytes += block.count
+            for entry in at == nil ? [] : try Entry.all(in: block) where try !entry.isStatic && entry.isLive(at: now) {
+                if lastRow?.key != entry.key || lastRow?.table != table.id { loaded.rows += 1 }
+                lastRow = (table.id, entry.key)
+            }
+        }
+        return loaded
+    }
+
+    private func compare(
+        _ tables: [TableSchema],
+        _ selection: RestoreSelection,
+        _ source: any RestoreSource,
+        _ client: AdminClient
+    ) async throws -> [RowComparison] {
+        let present = try await client.existingSchema(of: selection.restored.keyspaceNames).schema
+        var comparisons: [RowComparison] = []
+        for table in tables where !table.isDocumentView {
+            let target = selection.source(of: table)
+            let existing = present.table(target.keyspace, target.name).map { ($0, client.rows(of: $0)) }
+            comparisons.append(try await RowComparison(target.title, saved: (table, source.rows(of: table)), present: existing))
+        }
+        return comparisons
+    }
+
+    /// Returns the warnings about them. Counters hide nothing, since they add up.
+    private func countHiddenRows(
+        _ selection: RestoreSelection,
+        _ source: any RestoreSource,
+        _ client: AdminClient,
+        into report: inout BackupReport
+    ) async -> [String] {
+        do {
+            let comparisons = try await compare(selection.saved.baseTables.filter { !$0.isCounter }, selection, source, client)
+            report.hidden = comparisons.reduce(0) { $0 + $1.hidden }
+            return comparisons.filter { $0.hidden > 0 }.map {
+                "newer writes or deletions hide \(AnswerText.count($0.hidden, "restored row")) of \($0.table); to get them back, "
+                    + "pass --replace or --as instead of --merge"
+            }
+        } catch {
+            return ["cannot count the restored rows that newer writes or deletions hide: \(AdminError(error, state: nil))"]
+        }
     }
 
     private func restoreRoles(of schema: Schema, _ client: AdminClient, isDryRun: Bool) async throws(AdminError) -> RestoreStep {

@@ -11,12 +11,12 @@ struct RestoreSelection {
     private(set) var warnings: [String] = []
     private var newName: (keyspace: String, table: String?)?
 
-    /// `names` are keyspaces or `KEYSPACE.TABLE`; none stands for all.
-    init(_ names: [String], from whole: Schema) throws(BackupError) {
+    /// `names` are keyspaces or `KEYSPACE.TABLE`; none stands for all. `source` is what errors call the schema's origin.
+    init(_ names: [String], from whole: Schema, source: String = "the backup") throws(BackupError) {
         var chosen: [String: KeyspaceSchema] = names.isEmpty ? whole.keyspaces : [:]
         for (name, tableName) in names.map(Self.split) {
             guard let keyspace = whole.keyspaces[name] else {
-                throw .wrongFolder("the backup has no keyspace \"\(name)\"; it has: \(AnswerText.list(whole.keyspaceNames))")
+                throw .wrongFolder("\(source) has no keyspace \"\(name)\"; it has: \(AnswerText.list(whole.keyspaceNames))")
             }
             guard let tableName else {
                 chosen[name] = keyspace
@@ -24,7 +24,7 @@ struct RestoreSelection {
             }
             guard let table = keyspace.tables[tableName] else {
                 let known: String = AnswerText.list(keyspace.tables.keys.sorted())
-                throw .wrongFolder("the backup of \(name) has no table or collection \"\(tableName)\"; it has: \(known)")
+                throw .wrongFolder("\(source) of \(name) has no table or collection \"\(tableName)\"; it has: \(known)")
             }
             if let base = table.view.flatMap({ whole.table(id: $0.base) }) {
                 throw .wrongFolder("\(table.title) is a materialized view; it is restored with its table, so name \(base.title)")

@@ -17,6 +17,8 @@ final class S3BackupStore: BackupStore, @unchecked Sendable {  // Only jobs of `
         /// By file name.
         var uploads: [String: S3Connection.Upload] = [:]
         var checkpoint: BackupCheckpoint?
+        /// By file name: the bytes up to the checkpoint that follow the last whole part.
+        var tails: [String: Data]?
     }
 
     /// Fills one part while the previous one is uploaded.
@@ -24,14 +26,14 @@ final class S3BackupStore: BackupStore, @unchecked Sendable {  // Only jobs of `
         private let store: S3BackupStore
         private let name: String
         private var partCount: Int
-        private var buffer: [UInt8] = []
-        private var previous: [UInt8] = []
+        private var buffer: [UInt8]
 
-        /// An upload has at most 10,000 parts, so they grow after 31 GiB, to reach 2.9 TiB.
-        private var partSize: Int { (8 << 20) << max(0, (partCount - 3250) / 750) }
+        /// Some servers need parts of one size. An upload has at most 10,000, so by default they grow after 31 GiB, to reach 2.9 TiB.
+        private var partSize: Int { store.connection.partSize ?? (8 << 20) << max(0, (partCount - 3250) / 750) }
 
-        init(_ store: S3BackupStore, _ name: String, partCount: Int) {
+        init(_ store: S3BackupStore, _ name: String, partCount: Int, tail: [UInt8] = []) {
             (self.store, self.name, self.partCount) = (store, name, partCount)
+            buffer = tail
         }
 
         func append(_ bytes: ByteView) {
@@ -40,16 +42,21 @@ final class S3BackupStore: BackupStore, @unchecked Sendable {  // Only jobs of `
         }
 
         func flushIfFull(_ checkpoint: () -> BackupCheckpoint?) throws {
-            guard buffer.count >= partSize else { return }
-            try store.inBackground { [store, name, buffer, checkpoint = checkpoint()] in
-                try store.upload(buffer, to: name, checkpoint)
+            while buffer.count >= partSize {
+                var part = buffer
+                buffer = Array(part[partSize...])
+                part.removeLast(buffer.count)
+                partCount += 1
+                let reached = buffer.count < partSize ? checkpoint().map { ($0, Data(buffer)) } : nil
+                try store.inBackground { [store, name, part] in try store.upload(part, to: name, reached) }
             }
-            partCount += 1
-            swap(&buffer, &previous)
-            buffer.removeAll(keepingCapacity: true)
         }
 
-        func finish() throws { try store.inTurn { try store.finish(name, with: buffer) } }
+        func finish() throws {
+            // A small file is one request, whatever the size of a part.
+            if partCount > 0 { try flushIfFull { nil } }
+            try store.inTurn { try store.finish(name, with: buffer) }
+        }
     }
 
     let path: String
@@ -61,11 +68,21 @@ final class S3BackupStore: BackupStore, @unchecked Sendable {  // Only jobs of `
     /// The ETags of the files that this run has written.
     private var written: [String: String] = [:]
     private var backgroundFailure: (any Error)?
+    /// When `INCOMPLETE` was last written, on the monotonic clock.
+    private var progressTime: UInt64 = 0
 
     init(_ connection: S3Connection, prefix: String) {
         (self.connection, self.prefix) = (connection, prefix)
         path = String("s3://\(connection.bucket)/\(prefix)".dropLast())
     }
+
+    var name: String { prefix.split(separator: "/").last.map(String.init) ?? "" }
+
+    var parent: any BackupStore {
+        S3BackupStore(connection, prefix: prefix.split(separator: "/").dropLast().map { $0 + "/" }.joined())
+    }
+
+    func child(_ name: String) -> any BackupStore { S3BackupStore(connection, prefix: prefix + name + "/") }
 
     // MARK: Reading
 
@@ -131,10 +148,26 @@ final class S3BackupStore: BackupStore, @unchecked Sendable {  // Only jobs of `
         return Output(self, name, partCount: 0)
     }
 
+    /// An object appears only when its upload is complete.
+    func createAtomically(_ name: String) throws -> any BackupOutput {
+        // A follower goes on after a failure, and never commits.
+        let abandoned = queue.sync {
+            backgroundFailure = nil
+            written = [:]
+            defer { progress = Progress() }
+            return progress.uploads.values
+        }
+        for upload in abandoned { try? connection.abort(upload) }
+        return try create(name)
+    }
+
     func resume(_ name: String, size: Int) throws -> (any BackupOutput)? {
         try inTurn {
-            guard let upload = progress.uploads[name], upload.size == size, try connection.exists(upload) else { return nil }
-            return Output(self, name, partCount: upload.tags.count)
+            let tail = Array(progress.tails?[name] ?? Data())
+            guard let upload = progress.uploads[name], upload.size + tail.count == size, try connection.exists(upload) else {
+                return nil
+            }
+            return Output(self, name, partCount: upload.tags.count, tail: tail)
         }
     }
 
@@ -147,7 +180,7 @@ final class S3BackupStore: BackupStore, @unchecked Sendable {  // Only jobs of `
             try output.flushIfFull { nil }
         }
         try output.finish()
-        try remove(name)
+        _ = try removeIfPermitted(name)
     }
 
     func remove(_ name: String) throws {
@@ -157,6 +190,22 @@ final class S3BackupStore: BackupStore, @unchecked Sendable {  // Only jobs of `
             written[name] = nil
         }
     }
+
+    func removeIfPermitted(_ name: String) throws -> Bool {
+        do {
+            try inTurn {
+                if progressTime > 0 { try requireOwnership() }
+                written[name] = nil
+                try connection.delete(prefix + name)
+            }
+            return true
+        } catch let error as S3Error where error.code == "AccessDenied" {
+            return false
+        }
+    }
+
+    /// A prefix ends with its last object.
+    func removeIfEmpty() {}
 
     func commit() throws {
         try inTurn {
@@ -169,7 +218,13 @@ final class S3BackupStore: BackupStore, @unchecked Sendable {  // Only jobs of `
                 try writeProgress()
                 throw AdminFailure(.failed, "\(path(of: name)) was changed or deleted during the backup")
             }
-            try connection.delete(prefix + BackupFolder.incomplete)
+            do throws(S3Error) {
+                try connection.delete(prefix + BackupFolder.incomplete)
+            } catch {
+                // Credentials that cannot delete cannot destroy the older backups either.
+                guard error.code == "AccessDenied" else { throw error }
+                _ = try connection.put(prefix + BackupFolder.incomplete, BackupFolder.completion)
+            }
         }
     }
 
@@ -186,15 +241,18 @@ final class S3BackupStore: BackupStore, @unchecked Sendable {  // Only jobs of `
         queue.async { do { try job() } catch { self.backgroundFailure = error } }
     }
 
-    private func upload(_ part: [UInt8], to name: String, _ checkpoint: BackupCheckpoint?) throws {
+    private func upload(_ part: [UInt8], to name: String, _ reached: (checkpoint: BackupCheckpoint, tail: Data)?) throws {
         try requireOwnership()
         var upload: S3Connection.Upload = try progress.uploads[name] ?? connection.beginUpload(prefix + name)
         // The next run must know of the upload to abort it.
         if progress.uploads.updateValue(upload, forKey: name) == nil { try writeProgress() }
         try connection.append(part, to: &upload)
         progress.uploads[name] = upload
-        guard let checkpoint else { return }
-        progress.checkpoint = checkpoint
+        guard let reached else { return }
+        progress.checkpoint = reached.checkpoint
+        progress.tails = [name: reached.tail]
+        // Some servers take one write a second to a name. The first part always counts, so that a run that is killed early has gained.
+        guard upload.tags.count == 1 || SystemClock().monotonicNanoseconds() - progressTime > 1_100_000_000 else { return }
         try requireOwnership()
         try writeProgress()
     }
@@ -202,12 +260,14 @@ final class S3BackupStore: BackupStore, @unchecked Sendable {  // Only jobs of `
     private func finish(_ name: String, with rest: [UInt8]) throws {
         if progress.uploads[name] != nil, !rest.isEmpty { try upload(rest, to: name, nil) }
         try requireOwnership()
+        progress.tails = nil
         written[name] =
             try progress.uploads.removeValue(forKey: name).map(connection.complete) ?? connection.put(prefix + name, rest)
     }
 
     private func writeProgress() throws {
         _ = try connection.put(prefix + BackupFolder.incomplete, runLine + JSONEncoder().encode(progress))
+        progressTime = SystemClock().monotonicNanoseconds()
     }
 
     private func requireOwnership() throws {

@@ -2,7 +2,7 @@
 // The Tasks page: what this node is working on in the background.
 
 import { command, poll } from "./api.js";
-import { card, h, note, table } from "./dom.js";
+import { card, h, note, table, tiles } from "./dom.js";
 import { bytes, count, duration, plural, timestamp } from "./format.js";
 
 const groups = [
@@ -43,9 +43,20 @@ function summaries(compactions, network) {
   };
 }
 
+/** `time` is in seconds since 1970, or missing. */
+const ago = (time) => (time ? `${duration(Math.max(Date.now() / 1000 - time, 0))} ago` : "never");
+
+const databaseColumns = [
+  ["Database", (row) => h("span.name", row.name)],
+  ["Can be restored from", (row) => h("span.nowrap", row.horizon == null ? "starting" : timestamp(row.horizon / 1000))],
+  ["History", (row) => bytes(row.bytes), "number"],
+];
+
 export function tasksPage(signal) {
   const cards = groups.map(([id, title]) => card(id, title));
   const history = card("history", "Recent compactions");
+  const backups = card("backups", "Backups");
+  const sessions = card("sessions", "Transactions and change streams");
   let seen = new Map();
   async function refresh() {
     const [{ tasks }, compactions, network] = await Promise.all(["tasks", "compactionstats", "netstats"].map((name) => command(name)));
@@ -60,9 +71,21 @@ export function tasksPage(signal) {
     const { compactions } = await command("compactionhistory");
     history.show(compactions.length ? table(historyColumns, compactions.slice(0, 10)) : note("None since this node started."));
   }
+  async function refreshBackups() {
+    const state = await command("historystats");
+    backups.show(
+      tiles([["Last backup", ago(state.last_backup)], ["History saved", ago(state.followed_backup)]]),
+      note("These are the backups that ran through this node."));
+    sessions.show(
+      tiles([["Open transactions", count(state.open_transactions)], ["Open change streams", count(state.open_change_streams)]]),
+      state.databases.length ? table(databaseColumns, state.databases) : note("No database has a history."));
+  }
+  poll(signal, 3000, refreshBackups, (error) => {
+    for (const each of [backups, sessions]) each.fail(error);
+  });
   poll(signal, 1500, refresh, (error) => {
     for (const each of cards) each.fail(error);
   });
   poll(signal, 5000, refreshHistory, history.fail);
-  return [h("div.columns", cards.map((each) => each.element)), history.element];
+  return [h("div.columns", [...cards, backups, sessions].map((each) => each.element)), history.element];
 }

@@ -32,6 +32,8 @@ final class AdminContext: Sendable {
     let tls: ServerTLS?
     let pools: [NamedPool]
     let lastBackup: LastBackup
+    /// Up to when `backup --follow` has saved the history.
+    let followedBackup: LastBackup
     let latencies: RequestLatencies
     let monitoring: MonitoringState
     let settings: LiveSettings
@@ -58,7 +60,8 @@ final class AdminContext: Sendable {
         self.pools = pools
         self.settings = settings
         self.monitoring = monitoring
-        lastBackup = LastBackup(node)
+        lastBackup = LastBackup(node, fileName: "last-backup")
+        followedBackup = LastBackup(node, fileName: "followed-backup")
         latencies = RequestLatencies(node)
         startedAt = node.environment.clock.monotonicNanoseconds()
     }

@@ -50,8 +50,11 @@ struct AdminGate: Sendable {
         }
         let caller = Caller(principal, client: request.client)
         do throws(AccessDenied) {
-            let effect: NodeCommand.Effect = AdminService.command(at: request.path)?.effect ?? .look
-            try node.privileges(of: principal).require(effect.permission(for: AdminArguments()), on: .adminPort)
+            let command = AdminService.command(at: request.path)
+            let privileges = node.privileges(of: principal)
+            if command?.isBackupStep(for: privileges) != true {
+                try privileges.require((command?.effect ?? .look).permission(for: AdminArguments()), on: .adminPort)
+            }
         } catch {
             return refuse(request, 403, error.message, user: principal.name)
         }

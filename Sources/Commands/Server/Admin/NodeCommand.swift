@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import Access
 import AdminProtocol
 import Model
 
@@ -55,7 +56,15 @@ struct NodeCommand: Sendable {
     }
 
     /// A restore creates tables, changes their options and indexes, and writes rows.
-    static let restoring: DataNeeds = onKeyspaces([.create, .alter, .modify])
+    static let restoring: DataNeeds = { arguments in
+        onKeyspaces(arguments.flag("replace", default: false) ? [.create, .alter, .modify, .drop] : [.create, .alter, .modify])(arguments)
+    }
+
+    /// Whether it is a step of a backup, and the role `backup`, which may read all keyspaces, is among these.
+    func isBackupStep(for privileges: Privileges) -> Bool {
+        description.name.hasPrefix("backup") && privileges.isLoggedIn
+            && privileges.roles.contains { $0.builtInRoles.contains { $0.kind == .backup } }
+    }
 
     /// Every command, by name.
     static let all = (

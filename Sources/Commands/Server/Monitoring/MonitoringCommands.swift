@@ -40,6 +40,8 @@ enum MonitoringCommands {
         answer.bytesMax = context.documents.historySpace
         answer.openTransactions = context.documents.transactionCounts.open
         answer.openChangeStreams = context.documents.changeStreamCount
+        answer.lastBackup = context.lastBackup.time > 0 ? context.lastBackup.time : nil
+        answer.followedBackup = context.followedBackup.time > 0 ? context.followedBackup.time : nil
         answer.openWrites = await context.node.openWriteCount()
         return answer
     }

@@ -221,6 +221,11 @@ struct NodeMetrics {
             context.lastBackup.time,
             "When the last complete backup through this node began, in Unix time; 0 if there was none."
         )
+        text.gauge(
+            "tholos_followed_backup_timestamp_seconds",
+            context.followedBackup.time,
+            "Up to when backup --follow has saved the history through this node, in Unix time; 0 if it never has."
+        )
     }
 
     private mutating func addPeers() {

@@ -48,6 +48,7 @@ package enum ClusterFeature: String, Sendable {
     case nodeReports = "the figures of other nodes"
     case cappedCollections = "capped collections"
     case collationRebuilds = "rebuilding indexes after an ICU change"
+    case restoreEvents = "restore --replace"
     case pendingIndexes = "rolling back a unique index whose claims are complete"
     case guessedInserts = "unique inserts without a prior read"
     case deletionsOnFullDisks = "conditional deletes on a full disk"
@@ -61,7 +62,7 @@ package enum ClusterFeature: String, Sendable {
         case .paxosSurveys, .mixedBatches: .majorities
         case .chainedRounds, .readDigests: .replicationChanges
         case .keyLists, .replicaScans: .majorities
-        case .clockOffsets: .majorities
+        case .clockOffsets, .restoreEvents: .majorities
         case .documentRoles: .replicationChanges
         case .pendingIndexes, .writeIntents: .majorities
         case .collections, .roles, .columnMasks, .readdedColumns, .partitionRateLimits, .vectorIndexes: .documents

@@ -17,9 +17,12 @@ package struct RestorePlan {
     package private(set) var conflicts: [String] = []
     package private(set) var warnings: [String] = []
     private let newID: () -> UUID
+    private let reusesIDs: Bool
 
-    package init(into schema: Schema, newID: @escaping () -> UUID) {
+    /// - Parameter reusesIDs: whether a new table gets the saved one's id, if that is free.
+    package init(into schema: Schema, reusesIDs: Bool = true, newID: @escaping () -> UUID) {
         self.schema = schema
+        self.reusesIDs = reusesIDs
         self.newID = newID
     }
 
@@ -60,9 +63,9 @@ package struct RestorePlan {
             return conflicts.append("the keyspace \(table.keyspace) does not exist; create it first")
         }
         add(types: table.userTypes)
-        // A collection may have been renamed since.
-        let renamed: TableSchema? = table.collection == nil ? nil : schema.table(id: table.id)
-        _ = add(table, named: renamed?.name ?? table.name, isSnapshot: true)
+        // A collection may have been renamed since. A hidden name means that it was dropped, and is kept for the history.
+        let renamed: String? = table.collection == nil ? nil : schema.table(id: table.id)?.name
+        _ = add(table, named: renamed.flatMap { $0.hasPrefix("$") ? nil : $0 } ?? table.name, isSnapshot: true)
     }
 
     /// Whether the SSTables of `translation.source` can become the target's unchanged.
@@ -210,7 +213,7 @@ package struct RestorePlan {
     /// Its storage id is new, so that no commit log brings older writes back.
     private func copy(of saved: TableSchema, columns: [ColumnSchema], view: ViewDefinition?) -> TableSchema {
         TableSchema(
-            id: schema.table(id: saved.id) == nil ? saved.id : newID(),
+            id: reusesIDs && schema.table(id: saved.id) == nil ? saved.id : newID(),
             storageID: newID(),
             keyspace: saved.keyspace,
             name: saved.name,

@@ -78,7 +78,10 @@ final class CommandAdmission: Sendable {
             now: now,
             timeLimit: nil
         )
-        defer { control.running.remove(ticket) }
+        defer {
+            control.running.remove(ticket)
+            if invocation.command.isWrite { invocation.service.slowQueries.note(write: invocation, start: now) }
+        }
         do throws(DocumentError) {
             let reply: Document = try await invocation.command.run(invocation)
             record(.success, invocation)

@@ -48,9 +48,16 @@ struct CatalogEvents: Sendable {
     // MARK: Planning
 
     /// The edits with which a change keeps the histories, and lists its events.
-    static func adding(to edits: [SchemaEdit], in schema: Schema, newID: () -> UUID) -> [SchemaEdit] {
+    ///
+    /// - Parameter others: more events, by database.
+    static func adding(
+        to edits: [SchemaEdit],
+        events others: [String: [Value]] = [:],
+        in schema: Schema,
+        newID: () -> UUID
+    ) -> [SchemaEdit] {
         var edits: [SchemaEdit] = edits
-        var databases: Set<String> = []
+        var databases: Set<String> = Set(others.keys)
         for edit in edits {
             if case .dropTable(let database, _) = edit { databases.insert(database) }
             if case .putTable(let table) = edit { databases.insert(table.keyspace) }
@@ -63,7 +70,7 @@ struct CatalogEvents: Sendable {
             let definitions: [Value] =
                 DefinitionEvents.of(edits, in: database, schema) + TableEvents.of(&edits, in: database, schema)
             var (events, tables): ([Value], [Value]) = hideDropped(of: database, in: &edits, schema)
-            events += definitions
+            events += definitions + (others[database] ?? [])
             if isDropped, schema.keyspaces[database]?.tables.values.allSatisfy(CollectionTables.isHidden) == false {
                 events.append(["operationType": "dropDatabase", "ns": ["db": .string(database)]])
             }

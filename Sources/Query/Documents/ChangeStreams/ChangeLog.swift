@@ -146,7 +146,7 @@ struct ChangeLog: Sendable {
     }
 
     private static func noHistory(_ database: String) -> DocumentError {
-        let causes: String = "it was restored, nodes were lost, its keyspace was dropped, or the token is from another cluster"
+        let causes: String = "nodes were lost, its keyspace was dropped, or the token is from another cluster"
         return lost("the database \(ExtendedJSON.quoted(database)) has no history: \(causes)")
     }
 

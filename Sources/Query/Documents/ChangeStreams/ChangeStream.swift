@@ -192,6 +192,9 @@ final class ChangeStream: DocumentStream {
                 entries.removeFirst()
                 continue
             }
+            // The events before a restore are delivered first.
+            if entry.record.kind == .other, !events.isEmpty { break }
+            try RestoreEvent.check(entry.record, for: request.collection)
             if entry.record.isRow {
                 try permissions?.requireUnmasked(entry.record.collection, in: entry.database, wasMasked: entry.record.wasMasked)
             }

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import Cluster
-internal import Model
+package import Model
 internal import Node
 
 /// Keeps the rows of dropped collections as long as the history needs them: its records have no documents of their own.
@@ -44,7 +44,7 @@ enum DroppedCollections {
 }
 
 extension TableSchema {
-    var isDroppedCollection: Bool { collection != nil && name.utf8.starts(with: DroppedCollections.prefix.utf8) }
+    package var isDroppedCollection: Bool { collection != nil && name.utf8.starts(with: DroppedCollections.prefix.utf8) }
 
     /// For a dropped collection whose event is in the history, a time after that event.
     var retirementTime: Int64? { DroppedCollections.time(of: self) }

@@ -36,6 +36,8 @@ struct HistoryRecord: Sendable {
     let details: Document?
     /// For an insert into a capped collection, its `DocumentRow.position`.
     let cappedPosition: Int64?
+    /// The `ChangedRows` of a write to a CQL table in its first record, and empty in the others; nil if they were not recorded.
+    let cells: [UInt8]?
     /// Whether it is of a CQL table, and whether that had masked columns.
     let isRow: Bool
     let wasMasked: Bool
@@ -67,6 +69,7 @@ struct HistoryRecord: Sendable {
         }
         details = stored["d"]?.asDocument
         cappedPosition = stored["n"]?.asExactInt64
+        cells = if case .binary(_, let bytes)? = stored["x"] { bytes } else { nil }
         let masked: Bool? = stored["m"]?.asBool
         isRow = masked != nil
         wasMasked = masked == true
@@ -168,6 +171,7 @@ extension RowMutation {
         after: Document?,
         details: Document? = nil,
         position: Int64? = nil,
+        cells: [UInt8]? = nil,
         group: (id: [UInt8], index: Int)? = nil,
         wallTime: Int64,
         besides key: [UInt8],
@@ -188,6 +192,7 @@ extension RowMutation {
         if let after { stored.append("a", .document(after)) }
         if let details { stored.append("d", .document(details)) }
         if let position { stored.append("n", .int64(position)) }
+        if let cells { stored.append("x", .binary(subtype: 0, cells)) }
         let cell = stored.finish()
         putCell(size: cell.size, in: history) {
             $0.append(cell.bytes)

@@ -16,6 +16,9 @@ final class SlowQueryLog: Sendable {
     /// An overloaded node has nothing but slow queries.
     private static let linesPerSecondMax: Int = 10
     private static let shapeLengthMax: Int = 1000
+    private static let loggedWrites: Set<String> = [
+        "insert", "update", "delete", "findAndModify", "bulkWrite", "drop", "dropDatabase",
+    ]
 
     /// In nanoseconds; 0 logs nothing.
     let threshold: Atomic<UInt64>
@@ -45,6 +48,29 @@ final class SlowQueryLog: Sendable {
             + "matched \(scan.matchCount.load(ordering: .relaxed)); filter \(Self.text(stream.query.filter.shape))"
         if let sort = stream.query.sort { line += "; sort \(Self.text(.document(sort.source)))" }
         for index in Self.missingIndexes(of: stream) { line += "; suggested index \(Self.text(.document(index)))" }
+        if omitted > 0 { line += " (\(omitted) earlier slow queries were not logged)" }
+        notice(TerminalText.escaped(line))
+    }
+
+    /// Logs a command that writes, if it was slow, with its user: an operator looks here for the author of a mistake.
+    ///
+    /// - Parameter start: when it began, on the monotonic clock.
+    func note(write invocation: Invocation, start: UInt64) {
+        let threshold = self.threshold.load(ordering: .relaxed)
+        let duration = clock.monotonicNanoseconds() &- start
+        guard threshold > 0, duration >= threshold, Self.loggedWrites.contains(invocation.arguments.owner) else { return }
+        let summary = invocation.summary
+        let requester = invocation.connection.requester
+        var query = SlowQuery(.documents, requester, statement: summary.shape, duration: duration)
+        query.roleID = invocation.connection.principal.login?.id
+        query.keyspace = invocation.database
+        query.table = invocation.subject.asString
+        invocation.service.admission.control.slowQueries.record(query)
+        guard let omitted = admit() else { return }
+        var line =
+            "Slow \(invocation.arguments.owner) on \(ExtendedJSON.quoted(summary.table)): "
+            + "\(duration / 1_000_000) ms, user \(requester.role.map { ExtendedJSON.quoted($0) } ?? "anonymous"), "
+            + "client \(requester.client); \(query.statement)"
         if omitted > 0 { line += " (\(omitted) earlier slow queries were not logged)" }
         notice(TerminalText.escaped(line))
     }

@@ -18,10 +18,12 @@ final class TableChanges: ChangeRecorder {
         let (before, after) = (try RowImages(change.before, of: change), try RowImages(change.after, of: change))
         // Every row's document repeats the static columns, so only the rows that change get them.
         let keepsStatics = before.statics != nil && before.statics == after.statics
-        var mutation = RowMutation(timestamp: change.timestamp)
-        var (count, size) = (0, 0)
+        var events: [(old: RowImages.Image?, new: RowImages.Image?)] = []
+        var changed = ChangedRows()
+        var size = 0
         var (oldRows, newRows) = (change.before[...], change.after[...])
         while let (oldRow, newRow) = Self.popLeast(&oldRows, &newRows) {
+            changed.add(before: oldRow, after: newRow)
             if keepsStatics, try before.image(of: oldRow, withStatics: false) == after.image(of: newRow, withStatics: false) {
                 continue
             }
@@ -31,20 +33,24 @@ final class TableChanges: ChangeRecorder {
             guard size <= sizeMax else { return nil }
             // A decimal in the key takes the scale that was written last, and consumers rely on an `_id` that never changes.
             let hasNewID = old != nil && new != nil && old?.id != new?.id
-            for (old, new) in hasNewID ? [(old, nil), (nil, new)] : [(old, new)] {
-                mutation.record(
-                    old == nil ? .insert : new == nil ? .delete : .update,
-                    before: old?.document,
-                    after: new?.document,
-                    details: new?.expiry.map { ["expiry": .document($0)] },
-                    group: (change.group ?? change.table.id.bytes, count),
-                    wallTime: change.wallTime,
-                    besides: change.partition + [Key.clustered, Key.endRow],
-                    of: change.table,
-                    in: history
-                )
-                count += 1
-            }
+            events += hasNewID ? [(old, nil), (nil, new)] : [(old, new)]
+        }
+        // The write and its events come first. Without the cells, only a restore across this write is refused.
+        let hasRoom = size + 2 * changed.bytes.count + events.count * (256 + change.partition.count) <= sizeMax / 8 * 7
+        var mutation = RowMutation(timestamp: change.timestamp)
+        for (index, (old, new)) in events.enumerated() {
+            mutation.record(
+                old == nil ? .insert : new == nil ? .delete : .update,
+                before: old?.document,
+                after: new?.document,
+                details: new?.expiry.map { ["expiry": .document($0)] },
+                cells: index > 0 ? [] : hasRoom ? changed.bytes.array : nil,
+                group: (change.group ?? change.table.id.bytes, index),
+                wallTime: change.wallTime,
+                besides: change.partition + [Key.clustered, Key.endRow],
+                of: change.table,
+                in: history
+            )
         }
         return mutation.bytes
     }

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import AdminProtocol
-internal import BSON
 import Bytes
 import CQL
 internal import Documents
@@ -19,13 +18,19 @@ enum BackupCommands {
     private static let table: Argument = Argument("table", .text, "The table's encoded schema, in base64.")
     private static let schema: Argument = Argument("schema", .text, "The encoded schema edits, in base64.")
     private static let id: Argument = Argument("id", .text, "The backup's id.")
+    private static let replace: Argument = Argument("replace", .flag, "Fill staging tables, which then replace the existing ones.")
 
-    static let all: [NodeCommand] = [
+    static let all: [NodeCommand] = own + HistoryCommands.all
+
+    private static let own: [NodeCommand] = [
         NodeCommand(
             "backupschema",
             .look,
             "Return the schema for a backup.",
-            [Argument("keyspaces", .texts, "The keyspaces. Default: all.")],
+            [
+                Argument("keyspaces", .texts, "The keyspaces. Default: all."),
+                Argument("hidden", .flag, "Include temporary collections, and dropped ones that are kept for the history."),
+            ],
             needs: NodeCommand.onKeyspaces(.select)
         ) {
             (arguments, context) throws(AdminFailure) in try schema(arguments, context)
@@ -40,29 +45,16 @@ enum BackupCommands {
             ],
             needs: { (.select, [$0.encodedTable.map { .keyspace($0.keyspace) } ?? .allKeyspaces]) }
         ) { (arguments, context) throws(AdminFailure) in try await rows(arguments, context) },
-        NodeCommand(
-            "backuptime",
-            .look,
-            "Return a time after all acknowledged writes, for a backup.",
-            [Argument("keyspaces", .texts, "The keyspaces. Default: all.")],
-            needs: NodeCommand.onKeyspaces(.select)
-        ) { (arguments, context) throws(AdminFailure) in try await time(arguments, context) },
-        NodeCommand(
-            "backupchanges",
-            .look,
-            "Return the next writes between two results of backuptime.",
-            [
-                NodeCommand.keyspace, Argument("after", .text, "The earlier time."), Argument("until", .text, "The later time."),
-                Argument("from", .text, "The previous answer's next. Default: the first write."),
-            ],
-            needs: NodeCommand.onKeyspaces(.select)
-        ) { (arguments, context) throws(AdminFailure) in try await changes(arguments, context) },
         // Whoever may take a backup may report it.
         NodeCommand(
             "backupdone",
             .look,
             "Record a completed backup for the metrics, if it covers all keyspaces.",
-            [Argument("keyspaces", .texts, "The keyspaces. Default: all."), Argument("age", .text, "The seconds since it began.")],
+            [
+                Argument("keyspaces", .texts, "The keyspaces. Default: all."),
+                Argument("age", .text, "The seconds since it began."),
+                Argument("follow", .flag, "Record instead how far behind backup --follow is, for any keyspaces."),
+            ],
             needs: NodeCommand.onKeyspaces(.select)
         ) { (arguments, context) throws(AdminFailure) in ["recorded": try record(arguments, context)] },
         NodeCommand(
@@ -71,7 +63,7 @@ enum BackupCommands {
             "Check a backup's schema for conflicts, and create what is missing.",
             [
                 schema, id, Argument("merge", .flag, "Accept tables that contain data."), Argument("dry_run", .flag, "Only check."),
-                Argument("renamed", .flag, "The names are new, so check them too."),
+                Argument("renamed", .flag, "The names are new, so check them too."), replace,
             ],
             needs: NodeCommand.restoring
         ) { (arguments, context) throws(AdminFailure) in
@@ -86,7 +78,7 @@ enum BackupCommands {
             "restorerows",
             .change,
             "Write a block of a backup.",
-            [table, id, Argument("block", .text, "A mutation, in base64.")],
+            [table, id, replace, Argument("block", .text, "A mutation, in base64.")],
             needs: NodeCommand.restoring
         ) {
             (arguments, context) throws(AdminFailure) in try await BackupRestore.load(arguments, context)
@@ -95,7 +87,7 @@ enum BackupCommands {
             "restorefinish",
             .change,
             "Check unique indexes, and mark a restore as complete.",
-            [schema, id],
+            [schema, id, replace],
             needs: NodeCommand.restoring
         ) {
             (arguments, context) throws(AdminFailure) in try await BackupRestore(arguments, context).finish()
@@ -124,11 +116,13 @@ enum BackupCommands {
         }
         var encoded: ByteWriter = ByteWriter()
         var statements: [String] = []
+        let includesHidden = arguments.flag("hidden", default: false)
         for (name, var keyspace) in schema.keyspaces.sorted(by: { $0.key < $1.key }) {
             guard names.isEmpty ? !SchemaText.systemKeyspaces.contains(name) : names.contains(name) else { continue }
-            // A restore rebuilds the hidden tables from the documents.
-            keyspace.tables = keyspace.tables.filter {
-                !CollectionTables.isHidden($0.value) && !CollectionTables.isTemporary($0.value)
+            keyspace.tables = keyspace.tables.filter { name, table in
+                // A restore rebuilds the other hidden tables from the documents.
+                if CollectionTables.isHidden(table) { return includesHidden && table.isDroppedCollection }
+                return includesHidden || !CollectionTables.isTemporary(table) && !TableSchema.isStaging(name: name)
             }
             for edit in keyspace.edits { edit.encode(to: &encoded) }
             statements += [SchemaText.keyspace(keyspace)] + keyspace.typesInOrder.map { SchemaText.type($0) }
@@ -204,7 +198,7 @@ enum BackupCommands {
     }
 
     /// Splits a mutation, since a row can be larger than a request of the restore.
-    private static func blocks(of mutation: [UInt8], _ name: String) throws(AdminFailure) -> [String] {
+    static func blocks(of mutation: [UInt8], _ name: String) throws(AdminFailure) -> [String] {
         do throws(MalformedBytes) {
             let blocks: [[UInt8]] = try mutation.withView { (view) throws(MalformedBytes) in
                 try MutationReader.parts(of: view, sizeMax: 2 * answerSize)
@@ -215,33 +209,13 @@ enum BackupCommands {
         }
     }
 
-    private static func time(_ arguments: AdminArguments, _ context: AdminContext) async throws(AdminFailure) -> BackupTime {
-        let closed = try await readingHistory(context) { () async throws(DocumentError) in
-            try await context.documents.closeHistories(among: arguments.texts("keyspaces"))
-        }
-        return BackupTime(time: closed.time, databases: closed.databases)
-    }
-
-    private static func changes(_ arguments: AdminArguments, _ context: AdminContext) async throws(AdminFailure) -> BackupChanges {
-        guard let database = arguments.text("keyspace"), let start = arguments.text("after").flatMap({ Int64($0) }),
-            let end = arguments.text("until").flatMap({ Int64($0) }), 0 <= start, start <= end, end < .max
-        else { throw AdminFailure(.badRequest, "expected a keyspace, and results of backuptime as after and until") }
-        let position: [UInt8]? = arguments.text("from") == nil ? nil : try arguments.bytes("from")
-        let page = try await readingHistory(context) { () async throws(DocumentError) in
-            try await context.documents.changes(in: database, after: start, upTo: end, from: position)
-        }
-        var answer: BackupChanges = BackupChanges()
-        answer.isLost = page == nil
-        answer.next = page?.next.map { Data($0).base64EncodedString() }
-        for (id, mutation) in page?.mutations ?? [:] {
-            answer.tables.append(BackupChanges.Table(id: id.description, blocks: try blocks(of: mutation, database)))
-        }
-        return answer
-    }
-
     private static func record(_ arguments: AdminArguments, _ context: AdminContext) throws(AdminFailure) -> Bool {
         guard let age = arguments.text("age").flatMap({ UInt32($0) }) else {
             throw AdminFailure(.badRequest, "age: expected a number of seconds")
+        }
+        if arguments.flag("follow", default: false) {
+            try context.followedBackup.record(age: Int64(age))
+            return true
         }
         let names: [String] = arguments.texts("keyspaces")
         guard names.isEmpty || SchemaText.systemKeyspaces.union(names).isSuperset(of: context.node.schema.keyspaceNames) else {
@@ -249,25 +223,6 @@ enum BackupCommands {
         }
         try context.lastBackup.record(age: Int64(age))
         return true
-    }
-
-    /// Repeats a read after timeouts and overloads, which must not end a backup of hours.
-    private static func readingHistory<Value>(
-        _ context: AdminContext,
-        _ read: () async throws(DocumentError) -> Value
-    ) async throws(AdminFailure) -> Value {
-        var delay: Int = 100
-        while true {
-            do throws(DocumentError) {
-                return try await read()
-            } catch {
-                guard [.exceededTimeLimit, .temporarilyUnavailable].contains(error.code), delay < 20_000 else {
-                    throw AdminFailure(.failed, "cannot read the writes made during the backup: \(error.message)")
-                }
-            }
-            await context.wait(milliseconds: delay)
-            delay *= 2
-        }
     }
 }
 

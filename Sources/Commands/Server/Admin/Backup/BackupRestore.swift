@@ -14,11 +14,14 @@ import Storage
 /// From `begin` to `finish`, each table has the backup's id in its option `extensions`. That shows users an incomplete restore, and lets a
 /// second run tell its own rows from others.
 struct BackupRestore: Sendable {
-    private static let markName: String = "restore_in_progress"
+    /// The key in the `extensions` of a table that the unfinished restore has created.
+    private static let createdMark: String = "restore_created_table"
 
     private let saved: Schema
     private let mark: String
     private let target: RestoreTarget
+    /// Set with `--replace`.
+    private let replacement: Replacement?
 
     private var node: Node { target.context.node }
 
@@ -30,6 +33,13 @@ struct BackupRestore: Sendable {
         saved = schema
         mark = try Self.mark(arguments)
         target = RestoreTarget(context: context)
+        replacement = arguments.flag("replace", default: false) ? Replacement(saved: schema, target: target) : nil
+        guard replacement == nil || context.node.proxy.isEnabled(.restoreEvents) else {
+            throw AdminFailure(
+                .failed,
+                "--replace needs all nodes at the feature level of 0.3.0; upgrade them, or restore with --as"
+            )
+        }
         if let name = saved.keyspaceNames.first(where: SchemaText.systemKeyspaces.contains) {
             throw AdminFailure(.badRequest, "\(name) is a system keyspace and cannot be restored")
         }
@@ -67,45 +77,77 @@ struct BackupRestore: Sendable {
         let schema: Schema = node.schema
         let plan: RestorePlan = self.plan(into: schema)
         let obstacles: [String] = target.obstacles(toWriting: Set(saved.keyspaceNames), in: plan.schema)
-        var conflicts: [String] = plan.conflicts + obstacles
-        for translation in plan.translations where !merges && obstacles.isEmpty {
-            guard let table = schema.table(id: translation.target.id), table.options.extensions[Self.markName] != mark else {
-                continue
-            }
+        var conflicts: [String] = (replacement?.conflicts(in: schema) ?? []) + obstacles
+        conflicts = plan.conflicts.filter { !conflicts.contains($0) } + conflicts
+        let existing = plan.translations.compactMap { schema.table(id: $0.target.id) }.filter { !isMarked($0) }
+        for table in existing where !merges && obstacles.isEmpty {
             do throws(ProxyError) {
                 if try await RowExport(table, at: .all, on: node).isEmpty() { continue }
-                conflicts.append("\(table.qualifiedName) already contains data; drop or truncate it, or pass --merge")
+                conflicts.append(
+                    "\(table.qualifiedName) already contains data or deletions; pass --replace to restore in its place, or --as to "
+                        + "restore beside it (with --merge, its newer writes and deletions win)"
+                )
             } catch {
                 conflicts.append("cannot read \(table.qualifiedName): \(error)")
             }
         }
         guard conflicts.isEmpty else { throw AdminFailure(.conflicts(conflicts)) }
-        if !isDryRun {
-            try await target.changeSchema { (schema) throws(RestoreError) in try self.plan(into: schema).checkedEdits() }
-        }
+        guard !isDryRun else { return RestoreStep(warnings: plan.warnings) }
+        try await trackNewDatabases(of: plan)
+        // Also before the rows, since the restore may stop halfway.
+        try await target.noteMerge(into: existing)
+        try await target.changeSchema { (schema) throws(RestoreError) in try self.plan(into: schema).checkedEdits() }
         return RestoreStep(warnings: plan.warnings)
     }
 
-    private func plan(into schema: Schema) -> RestorePlan {
-        target.plan(into: schema) { plan in
-            for keyspace in saved.keyspaceNames.compactMap({ saved.keyspaces[$0] }) { plan.add(keyspace, cluster: target.fit) }
-            for table in plan.translations.map(\.target) where table.options.extensions[Self.markName] != mark {
-                plan.apply(Self.marking(table, with: mark))
+    /// A stream over all databases would fail on one that has collections and no history.
+    private func trackNewDatabases(of plan: RestorePlan) async throws(AdminFailure) {
+        guard !target.context.documents.databasesWithHistory(among: ["admin"]).isEmpty else { return }
+        let keyspaces = plan.edits.filter { if case .putKeyspace = $0 { true } else { false } }
+        try await target.changeSchema { schema in
+            keyspaces.filter { if case .putKeyspace(let name, _, _) = $0 { schema.keyspaces[name] == nil } else { false } }
+        }
+        for name in Set(saved.tables.filter { $0.collection != nil || $0.options.isTracked }.map(\.keyspace)).sorted() {
+            do throws(DocumentError) {
+                try await target.context.documents.trackFromCreation(name)
+            } catch {
+                throw AdminFailure(.failed, "cannot start the history of \(name): \(error.message)")
             }
         }
     }
 
-    private static func marking(_ table: TableSchema, with mark: String?) -> SchemaEdit {
+    private func plan(into schema: Schema) -> RestorePlan {
+        let filled = replacement?.staged ?? saved
+        return target.plan(into: schema, reusesIDs: replacement == nil) { plan in
+            // Another restore has left these.
+            for table in filled.tables.compactMap({ schema.table($0.keyspace, $0.name) })
+            where replacement != nil && !isMarked(table) {
+                for edit in CollectionTables.dropping(table, in: schema) { plan.apply(edit) }
+            }
+            for keyspace in filled.keyspaceNames.compactMap({ filled.keyspaces[$0] }) { plan.add(keyspace, cluster: target.fit) }
+            for table in plan.translations.map(\.target) {
+                let isCreated = schema.table(id: table.id) == nil
+                if isCreated || !isMarked(table) { plan.apply(.putTable(Self.marking(table, with: mark, isCreated: isCreated))) }
+            }
+        }
+    }
+
+    private func isMarked(_ table: TableSchema) -> Bool { table.options.extensions[TableSchema.restoreMark] == mark }
+
+    private static func marking(_ table: TableSchema, with mark: String?, isCreated: Bool = false) -> TableSchema {
         var options: TableOptions = table.options
-        options.extensions[markName] = mark
-        return .putTable(table.changing(options: options))
+        options.extensions[TableSchema.restoreMark] = mark
+        options.extensions[createdMark] = isCreated ? "01" : nil
+        return table.changing(options: options)
     }
 
     static func load(_ arguments: AdminArguments, _ context: AdminContext) async throws(AdminFailure) -> RestoreStep {
         let source: TableSchema = try arguments.decoded("table", TableSchema.decode)
-        let table: TableSchema = try markedTable(for: source, mark(arguments), in: context.node.schema)
+        let mark = try mark(arguments)
         let block: [UInt8] = try arguments.bytes("block")
         do throws(RestoreError) {
+            let isStaged = arguments.flag("replace", default: false)
+            let table = try markedTable(for: source, mark, isStaged: isStaged, in: context.node.schema)
             var loader = try RowLoader(RowTranslation(from: source, to: table), on: context.node)
             try await loader.load(block)
             return RestoreStep(warnings: loader.needsRepair ? [RestoreTarget.repairWarning(for: table.keyspace)] : [])
@@ -114,23 +156,42 @@ struct BackupRestore: Sendable {
         }
     }
 
-    private static func markedTable(for source: TableSchema, _ mark: String, in schema: Schema) throws(AdminFailure) -> TableSchema
-    {
-        guard let table = schema.table(source.keyspace, source.name), table.options.extensions[markName] == mark else {
-            throw AdminFailure(.failed, "\(source.qualifiedName) was dropped, or taken over by another restore")
+    private static func markedTable(
+        for source: TableSchema,
+        _ mark: String,
+        isStaged: Bool,
+        in schema: Schema
+    ) throws(RestoreError) -> TableSchema {
+        let name = isStaged ? TableSchema.stagingName(for: source.name) : source.name
+        guard let table = schema.table(source.keyspace, name), table.options.extensions[TableSchema.restoreMark] == mark else {
+            throw .refused("\(source.keyspace).\(name) was dropped, or taken over by another restore")
         }
         return table
     }
 
+    private func filledTable(for source: TableSchema, in schema: Schema) throws(RestoreError) -> TableSchema {
+        try Self.markedTable(for: source, mark, isStaged: replacement != nil, in: schema)
+    }
+
     /// The answer's warnings are unique indexes that had to be dropped.
     func finish() async throws(AdminFailure) -> RestoreStep {
-        let tables: [TableSchema] = try saved.tables.filter { $0.view == nil }.map { (source) throws(AdminFailure) in
-            try Self.markedTable(for: source, mark, in: node.schema)
+        let sources = saved.tables.filter { $0.view == nil }
+        var violations: [String] = []
+        for source in sources {
+            let table: TableSchema
+            do throws(RestoreError) { table = try filledTable(for: source, in: node.schema) } catch { throw AdminFailure(error) }
+            violations += try await target.rebuildUniqueIndexes(of: [table], named: source.qualifiedName)
         }
-        try await target.restartHistories(of: tables)
-        let violations: [String] = try await target.rebuildUniqueIndexes(of: tables)
-        try await target.changeSchema { schema in tables.compactMap { schema.table(id: $0.id) }.map { Self.marking($0, with: nil) }
-        }
+        try await target.changeSchema(notingRestores: { (schema) throws(RestoreError) in
+            if let replacement {
+                return try replacement.swap(in: schema) { (source) throws(RestoreError) in
+                    Self.marking(try filledTable(for: source, in: schema), with: nil)
+                }
+            }
+            let tables = try sources.map { (source) throws(RestoreError) in try filledTable(for: source, in: schema) }
+            let events = tables.compactMap { RestoreEvent($0, $0.options.extensions[Self.createdMark] == nil ? .merged : .created) }
+            return (tables.map { .putTable(Self.marking($0, with: nil)) }, events)
+        })
         return RestoreStep(warnings: violations)
     }
 }

@@ -5,22 +5,24 @@ internal import Environment
 internal import Node
 import Synchronization
 
-/// When the last complete backup through this node began.
+/// The time that the last backup through this node stands for.
 ///
 /// A file in the data folder keeps it across restarts.
 final class LastBackup: Sendable {
     private let node: Node
+    private let fileName: String
     private let seconds: Mutex<Int64> = Mutex(0)
 
     private var file: SmallFile {
-        SmallFile(path: "\(node.options.dataDirectory)/last-backup", fileSystem: node.environment.fileSystem)
+        SmallFile(path: "\(node.options.dataDirectory)/\(fileName)", fileSystem: node.environment.fileSystem)
     }
 
     /// In seconds since 1970; 0 if there was none, or the file is unreadable.
     var time: Int64 { seconds.withLock { $0 } }
 
-    init(_ node: Node) {
+    init(_ node: Node, fileName: String) {
         self.node = node
+        self.fileName = fileName
         let text: String = String(decoding: (try? file.read(limit: 32)) ?? [], as: UTF8.self)
         seconds.withLock { $0 = Int64(text.dropLast()) ?? 0 }
     }

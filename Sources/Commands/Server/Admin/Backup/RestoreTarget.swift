@@ -22,10 +22,11 @@ struct RestoreTarget: Sendable {
         return ReplicationFit(nodes: Dictionary(dataCenters.map { ($0, 1) }, uniquingKeysWith: +))
     }
 
+    private func newID() -> UUID { UUID(random: node.environment.random.next(), node.environment.random.next()) }
+
     /// Plans with `add`, and adds the hidden tables that new collections need.
-    func plan(into schema: Schema, _ add: (inout RestorePlan) -> Void) -> RestorePlan {
-        let newID: () -> UUID = { [random = node.environment.random] in UUID(random: random.next(), random.next()) }
-        var plan: RestorePlan = RestorePlan(into: schema, newID: newID)
+    func plan(into schema: Schema, reusesIDs: Bool = true, _ add: (inout RestorePlan) -> Void) -> RestorePlan {
+        var plan: RestorePlan = RestorePlan(into: schema, reusesIDs: reusesIDs, newID: newID)
         add(&plan)
         for table in CollectionTables.missingTables(in: plan.schema, newID: newID) { plan.apply(.putTable(table)) }
         return plan
@@ -82,28 +83,45 @@ struct RestoreTarget: Sendable {
             case .putKeyspace(let name, _, _): context.clients.tell(SchemaNotice(.created, keyspace: name, target: .keyspace))
             case .putType(let type): context.clients.tell(SchemaNotice(.created, keyspace: type.keyspace, target: .type(type.name)))
             case .putTable(let table) where !CollectionTables.isHidden(table):
-                let kind: SchemaNotice.Kind = old.table(id: table.id) == nil ? .created : .updated
+                let kind: SchemaNotice.Kind = old.table(table.keyspace, table.name) == nil ? .created : .updated
                 context.clients.tell(SchemaNotice(kind, keyspace: table.keyspace, target: .table(table.name)))
+            case .dropTable(let keyspace, let name) where old.table(keyspace, name).map(CollectionTables.isHidden) == false:
+                context.clients.tell(SchemaNotice(.dropped, keyspace: keyspace, target: .table(name)))
             default: break
             }
         }
     }
 
-    /// Makes change streams and snapshot reads of the tables' databases fail: restored rows are in no history.
-    func restartHistories(of tables: [TableSchema]) async throws(AdminFailure) {
-        let keyspaces: [String] = Set(tables.filter { $0.collection != nil || $0.options.cdc }.map(\.keyspace)).sorted()
-        guard !node.schema.restartingHistories(of: keyspaces).isEmpty else { return }
-        try await changeSchema { $0.restartingHistories(of: keyspaces) }
+    /// Applies edits as one schema change, and puts its events and those of the restore into the histories.
+    func changeSchema(
+        notingRestores plan: @escaping @Sendable (Schema) throws(RestoreError) -> (edits: [SchemaEdit], events: [RestoreEvent])
+    ) async throws(AdminFailure) {
+        let hasEvents = node.proxy.isEnabled(.restoreEvents)
+        try await changeSchema { (schema) throws(RestoreError) in
+            let (edits, events) = try plan(schema)
+            // Nodes of release 0.2.0 would let their streams pass the event, so there the whole history starts anew.
+            guard hasEvents else { return edits + schema.restartingHistories(of: Set(events.map(\.keyspace)).sorted()) }
+            return RestoreEvent.adding(events, to: edits, in: schema, newID: newID)
+        }
+        await context.documents.writeCatalogEvents()
+    }
+
+    /// Makes change streams and snapshot reads of these tables fail: restored rows are in no history.
+    func noteMerge(into tables: [TableSchema]) async throws(AdminFailure) {
+        let events = tables.filter { TrackedKeyspace($0.keyspace, in: node.schema) != nil }.compactMap { RestoreEvent($0, .merged) }
+        if !events.isEmpty { try await changeSchema(notingRestores: { _ in ([], events) }) }
     }
 
     /// Rebuilds the unique indexes of restored collections, and returns those that had to be dropped.
-    func rebuildUniqueIndexes(of tables: [TableSchema]) async throws(AdminFailure) -> [String] {
+    ///
+    /// - Parameter name: what messages call a staging table.
+    func rebuildUniqueIndexes(of tables: [TableSchema], named name: String? = nil) async throws(AdminFailure) -> [String] {
         var violations: [String] = []
         for table in tables where table.collection != nil {
             do throws(DocumentError) {
                 try await context.documents.rebuildClaims(of: table.id, all: true)
             } catch {
-                let text: String = "\(table.qualifiedName): \(error.message)"
+                let text: String = "\(name ?? table.qualifiedName): \(error.message)"
                 guard error.code == .duplicateKey else { throw AdminFailure(.failed, text) }
                 violations.append(text)
             }

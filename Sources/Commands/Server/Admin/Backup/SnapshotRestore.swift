@@ -54,7 +54,7 @@ struct SnapshotRestore: Sendable {
             throw AdminFailure(.failed, "the schema changed meanwhile; try again")
         }
         // Also before the rows, since the restore may stop halfway.
-        try await target.restartHistories(of: plan.translations.map(\.target))
+        try await target.noteMerge(into: plan.translations.map(\.target))
         var restored: SnapshotRestored = SnapshotRestored(tables: [], sstables: 0, milliseconds: 0)
         var unrepaired: Set<String> = []
         for ((facts, contents), translation) in zip(snapshots, plan.translations) {
@@ -75,7 +75,7 @@ struct SnapshotRestore: Sendable {
             }
             restored.tables.append("\(facts.keyspace).\(facts.table)")
         }
-        try await target.restartHistories(of: plan.translations.map(\.target))
+        try await target.noteMerge(into: plan.translations.map(\.target))
         let violations: [String] = try await target.rebuildUniqueIndexes(of: plan.translations.map(\.target))
         guard violations.isEmpty else {
             throw AdminFailure(.failed, "the snapshot was restored, but " + violations.joined(separator: "; "))

@@ -1,0 +1,97 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import AdminProtocol
+import Foundation
+import Model
+
+/// The reads that backups and restores have in common.
+extension AdminClient {
+    /// The schema of some keyspaces, or of all with the roles.
+    ///
+    /// - Parameter hidden: includes temporary collections, and dropped ones that are kept for the history.
+    func schema(of keyspaces: [String], hidden: Bool = false) async throws -> (answer: BackupSchema, schema: Schema) {
+        var arguments: [String: AdminRequest.Value] = ["keyspaces": .texts(keyspaces)]
+        if hidden { arguments["hidden"] = .flag(true) }
+        let answer: BackupSchema = try await call("backupschema", arguments)
+        return (answer, try Schema(Self.bytes(answer.schema) + Self.bytes(answer.roles ?? "")))
+    }
+
+    /// The same if named keyspaces may be missing, with the schema's CQL statements.
+    func existingSchema(of keyspaces: [String], hidden: Bool = false) async throws -> (statements: String, schema: Schema) {
+        guard !keyspaces.isEmpty else {
+            let whole = try await schema(of: [], hidden: hidden)
+            return (whole.answer.statements, whole.schema)
+        }
+        var statements = ""
+        var edits: [SchemaEdit] = []
+        for name in Set(keyspaces).sorted() {
+            do {
+                let part = try await schema(of: [name], hidden: hidden)
+                statements += part.answer.statements
+                edits += part.schema.edits
+            } catch AdminError.refused(let failure) where failure.kind == .badRequest {
+                continue
+            }
+        }
+        return (statements, Schema(edits))
+    }
+
+    /// A time after all acknowledged writes, up to which the histories of some keyspaces, or of all, can be read.
+    func closedTime(of keyspaces: [String], startingHistories: Bool = false) async throws -> BackupTime {
+        var arguments: [String: AdminRequest.Value] = ["keyspaces": .texts(keyspaces)]
+        if startingHistories { arguments["start"] = .flag(true) }
+        return try await call("backuptime", arguments)
+    }
+
+    /// Passes the pages of a database's history after one time and up to another, and returns false if it does not have them all.
+    ///
+    /// - Parameter tables: the ids of those whose writes are wanted; nil for all.
+    func readRecords(
+        of database: String,
+        _ times: (after: Int64, until: Int64),
+        image: String,
+        tables: [Model.UUID]?,
+        _ body: ([BackupRecord]) throws -> Void
+    ) async throws -> Bool {
+        var arguments: [String: AdminRequest.Value] = [
+            "keyspace": .text(database), "after": .text(String(times.after)), "until": .text(String(times.until)),
+            "image": .text(image), "all": .flag(tables == nil), "ids": .texts(tables?.map(\.description) ?? []),
+        ]
+        repeat {
+            let page: BackupRecords = try await call("backuprecords", arguments)
+            if page.isLost { return false }
+            try body(BackupRecord.decoded(Self.bytes(page.records)))
+            arguments["from"] = page.next.map { .text($0) }
+        } while arguments["from"] != nil
+        return true
+    }
+
+    /// The present rows of a table, from a majority of the replicas. `afterPage` runs before a page's blocks are returned.
+    func rows(of table: TableSchema, afterPage: @escaping () async throws -> Void = {}) -> Blocks {
+        var arguments: [String: AdminRequest.Value]? = ["table": .encoded(table.encode), "consistency": .text("quorum")]
+        var blocks: ArraySlice<String> = []
+        return {
+            while blocks.isEmpty, let next = arguments {
+                let page: BackupRows = try await call("backuprows", next)
+                try await afterPage()
+                blocks = page.blocks[...]
+                arguments = page.next.map { next.merging(["from": .text($0)]) { $1 } }
+            }
+            return try blocks.popFirst().map(Self.bytes)
+        }
+    }
+
+    static func bytes(_ base64: String) throws(AdminFailure) -> [UInt8] {
+        guard let data = Data(base64Encoded: base64) else { throw AdminFailure(.failed, "the node's answer is not base64") }
+        return Array(data)
+    }
+}
+
+extension BackupTime {
+    /// The time from which a database's history is complete; nil if it has none.
+    func horizon(of database: String) -> Int64? { zip(databases, horizons ?? []).first { $0.0 == database }?.1 }
+
+    func requireRecords() throws(AdminFailure) {
+        guard horizons != nil else { throw AdminFailure(.failed, "the node cannot give its history to this command; upgrade it") }
+    }
+}

@@ -1,0 +1,84 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import AdminProtocol
+internal import Bytes
+import Model
+
+/// A complete backup, with the chain of those that it is based on.
+final class Backup: RestoreSource {
+    /// Longer chains are taken for a loop.
+    static let chainLengthMax: Int = 100
+
+    let folder: BackupFolder
+    let manifest: BackupManifest
+    let schema: Schema
+    /// Nil for a full backup.
+    let base: Backup?
+    let problems: [RestoreProblem] = []
+    private let changes: RowOverlay = RowOverlay(.forward)
+
+    /// Reads and verifies the manifests and schemas of the chain.
+    init(_ folder: BackupFolder, depth: Int = 1) throws {
+        self.folder = folder
+        (manifest, schema) = try folder.open()
+        base = try manifest.base.map { link in
+            let store = folder.store.parent.child(link.name)
+            let names = try store.list() ?? []
+            guard !names.isEmpty, depth < Self.chainLengthMax else {
+                throw AdminFailure(.failed, "the backup in \(folder.store.path) is based on \(store.path), which is missing")
+            }
+            let base = try Backup(BackupFolder(store: store), depth: depth + 1)
+            guard base.manifest.id == link.id else {
+                throw AdminFailure(.failed, "\(store.path) is another backup than the one that \(folder.store.path) is based on")
+            }
+            return base
+        }
+    }
+
+    /// It and its bases, the full backup last.
+    var chain: [Backup] { [self] + (base?.chain ?? []) }
+
+    /// Lists what `--follow` has added; nil if the backup cannot have a history.
+    func history() throws -> HistoryLog? { try HistoryLog(folder, manifest) }
+
+    func prepare(_ tables: [TableSchema]) throws { try addChanges(of: tables, to: changes) }
+
+    func rows(of table: TableSchema) throws -> Blocks {
+        let name = BackupFolder.fileName(of: table)
+        guard changes.hasRows(of: table) || manifest.tables[name]?.base != nil else { return try blocks(in: name) }
+        return Entry.blocks(of: changes.applied(to: try entries(in: name), of: table), table: table)
+    }
+
+    /// Adds the writes that some of its tables got during the backup.
+    func addChanges(of tables: [TableSchema], to overlay: RowOverlay) throws {
+        let wanted = Dictionary(tables.map { ($0.storageID, $0) }) { $1 }
+        var reader = try manifest.changes.map { try BlockFile.Reader(BackupFolder.changes, $0, in: folder.store) }
+        var previous: (table: Model.UUID, entry: Entry)?
+        while let block = try reader?.next() {
+            // The others are of tables that are not restored, or of collections that were dropped during the backup.
+            guard let table = Array(block.prefix(16)).withView({ Model.UUID($0) }).flatMap({ wanted[$0] }) else { continue }
+            for var entry in try Entry.all(in: Array(block.dropFirst(16))) {
+                // A document that is larger than a block comes in parts.
+                if table.collection != nil, let previous, previous.table == table.id, try previous.entry.precedes(part: entry) {
+                    entry = try previous.entry.merging(entry)
+                }
+                try overlay.add(entry, to: table)
+                previous = (table.id, entry)
+            }
+        }
+    }
+
+    /// The entries of a table's file as its scan gave them, without the writes during the backup.
+    func entries(in name: String) throws -> Entries {
+        guard let baseName = manifest.tables[name]?.base, let base else { return Entry.entries(of: try blocks(in: name)) }
+        return Delta.applying(try blocks(in: name), to: try base.entries(in: baseName), path: folder.store.path(of: name))
+    }
+
+    private func blocks(in name: String) throws -> Blocks {
+        guard let entry = manifest.tables[name] else {
+            throw BackupError.damaged(folder.store.path(of: BackupFolder.manifest), "it lacks \(name)")
+        }
+        var reader = try BlockFile.Reader(name, entry.data, in: folder.store)
+        return { try reader.next() }
+    }
+}

@@ -1,0 +1,82 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import Environment
+import Model
+
+/// The complete backups in one folder that were taken of the same keyspaces: the bases of incremental backups, and what `--keep` counts.
+struct BackupSeries {
+    private struct Member {
+        let folder: BackupFolder
+        let manifest: BackupManifest
+
+        /// When it began, in microseconds if that is known.
+        var order: (String, Int64, String) { (manifest.created, manifest.times?.start ?? 0, folder.store.name) }
+    }
+
+    /// The newest first.
+    private let members: [Member]
+    /// The complete backups of other keyspaces, and those of releases that did not record the keyspaces.
+    private let others: [Member]
+    /// Why some backups cannot be read.
+    private let problems: [String]
+
+    /// Those beside a backup.
+    init(beside store: any BackupStore, of keyspaces: [String]) throws {
+        var all: [Member] = []
+        var problems: [String] = []
+        for folder in try (store.parent.list() == nil ? [] : store.parent.folders()).map(BackupFolder.init) {
+            do {
+                let names = try folder.names()
+                guard BackupFolder.isBackup(names), !names.contains(BackupFolder.incomplete) else { continue }
+                all.append(Member(folder: folder, manifest: try folder.open().manifest))
+            } catch BackupError.damaged(let path, let text) {
+                problems.append("\(path) is damaged: \(text)")
+            } catch let error as FileError where error.operation == .list {
+                // A folder such as lost+found is not ours to read.
+                continue
+            }
+        }
+        all.sort { $0.order > $1.order }
+        members = all.filter { $0.manifest.keyspaces == keyspaces }
+        others = all.filter { $0.manifest.keyspaces != keyspaces }
+        self.problems = problems
+    }
+
+    /// The base of the next backup; nil if that must be a full one, so that no chain has more than `chainLength` backups.
+    func base(chainLength: Int, warnings: inout [String]) -> Backup? {
+        guard let newest = members.first else { return nil }
+        do {
+            return [try Backup(newest.folder)].first { $0.chain.count < chainLength }
+        } catch {
+            warnings.append("this is a full backup, because the last one cannot be its base: \(AdminError(error, state: nil))")
+            return nil
+        }
+    }
+
+    /// Deletes all but the newest `count`, except those that a remaining backup needs or whose history reaches into their time.
+    ///
+    /// `deleted` gets the paths, also if a later deletion fails.
+    func prune(keeping count: Int, deleted: inout [String]) throws {
+        guard members.count > count else { return }
+        guard problems.isEmpty else { throw BackupError.wrongFolder("\(problems[0]), and may need the others; delete or mend it") }
+        let oldestKept = members[count - 1].manifest.times?.end ?? .min
+        var kept = Array(members.prefix(count)) + others
+        for member in members.dropFirst(count) {
+            let end = try HistoryLog(member.folder, member.manifest)?.segments.last?.end
+            if let end, end > oldestKept { kept.append(member) }
+        }
+        let byID = Dictionary((members + others).map { ($0.manifest.id, $0) }) { $1 }
+        var needed: Set<String> = []
+        while let member = kept.popLast() {
+            guard needed.insert(member.manifest.id).inserted, let base = member.manifest.base.flatMap({ byID[$0.id] }) else {
+                continue
+            }
+            kept.append(base)
+        }
+        // The newest first, so that an interruption leaves no backup without its base.
+        for member in members where !needed.contains(member.manifest.id) {
+            try member.folder.delete()
+            deleted.append(member.folder.store.path)
+        }
+    }
+}

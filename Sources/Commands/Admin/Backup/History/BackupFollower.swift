@@ -1,0 +1,191 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import AdminProtocol
+import Environment
+import Model
+import NIOCore
+import NIOPosix
+
+/// `backup --follow`: adds a round to the history of a backup every few seconds.
+///
+/// A table whose rows the records cannot give, because it was restored or the history has a gap, is copied into the round.
+final class BackupFollower {
+    private typealias Tables = [String: HistoryLog.Seal.Table]
+
+    /// The milliseconds between the starts of two rounds.
+    private static let interval: Int64 = 3000
+    /// So many segments are joined into one, unless they have more than so many bytes.
+    private static let joinedCount: Int = 20
+    private static let joinedSizeMax: Int = 32 << 20
+
+    private let client: AdminClient
+    private let backup: Backup
+    private let log: HistoryLog
+    private let keyspaces: [String]
+    /// Up to when the history is saved.
+    private var reached: Int64
+    /// Nil before the first round of a backup.
+    private var tables: Tables?
+    private var savedSchema: [UInt8]?
+    private var recent: [(segment: HistoryLog.Segment, size: Int)] = []
+    /// They are removed only at the next join, since a restore may be reading them.
+    private var superseded: [HistoryLog.Segment]
+    private var mayRemove: Bool = true
+
+    /// Takes the history over, and finds where it ends.
+    init(_ backup: Backup, _ client: AdminClient) throws {
+        let unfit = BackupError.wrongFolder(
+            "the backup in \(backup.folder.store.path) cannot be followed: it was taken by an older release, or from one replica; "
+                + "name a new folder"
+        )
+        guard let listed = try backup.history() else { throw unfit }
+        _ = try listed.store.begin()
+        // Another follower may have written until now.
+        guard let current = try backup.history() else { throw unfit }
+        if let hole = current.hole { throw hole }
+        self.client = client
+        self.backup = backup
+        log = listed
+        keyspaces = backup.manifest.keyspaces ?? []
+        reached = current.segments.last?.end ?? current.times.start
+        superseded = current.superseded
+        try current.read(current.segments.suffix(1)) { block in
+            if case .seal(let seal) = block { tables = seal.tables }
+            return true
+        }
+    }
+
+    /// Runs until the process is stopped, or another follower takes over. Other failures are reported, and tried again.
+    func run(report: (String) -> Void) async throws {
+        let clock = SystemClock()
+        var lastProblem: String? = ""
+        while true {
+            let start = clock.monotonicNanoseconds()
+            do {
+                try await addRound(report)
+                if lastProblem != nil { report("Following: the history is saved up to \(ClusterTime.text(reached))") }
+                lastProblem = nil
+                let age = max(clock.secondsSinceEpoch() - reached / 1_000_000, 0)
+                let arguments: [String: AdminRequest.Value] = [
+                    "keyspaces": .texts(keyspaces), "age": .text(String(age)), "follow": .flag(true),
+                ]
+                _ = try await client.call(AdminRequest(command: "backupdone", arguments: arguments))
+                try joinSegments()
+            } catch BackupError.takenOver(let path) {
+                throw BackupError.takenOver(path)
+            } catch {
+                let problem = AdminError(error, state: nil).description
+                if problem != lastProblem { report("Warning: cannot save the history yet, and will retry: \(problem)") }
+                lastProblem = problem
+            }
+            let pause = max(Self.interval - Int64((clock.monotonicNanoseconds() - start) / 1_000_000), 0)
+            try await AdminClient.group.any().scheduleTask(in: .milliseconds(pause)) {}.futureResult.get()
+        }
+    }
+
+    private func addRound(_ report: (String) -> Void) async throws {
+        let closed = try await client.closedTime(of: keyspaces, startingHistories: true)
+        guard closed.time > reached else { return }
+        var schema = try await client.existingSchema(of: keyspaces, hidden: true).schema
+        schema = schema.replacingTables(by: schema.tables)
+        let segment = HistoryLog.Segment(start: reached, end: closed.time)
+        var writer = BlockFile.Writer(try log.store.createAtomically(segment.name))
+        func append(_ block: HistoryLog.Block) throws {
+            if case .records(let records) = block, records.isEmpty { return }
+            try writer.append(block.encoded())
+            try writer.file.flushIfFull { nil }
+        }
+        if schema.encoded != savedSchema { try append(.schema(schema)) }
+        var known = tables ?? [:]
+        func save(_ records: [BackupRecord]) throws {
+            for record in records where !record.isWrite { Self.note(record, in: &known) }
+            try append(.records(records))
+        }
+        var continued = Set(closed.databases.filter { closed.horizon(of: $0) ?? .max <= reached })
+        if tables == nil {
+            let followed = backup.schema.baseTables.filter { $0.hasHistory && continued.contains($0.keyspace) }
+            try save(followed.map { BackupRecord(.follow, time: reached, table: $0.id, name: $0.title) })
+        }
+        for database in continued.sorted() {
+            let isWhole = try await client.readRecords(of: database, (reached, closed.time), image: "after", tables: nil, save)
+            if !isWhole { continued.remove(database) }
+        }
+        for (text, table) in known where !continued.contains(RestoreSelection.split(table.title).keyspace) {
+            guard let id = Model.UUID(text) else { continue }
+            if table.isCovered {
+                report("Warning: the history of \(table.title) has a gap from \(ClusterTime.text(segment.start...segment.end))")
+                try save([BackupRecord(.gap, time: reached + 1, table: id, name: table.title)])
+            }
+            if schema.table(id: id)?.name.hasPrefix("$") != false {
+                try save([BackupRecord(.drop, time: closed.time, table: id, name: table.title)])
+            }
+        }
+        let uncovered = schema.baseTables.filter {
+            $0.hasHistory && closed.databases.contains($0.keyspace) && known[$0.id.description]?.isCovered != true
+                && TableSchema.isFinished($0.title) && $0.options.extensions[TableSchema.restoreMark] == nil
+        }
+        if !uncovered.isEmpty { try await copy(uncovered, at: closed.time, save) }
+        try append(.seal(HistoryLog.Seal(backup: log.backupID, start: segment.start, end: segment.end, tables: known)))
+        recent.append((segment, try writer.finish().bytes))
+        reached = segment.end
+        tables = known
+        savedSchema = schema.encoded
+    }
+
+    private static func note(_ event: BackupRecord, in tables: inout Tables) {
+        let id = event.table.description
+        switch event.kind {
+        case .drop: tables[id] = nil
+        case .create, .copy, .follow: tables[id] = HistoryLog.Seal.Table(title: event.newName, isCovered: true)
+        case .gap, .load: tables[id] = HistoryLog.Seal.Table(title: event.newName, isCovered: false)
+        case .rename: tables[id] = HistoryLog.Seal.Table(title: event.newName, isCovered: tables[id]?.isCovered == true)
+        case .document, .row, .truncate, .alter, .redefine: break
+        }
+    }
+
+    /// Saves all rows that some tables had at a time. Those that the history cannot give yet wait for the next round.
+    private func copy(_ wanted: [TableSchema], at time: Int64, _ save: ([BackupRecord]) throws -> Void) async throws {
+        let past = try await PastCluster(at: time, of: Set(wanted.map(\.keyspace)).sorted(), includesCapped: true, client)
+        let tables = wanted.compactMap { past.schema.table(id: $0.id) }
+        try await past.prepare(tables)
+        let now = SystemClock().secondsSinceEpoch()
+        for table in tables {
+            var records = [BackupRecord(.copy, time: time, table: table.id, name: table.title)]
+            var size = 0
+            let rows = EntryReader(Entry.entries(of: past.rows(of: table)))
+            while let row = try await rows.nextRow(liveAt: now) {
+                records.append(
+                    BackupRecord(
+                        table.collection == nil ? .row : .document,
+                        time: time,
+                        table: table.id,
+                        key: row.key,
+                        value: row.value
+                    )
+                )
+                size += row.size
+                guard size >= Entry.batchSize else { continue }
+                try save(records)
+                records = []
+                size = 0
+            }
+            try save(records)
+        }
+    }
+
+    /// Otherwise a day would leave nearly 30,000 files.
+    private func joinSegments() throws {
+        guard recent.count >= Self.joinedCount, let first = recent.first?.segment, let last = recent.last?.segment else { return }
+        defer { recent = [] }
+        while mayRemove, let old = superseded.popLast() { mayRemove = try log.store.removeIfPermitted(old.name) }
+        guard mayRemove, recent.reduce(0, { $0 + $1.size }) <= Self.joinedSizeMax else { return }
+        var writer = BlockFile.Writer(try log.store.createAtomically(HistoryLog.Segment(start: first.start, end: last.end).name))
+        try log.read(recent.map(\.segment)) { block in
+            try writer.append(block.encoded())
+            try writer.file.flushIfFull { nil }
+            return true
+        }
+        _ = try writer.finish()
+        superseded = recent.map(\.segment)
+    }
+}

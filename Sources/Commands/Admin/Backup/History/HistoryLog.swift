@@ -1,0 +1,120 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import AdminProtocol
+internal import Bytes
+import Foundation
+import Model
+
+/// The history that `backup --follow` adds to a backup: a chain of segments in its folder `history` (docs/formats/backup.md).
+///
+/// A segment appears whole or not at all. It has one or more *rounds*, each with the records of a span of time.
+struct HistoryLog {
+    /// A file with the records after `start` and up to `end`.
+    struct Segment: Equatable {
+        let start: Int64
+        let end: Int64
+
+        var name: String { "\(start)-\(end)\(HistoryLog.suffix)" }
+    }
+
+    /// What ends a round.
+    struct Seal: Codable {
+        /// A table that the follower knows.
+        struct Table: Codable {
+            var title: String
+            /// Whether the backup and the records so far give its rows.
+            var isCovered: Bool
+        }
+
+        /// The id of the backup.
+        let backup: String
+        let start: Int64
+        let end: Int64
+        /// By id, for the follower that resumes here.
+        let tables: [String: Table]
+    }
+
+    enum Block {
+        case records([BackupRecord])
+        /// The schema soon after the round's end, if it has changed.
+        case schema(Schema)
+        case seal(Seal)
+
+        func encoded() throws -> [UInt8] {
+            switch self {
+            case .records(let records): [1] + BackupRecord.encoded(records)
+            case .schema(let schema): [2] + schema.encoded
+            case .seal(let seal): [3] + (try JSONEncoder().encode(seal))
+            }
+        }
+
+        init(_ bytes: [UInt8]) throws {
+            let rest = Array(bytes.dropFirst())
+            switch bytes.first {
+            case 1: self = .records(try BackupRecord.decoded(rest))
+            case 2: self = .schema(try Schema(rest))
+            case 3: self = .seal(try JSONDecoder().decode(Seal.self, from: Data(rest)))
+            default: throw MalformedBytes(offset: 0, expected: "a kind of block that this version knows")
+            }
+        }
+    }
+
+    static let folderName: String = "history"
+    static let suffix: String = ".segment"
+
+    let store: any BackupStore
+    let backupID: String
+    let times: BackupManifest.Times
+    /// The longest segments that follow each other from the backup's start.
+    let segments: [Segment]
+    /// Those whose rounds are also in a longer segment.
+    let superseded: [Segment]
+    /// Set if a segment is missing before others.
+    let hole: BackupError?
+
+    /// Nil if the backup cannot have a history.
+    init?(_ folder: BackupFolder, _ manifest: BackupManifest) throws {
+        guard let times = manifest.times else { return nil }
+        self.times = times
+        store = folder.store.child(Self.folderName)
+        backupID = manifest.id
+        let all: [Segment] = try (store.list() ?? []).compactMap { name in
+            let numbers = name.dropLast(Self.suffix.count).split(separator: "-").compactMap { Int64($0) }
+            guard numbers.count == 2, numbers[0] < numbers[1] else { return nil }
+            return [Segment(start: numbers[0], end: numbers[1])].first { $0.name == name }
+        }
+        let longest = Dictionary(all.map { ($0.start, $0) }) { $0.end > $1.end ? $0 : $1 }
+        let chain = longest[times.start].map { Array(sequence(first: $0) { longest[$0.end] }) } ?? []
+        let end = chain.last?.end ?? times.start
+        let starts = Set(chain.map(\.start))
+        segments = chain
+        superseded = all.filter { $0.end <= end && (!starts.contains($0.start) || longest[$0.start] != $0) }
+        hole = all.filter { $0.end > end }.map(\.start).min().map { [store] next in
+            .damaged(store.path, "it lacks the segment \(Segment(start: end, end: next).name)")
+        }
+    }
+
+    /// The times that can be restored; nil if there are none.
+    var range: ClosedRange<Int64>? { segments.last.flatMap { $0.end >= times.end ? times.end...$0.end : nil } }
+
+    /// Reads and verifies the blocks of some segments in their order, until `body` returns false.
+    func read(_ segments: [Segment], _ body: (Block) throws -> Bool) throws {
+        for segment in segments {
+            let path = store.path(of: segment.name)
+            var reader = try BlockFile.Reader(segment.name, nil, in: store)
+            var reached = segment.start
+            while let bytes = try reader.next() {
+                let block: Block
+                do { block = try Block(bytes) } catch { throw BackupError.damaged(path, "\(error)") }
+                if case .seal(let seal) = block {
+                    guard seal.backup == backupID, seal.start == reached else {
+                        throw BackupError.damaged(path, "it belongs to another backup")
+                    }
+                    reached = seal.end
+                }
+                guard try body(block) else { return }
+            }
+            guard reached == segment.end else { throw BackupError.damaged(path, "it is cut short") }
+        }
+    }
+}

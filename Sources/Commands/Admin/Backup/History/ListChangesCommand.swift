@@ -1,0 +1,107 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import AdminProtocol
+internal import ArgumentParser
+internal import Bytes
+import Model
+internal import TextFormat
+
+/// `tholos admin listchanges`.
+struct ListChangesCommand: ConnectedCommand {
+    enum Unit: String, ExpressibleByArgument, CaseIterable {
+        case minute, second
+    }
+
+    private struct Line: Encodable {
+        let time: String
+        var inserts: Int = 0
+        var updates: Int = 0
+        var deletes: Int = 0
+        var events: [String] = []
+    }
+
+    static let configuration: CommandConfiguration = CommandConfiguration(
+        commandName: "listchanges",
+        abstract: "Count the inserts, updates and deletes in a history by minute or second.",
+        discussion: """
+            Use it to find the time of a mistake. Each line is the start of a minute or second with changes, so restore --at with that \
+            time returns the data from before them.
+
+            EXAMPLES
+              tholos admin listchanges shop.orders
+              tholos admin listchanges shop --by second --from 2026-03-06T14:02Z
+            """
+    )
+
+    @Argument(help: "A database, or a collection or table as KEYSPACE.TABLE.")
+    var name: String
+
+    @Option(help: "The length of a line's interval.")
+    var by: Unit = .minute
+
+    @Option(
+        help: ArgumentHelp("The earliest time. (default: the history's start)", valueName: "time"),
+        transform: ClusterTime.parse
+    )
+    var from: Int64?
+
+    @Option(help: ArgumentHelp("The latest time. (default: now)", valueName: "time"), transform: ClusterTime.parse)
+    var to: Int64?
+
+    @OptionGroup var connection: AdminCommand.Connection
+    @ParentCommand var parent: AdminCommand
+
+    func validate() throws {
+        if let from, let to, from > to { throw ValidationError("--from is later than --to") }
+    }
+
+    func run() async throws {
+        let client = try connect()
+        let (lines, range) = try await showing(progress: { nil }) { () async throws(AdminError) in
+            do { return try await count(client) } catch { throw AdminError(error, state: nil) }
+        }
+        guard !isJSON else { return try Terminal.write(json: ["changes": lines]) }
+        var table = TextTable(["Time", "Inserts", "Updates", "Deletes", "Events"])
+        for line in lines {
+            let events = TerminalText.escaped(line.events.joined(separator: ", "))
+            table.add([line.time, String(line.inserts), String(line.updates), String(line.deletes), events])
+        }
+        Terminal.write(
+            (lines.isEmpty ? "There are no changes.\n" : table.text(gap: 2)) + "The history covers \(ClusterTime.text(range)).\n"
+        )
+    }
+
+    private func count(_ client: AdminClient) async throws -> ([Line], ClosedRange<Int64>) {
+        let (database, collection) = RestoreSelection.split(name)
+        let closed = try await client.closedTime(of: [database])
+        try closed.requireRecords()
+        guard let horizon = closed.horizon(of: database) else {
+            throw AdminFailure(
+                .failed,
+                "\(database) has no history, which starts with backup --follow, a change stream or a transaction"
+            )
+        }
+        let end = min(to ?? .max, closed.time)
+        let start = max((from ?? 0) - 1, horizon)
+        var arguments: [String: AdminRequest.Value] = [
+            "keyspace": .text(database), "after": .text(String(start)), "until": .text(String(max(start, end))),
+        ]
+        arguments["collection"] = collection.map { .text($0) }
+        var lines: [Line] = []
+        repeat {
+            let page: ChangeCounts = try await client.call("countchanges", arguments)
+            guard !page.isLost else { throw AdminFailure(.failed, "the history was trimmed meanwhile; run the command again") }
+            for second in page.seconds {
+                let time = ClusterTime.text((second.time - (by == .minute ? second.time % 60 : 0)) * 1_000_000)
+                var line = (lines.last?.time == time ? lines.popLast() : nil) ?? Line(time: time)
+                line.inserts += second.inserts
+                line.updates += second.updates
+                line.deletes += second.deletes
+                for event in second.events where !line.events.contains(event) { line.events.append(event) }
+                lines.append(line)
+            }
+            arguments["from"] = page.next.map { .text($0) }
+        } while arguments["from"] != nil
+        return (lines, horizon...max(horizon, closed.time))
+    }
+}

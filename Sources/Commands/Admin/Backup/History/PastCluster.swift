@@ -1,0 +1,138 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import AdminProtocol
+import Model
+
+/// The tables of a running cluster as they were at a time: their present rows, under the rows from before each later write.
+///
+/// The time is closed, and all writes of a transaction have one time, so the result holds each transaction whole or not at all.
+final class PastCluster: RestoreSource {
+    private(set) var schema: Schema
+    private(set) var problems: [RestoreProblem] = []
+
+    private let client: AdminClient
+    private let time: Int64
+    private let overlay: RowOverlay = RowOverlay(.backward)
+    /// The chosen tables, by id.
+    private var tables: [Model.UUID: TableSchema] = [:]
+    /// By database: up to when the overlay has its writes.
+    private var reached: [String: Int64] = [:]
+
+    /// - Parameters:
+    ///   - keyspaces: empty for all that have a history.
+    ///   - includesCapped: also offers capped collections, which lack the documents that have left them since.
+    init(at time: Int64, of keyspaces: [String], includesCapped: Bool = false, _ client: AdminClient) async throws {
+        self.client = client
+        self.time = time
+        try await client.closedTime(of: keyspaces).requireRecords()
+        let present = try await client.schema(of: keyspaces, hidden: true).schema
+        let closed = try await client.closedTime(of: keyspaces)
+        schema = present
+        var found: [TableSchema] = []
+        for database in present.keyspaceNames {
+            let own = present.baseTables.filter { $0.keyspace == database }
+            guard let horizon = closed.horizon(of: database) else {
+                let text = "has no history, which starts with backup --follow, a change stream or a transaction; restore a backup"
+                guard keyspaces.isEmpty else { throw AdminFailure(.failed, "\(database) \(text)") }
+                problems += own.map { RestoreProblem(effect: .omission, title: $0.title, text: text) }
+                continue
+            }
+            if own.isEmpty, keyspaces.isEmpty { continue }
+            guard horizon <= time, time <= closed.time else {
+                let range = ClusterTime.text(horizon...max(horizon, closed.time))
+                throw AdminFailure(.failed, "the history of \(database) covers \(range), and not \(ClusterTime.text(time))")
+            }
+            var events: [BackupRecord] = []
+            try await read(database, (time, closed.time), of: []) { events += $0 }
+            found += pastTables(own, events, now: closed.time, includesCapped: includesCapped)
+        }
+        schema = present.replacingTables(by: found + found.flatMap(present.views))
+        let unused = schema.keyspaceNames.filter { keyspaces.isEmpty && schema.keyspaces[$0]?.tables.isEmpty == true }
+        for name in unused { schema.apply(.dropKeyspace(name: name), version: schema.version) }
+    }
+
+    func prepare(_ tables: [TableSchema]) async throws {
+        self.tables = Dictionary(tables.map { ($0.id, $0) }) { $1 }
+        for database in Set(tables.map(\.keyspace)) { try await catchUp(database) }
+    }
+
+    func rows(of table: TableSchema) -> Blocks {
+        // A page may have writes from after the overlay was last completed.
+        let present = client.rows(of: table) { [self] in try await catchUp(table.keyspace) }
+        return Entry.blocks(of: overlay.applied(to: Entry.entries(of: present), of: table), table: table)
+    }
+
+    /// The tables that a database had, under their names of that time. `events` are the later changes of its catalog.
+    private func pastTables(_ present: [TableSchema], _ events: [BackupRecord], now: Int64, includesCapped: Bool) -> [TableSchema] {
+        let eventsByTable = Dictionary(grouping: events, by: \.table)
+        // Views come first, so that a collection which had the name of one counts.
+        var found = present.filter { $0.isDocumentView && TableSchema.isFinished($0.title) }
+        for id in Set(present.filter { !$0.isDocumentView }.map(\.id)).union(eventsByTable.keys).sorted() {
+            let own = eventsByTable[id] ?? []
+            let table = present.first { $0.id == id }
+            guard own.first?.kind != .create, own.first?.kind != .load, let title = own.first?.name ?? table?.title,
+                TableSchema.isFinished(title)
+            else { continue }
+            func note(_ effect: RestoreProblem.Effect, _ text: String) {
+                problems.append(RestoreProblem(effect: effect, title: title, text: text))
+            }
+            if let last = own.last(where: { Self.cause(of: $0) != nil }), let cause = Self.cause(of: last) {
+                note(
+                    .refusal,
+                    "\(cause) at \(ClusterTime.text(last.time)), so its history covers \(ClusterTime.text(last.time...now))"
+                )
+            } else if table == nil {
+                note(
+                    .refusal,
+                    "was dropped, and its rows are no longer kept; restore a backup, or a snapshot that listsnapshots shows"
+                )
+            } else if table?.hasHistory == false {
+                note(.omission, "has no history, since it lacks cdc = true; restore it from a backup")
+            } else if table?.isCapped == true, !includesCapped {
+                note(.omission, "is capped, and the history lacks the order of its documents; restore it from a backup")
+            } else if let past = table?.named(title) {
+                found.append(past)
+            }
+        }
+        return found
+    }
+
+    /// Nil unless the record keeps the history from undoing what came before it.
+    private static func cause(of record: BackupRecord) -> String? {
+        switch record.kind {
+        case .truncate: "was truncated"
+        case .alter: "had columns dropped or renamed"
+        case .gap, .load: "was restored, had cdc switched, or got a write whose rows were not recorded"
+        default: nil
+        }
+    }
+
+    private func catchUp(_ database: String) async throws {
+        let now = try await client.closedTime(of: [database]).time
+        let start = reached[database] ?? time
+        guard now > start else { return }
+        try await read(database, (start, now), of: tables.values.filter { $0.keyspace == database }.map(\.id)) { records in
+            for record in records {
+                guard let table = tables[record.table] else { continue }
+                if let cause = Self.cause(of: record) {
+                    let when = ClusterTime.text(record.time)
+                    throw AdminFailure(.failed, "\(table.title) \(cause) at \(when), so its history covers only later times")
+                }
+                if record.isWrite { try overlay.add(Entry(key: record.key, value: record.value), to: table) }
+            }
+        }
+        reached[database] = now
+    }
+
+    private func read(
+        _ database: String,
+        _ times: (after: Int64, until: Int64),
+        of tables: [Model.UUID],
+        _ body: ([BackupRecord]) throws -> Void
+    ) async throws {
+        guard try await client.readRecords(of: database, times, image: "before", tables: tables, body) else {
+            let start = ClusterTime.text(times.after)
+            throw AdminFailure(.failed, "the history of \(database) can no longer give the data of \(start); restore a backup")
+        }
+    }
+}

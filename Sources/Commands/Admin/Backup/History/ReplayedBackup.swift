@@ -1,0 +1,181 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import AdminProtocol
+import Model
+
+/// The tables of a followed backup as they were at a time: its rows, under the rows from after each write up to that time.
+final class ReplayedBackup: RestoreSource {
+    private struct Table {
+        /// `KEYSPACE.TABLE`; nil if it is dropped.
+        var title: String?
+        /// The table with its materialized views, the table first; empty while no schema had it.
+        var definition: [TableSchema] = []
+        var isFollowed: Bool = false
+        /// From when the records alone give its rows; nil if they continue those of the backup.
+        var start: Int64?
+        /// From when its rows are unknown, and when a later copy makes them known again.
+        var gap: (start: Int64, end: Int64?)?
+        var changesLater: Bool = false
+    }
+
+    /// A round's schema is read within this many microseconds after its end.
+    private static let schemaDelay: Int64 = 1_000_000
+
+    private(set) var schema: Schema
+    private(set) var problems: [RestoreProblem] = []
+
+    private let backup: Backup
+    private let log: HistoryLog
+    private let time: Int64
+    private let overlay: RowOverlay = RowOverlay(.forward)
+    /// By id.
+    private var tables: [Model.UUID: Table] = [:]
+
+    init(_ backup: Backup, at time: Int64) throws {
+        let path = backup.folder.store.path
+        guard let log = try backup.history(), let range = log.range else {
+            throw try backup.history()?.hole as (any Error)?
+                ?? AdminFailure(.failed, "the backup in \(path) has no history, since --follow did not add one; leave out --at")
+        }
+        if time > range.upperBound, let hole = log.hole {
+            throw AdminError(hole, state: "Without it, the backup covers \(ClusterTime.text(range)).")
+        }
+        guard range.contains(time) else {
+            throw AdminFailure(
+                .failed,
+                "the backup in \(path) covers \(ClusterTime.text(range)), and not \(ClusterTime.text(time))"
+            )
+        }
+        self.backup = backup
+        self.log = log
+        self.time = time
+        schema = backup.schema
+        for table in schema.baseTables where !table.isDocumentView {
+            tables[table.id] = Table(title: table.title, definition: [table] + schema.views(of: table))
+        }
+        assemble(latest: try readCatalog())
+    }
+
+    func prepare(_ chosen: [TableSchema]) throws {
+        let wanted = Dictionary(chosen.map { ($0.id, $0) }) { $1 }
+        try backup.addChanges(
+            of: chosen.filter { tables[$0.id]?.start == nil }.compactMap { backup.schema.table(id: $0.id) },
+            to: overlay
+        )
+        try log.read(log.segments) { block in
+            if case .seal(let seal) = block { return seal.end < time }
+            guard case .records(let records) = block else { return true }
+            for record in records where record.isWrite && record.time <= time {
+                guard let table = wanted[record.table], let state = tables[record.table], state.isFollowed,
+                    record.time >= state.start ?? .min
+                else { continue }
+                try overlay.add(Entry(key: record.key, value: record.value), to: table)
+            }
+            return true
+        }
+    }
+
+    func rows(of table: TableSchema) throws -> Blocks {
+        let saved = tables[table.id]?.start == nil ? backup.schema.table(id: table.id) : nil
+        let base: Entries = try saved.map { try backup.entries(in: BackupFolder.fileName(of: $0)) } ?? { nil }
+        return Entry.blocks(of: overlay.applied(to: base, of: table), table: table)
+    }
+
+    /// Follows the catalog up to the time, and returns the last schema from before it.
+    private func readCatalog() throws -> Schema {
+        var latest = backup.schema
+        var unsealed: Schema?
+        // These may have changes from after the time, which the events up to the next round's end reveal.
+        var doubtful: [Schema] = []
+        try log.read(log.segments) { block in
+            switch block {
+            case .records(let records): for record in records where !record.isWrite { apply(record) }
+            case .schema(let schema): unsealed = schema
+            case .seal(let seal):
+                defer { unsealed = nil }
+                if let unsealed, seal.end + Self.schemaDelay <= time {
+                    adopt(unsealed)
+                } else {
+                    doubtful += [unsealed].compactMap { $0 }
+                }
+                if seal.end <= time { latest = unsealed ?? latest }
+                return seal.start < time
+                    || tables.values.contains { $0.isFollowed && $0.title != nil && $0.gap != nil && $0.gap?.end == nil }
+            }
+            return true
+        }
+        for schema in doubtful { adopt(schema) }
+        return latest
+    }
+
+    private func apply(_ event: BackupRecord) {
+        var table = tables[event.table] ?? Table(title: nil)
+        defer { tables[event.table] = table }
+        guard event.time <= time else {
+            table.changesLater = true
+            if event.kind == .copy, table.gap?.end == nil { table.gap?.end = event.time }
+            return
+        }
+        switch event.kind {
+        case .follow: table.isFollowed = true
+        case .drop: table.title = nil
+        case .rename: table.title = event.newName
+        case .truncate: if table.isFollowed { table.start = event.time }
+        case .gap: if table.isFollowed, table.gap == nil { table.gap = (event.time, nil) }
+        case .create, .copy, .load:
+            table.title = event.newName
+            table.isFollowed = true
+            table.start = event.time
+            table.gap = event.kind == .load ? (event.time, nil) : nil
+        case .document, .row, .alter, .redefine: break
+        }
+    }
+
+    /// Takes the keyspaces, the types and the definitions of the followed tables from a later schema.
+    private func adopt(_ later: Schema) {
+        for edit in later.replacingTables(by: []).edits { schema.apply(edit, version: schema.version) }
+        for table in later.baseTables {
+            let known = tables[table.id] ?? Table(title: nil)
+            guard known.definition.isEmpty || known.isFollowed && !known.changesLater else { continue }
+            tables[table.id, default: known].definition = [table] + later.views(of: table)
+        }
+    }
+
+    private func assemble(latest: Schema) {
+        var found = latest.tables.filter { $0.isDocumentView && TableSchema.isFinished($0.title) }
+        func note(_ effect: RestoreProblem.Effect, _ title: String, _ text: String) {
+            problems.append(RestoreProblem(effect: effect, title: title, text: text))
+        }
+        let followed = Set(tables.values.filter(\.isFollowed).compactMap(\.title))
+        for (id, table) in tables.sorted(by: { $0.key < $1.key }) {
+            guard let title = table.title, TableSchema.isFinished(title), table.isFollowed || !followed.contains(title) else {
+                continue
+            }
+            guard let definition = table.definition.first, table.isFollowed || backup.schema.table(id: id) != nil else {
+                note(.refusal, title, "was created or renamed shortly before or during a gap of the history; choose another time")
+                continue
+            }
+            if let gap = table.gap, definition.hasHistory {
+                let end = gap.end.map(ClusterTime.text) ?? "the end of the backup"
+                note(
+                    .refusal,
+                    title,
+                    "is covered only before \(ClusterTime.text(gap.start)) and after \(end): it was restored, or its history had a gap"
+                )
+                continue
+            }
+            if let gap = table.gap {
+                note(.warning, title, "comes back as of \(ClusterTime.text(gap.start)), when its history ended")
+            } else if !table.isFollowed {
+                note(.warning, title, "has no history, so it comes back as of the backup of \(backup.manifest.created)")
+            }
+            found += [definition.named(title)] + table.definition.dropFirst()
+        }
+        let titles = Set(found.map(\.title) + problems.map(\.title))
+        for table in latest.baseTables
+        where !table.hasHistory && TableSchema.isFinished(table.title) && !titles.contains(table.title) {
+            note(.omission, table.title, "has no history, and is newer than the backup")
+        }
+        schema = Schema(schema.replacingTables(by: found).edits + backup.schema.roles.all.map(SchemaEdit.putRole))
+    }
+}

@@ -1,0 +1,83 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import Model
+
+/// Where a restore gets its tables from: a backup, a backup with its history, or the history in the cluster.
+protocol RestoreSource: AnyObject {
+    /// What can be restored.
+    var schema: Schema { get }
+    /// The tables that cannot be restored as of the wanted time.
+    var problems: [RestoreProblem] { get }
+
+    /// Reads the changes of the chosen tables. Call it once, before `rows`.
+    func prepare(_ tables: [TableSchema]) async throws
+    /// Each call starts at the table's first row.
+    func rows(of table: TableSchema) throws -> Blocks
+}
+
+extension RestoreSource {
+    /// Reads and verifies the blocks of some tables.
+    func forEachBlock(
+        of tables: [TableSchema],
+        progress: (String) -> Void,
+        _ body: (TableSchema, [UInt8]) async throws -> Void
+    ) async throws {
+        for (index, table) in tables.enumerated() {
+            let blocks = try rows(of: table)
+            var size = 0
+            while let block = try await blocks() {
+                try await body(table, block)
+                size += block.count
+                progress("\(table.title), table \(index + 1) of \(tables.count): \(AnswerText.size(size))")
+            }
+        }
+    }
+}
+
+/// Why a table does not come back as it was at the wanted time.
+struct RestoreProblem {
+    enum Effect {
+        /// The restore is refused.
+        case refusal
+        /// The table is left out, unless it is named, which is refused.
+        case omission
+        case warning
+    }
+
+    let effect: Effect
+    /// `KEYSPACE.TABLE`.
+    let title: String
+    /// What follows the title in a sentence.
+    let text: String
+}
+
+extension Schema {
+    /// The keyspaces and types of this schema with other tables. Of two with one name, the later counts.
+    func replacingTables(by tables: [TableSchema]) -> Schema {
+        var keyspaces = keyspaces
+        for name in keyspaceNames { keyspaces[name]?.tables = [:] }
+        for table in tables { keyspaces[table.keyspace]?.tables[table.name] = table }
+        return Schema(keyspaceNames.flatMap { keyspaces[$0]?.edits ?? [] })
+    }
+
+    func views(of table: TableSchema) -> [TableSchema] { keyspaces[table.keyspace]?.views(of: table) ?? [] }
+}
+
+extension TableSchema {
+    /// Whether its writes are in its keyspace's history, if that has one.
+    var hasHistory: Bool { collection == nil ? options.cdc : !isDocumentView }
+
+    /// Whether `KEYSPACE.TABLE` is the name of neither a dropped collection nor one that a command is filling.
+    static func isFinished(_ title: String) -> Bool {
+        guard let name = RestoreSelection.split(title).table else { return false }
+        return !isStaging(name: name) && !["$", "tmp.agg_out.", "tmp.rename."].contains(where: name.hasPrefix)
+    }
+
+    /// The table under the name in `KEYSPACE.TABLE`.
+    func named(_ title: String) -> TableSchema {
+        var options = options
+        // A dropped collection has the time of its drop there.
+        if collection != nil { options.extensions["dropped"] = nil }
+        return changing(name: RestoreSelection.split(title).table, options: options)
+    }
+}

@@ -1,0 +1,149 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Bytes
+import Model
+
+/// Returns the next mutation of a table, in key order; nil after the last.
+typealias Blocks = () async throws -> [UInt8]?
+/// The same for decoded entries. A batch may be empty.
+typealias Entries = () async throws -> [Entry]?
+
+/// An entry of a mutation (docs/formats/commitlog.md): a row, a part of a large one, or the deletion of a partition or range.
+struct Entry: Equatable {
+    /// A batch or block ends at about this many bytes.
+    static let batchSize: Int = 1 << 20
+
+    let key: [UInt8]
+    var value: [UInt8]
+
+    var size: Int { key.count + value.count + 8 }
+    var isRow: Bool { (value.first ?? 0) & (EntryHeader.marker | EntryHeader.partitionDeletion) == 0 }
+    var isStatic: Bool { key.last == Key.staticRow }
+
+    /// Where a scan returns it: a range deletion comes after the rows in it.
+    var position: [UInt8] {
+        guard value.first == RangeDeletion.header else { return key }
+        return key.withView { start in value.withView { (try? RangeDeletion(start: start, value: $0))?.end.array } } ?? key
+    }
+
+    /// Whether it is a row that exists at a time, in seconds since 1970.
+    func isLive(at now: Int64) throws(MalformedBytes) -> Bool {
+        guard isRow, !value.isEmpty else { return false }
+        return try value.withView { (view) throws(MalformedBytes) in
+            var row = try RowFragment(view)
+            if row.liveness?.isLive(at: now) == true { return true }
+            while let cell = try row.nextCell() {
+                if cell.isLive(at: now) { return true }
+            }
+            return false
+        }
+    }
+
+    /// Whether `part` continues this document. A write of a document begins with its liveness or its deletion.
+    func precedes(part: Entry) throws(MalformedBytes) -> Bool {
+        guard key == part.key else { return false }
+        return try part.value.withView { (view) throws(MalformedBytes) in
+            let row = try RowFragment(view)
+            return row.liveness == nil && row.deletion == nil
+        }
+    }
+
+    func merging(_ part: Entry) throws -> Entry {
+        var merged = ByteWriter()
+        try value.withView { first in try part.value.withView { try RowMerge.merge(first, $0, into: &merged) } }
+        return Entry(key: key, value: merged.array)
+    }
+
+    /// Negative, zero or positive, as in `memcmp`.
+    static func order(_ first: [UInt8], _ second: [UInt8]) -> Int {
+        first.withView { view in second.withView { view.compare($0) } }
+    }
+
+    static func all(in mutation: [UInt8]) throws(MalformedBytes) -> [Entry] {
+        try mutation.withView { (view) throws(MalformedBytes) in
+            var reader = ByteReader(view)
+            var entries: [Entry] = []
+            while !reader.isAtEnd {
+                _ = try reader.readUUID()
+                for _ in 0..<(try reader.readLittleEndian(UInt32.self)) { entries.append(try Entry(from: &reader)) }
+            }
+            return entries
+        }
+    }
+
+    static func mutation(of entries: some Collection<Entry>, table: TableSchema) -> [UInt8] {
+        var writer = ByteWriter()
+        writer.appendUUID(table.storageID)
+        writer.appendLittleEndian(UInt32(entries.count))
+        for entry in entries { entry.encode(to: &writer) }
+        return writer.array
+    }
+
+    func encode(to writer: inout ByteWriter) {
+        key.withView { writer.appendLengthPrefixed($0) }
+        value.withView { writer.appendLengthPrefixed($0) }
+    }
+
+    static func entries(of blocks: @escaping Blocks) -> Entries { { try await blocks().map(all) } }
+
+    /// An entry that is larger than a block gets one of its own, since a request has little more room than the largest entry.
+    static func blocks(of entries: @escaping Entries, table: TableSchema) -> Blocks {
+        let reader = EntryReader(entries)
+        return {
+            var batch: [Entry] = []
+            var size = 0
+            while let entry = try await reader.peek(), batch.isEmpty || size + entry.size <= batchSize {
+                batch.append(entry)
+                size += entry.size
+                reader.advance()
+            }
+            return batch.isEmpty ? nil : mutation(of: batch, table: table)
+        }
+    }
+}
+
+extension Entry {
+    init(from reader: inout ByteReader) throws(MalformedBytes) {
+        key = try reader.readLengthPrefixed().array
+        value = try reader.readLengthPrefixed().array
+    }
+}
+
+/// Reads batches of entries one entry at a time.
+final class EntryReader {
+    private var source: Entries?
+    private var batch: [Entry] = []
+    private var index: Int = 0
+
+    init(_ source: @escaping Entries) { self.source = source }
+
+    /// The current entry; nil at the end.
+    func peek() async throws -> Entry? {
+        while index == batch.count {
+            guard let next = try await source?() else {
+                source = nil
+                return nil
+            }
+            batch = next
+            index = 0
+        }
+        return batch[index]
+    }
+
+    /// Passes the entry that `peek` has returned.
+    func advance() { index += 1 }
+
+    /// The next row that exists at a time, with the parts of a large one joined; nil at the end.
+    func nextRow(liveAt now: Int64) async throws -> Entry? {
+        while var row = try await peek() {
+            advance()
+            guard row.isRow else { continue }
+            while let part = try await peek(), part.key == row.key {
+                row = try row.merging(part)
+                advance()
+            }
+            if try row.isLive(at: now) { return row }
+        }
+        return nil
+    }
+}

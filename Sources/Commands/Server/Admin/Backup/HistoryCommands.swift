@@ -1,0 +1,170 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import AdminProtocol
+internal import BSON
+import Bytes
+internal import Documents
+import Foundation
+import Model
+import Storage
+
+/// The admin commands that read the histories, for backups and for restores to a time.
+enum HistoryCommands {
+    private typealias Argument = AdminCommandDescription.Argument
+
+    /// A page of the history of one database, as a request names it.
+    private struct Span {
+        static let arguments: [Argument] = [
+            NodeCommand.keyspace, Argument("after", .text, "The earlier time, in microseconds since 1970."),
+            Argument("until", .text, "The later time, at most a result of backuptime."),
+            Argument("from", .text, "The previous answer's next. Default: the first write."),
+        ]
+
+        let database: String
+        let start: Int64
+        let end: Int64
+        let position: [UInt8]?
+
+        init(_ arguments: AdminArguments) throws(AdminFailure) {
+            guard let database = arguments.text("keyspace"), let start = arguments.text("after").flatMap({ Int64($0) }),
+                let end = arguments.text("until").flatMap({ Int64($0) }), 0 <= start, start <= end, end < .max
+            else { throw AdminFailure(.badRequest, "expected a keyspace, and results of backuptime as after and until") }
+            self.database = database
+            self.start = start
+            self.end = end
+            position = arguments.text("from") == nil ? nil : try arguments.bytes("from")
+        }
+
+        func records(
+            _ image: RecordImage,
+            of tables: Set<Model.UUID>?,
+            _ context: AdminContext
+        ) async throws(AdminFailure) -> (records: [BackupRecord], next: [UInt8]?)? {
+            try await retrying(context) { () async throws(DocumentError) in
+                try await context.documents.records(in: database, after: start, upTo: end, from: position, image: image, of: tables)
+            }
+        }
+    }
+
+    static let all: [NodeCommand] = [
+        NodeCommand(
+            "backuptime",
+            .look,
+            "Return a time after all acknowledged writes, for a backup.",
+            [
+                Argument("keyspaces", .texts, "The keyspaces. Default: all."),
+                // Whoever may read a database may open a change stream, which does the same.
+                Argument("start", .flag, "Start the histories that are missing."),
+            ],
+            needs: NodeCommand.onKeyspaces(.select)
+        ) { (arguments, context) throws(AdminFailure) in try await time(arguments, context) },
+        NodeCommand(
+            "backupchanges",
+            .look,
+            "Return the next writes between two results of backuptime, as mutations.",
+            Span.arguments,
+            needs: NodeCommand.onKeyspaces(.select)
+        ) { (arguments, context) throws(AdminFailure) in try await changes(Span(arguments), context) },
+        NodeCommand(
+            "backuprecords",
+            .look,
+            "Return the next writes and changes of the catalog between two times.",
+            Span.arguments + [
+                Argument("image", .text, "before or after: which state of a written row to return."),
+                Argument("ids", .texts, "The ids of the tables whose writes are wanted."),
+                Argument("all", .flag, "Return the writes of all tables."),
+            ],
+            needs: NodeCommand.onKeyspaces(.select)
+        ) { (arguments, context) throws(AdminFailure) in try await records(arguments, context) },
+        NodeCommand(
+            "countchanges",
+            .look,
+            "Count the next inserts, updates and deletes between two times, by second.",
+            Span.arguments + [Argument("collection", .text, "Only this collection or table. Default: all.")],
+            needs: NodeCommand.onKeyspaces(.select)
+        ) { (arguments, context) throws(AdminFailure) in try await counts(arguments, context) },
+    ]
+
+    private static func time(_ arguments: AdminArguments, _ context: AdminContext) async throws(AdminFailure) -> BackupTime {
+        let keyspaces = arguments.texts("keyspaces")
+        return try await retrying(context) { () async throws(DocumentError) in
+            if arguments.flag("start", default: false) { try await context.documents.startHistories(of: keyspaces) }
+            return try await context.documents.closeHistories(among: keyspaces)
+        }
+    }
+
+    private static func changes(_ span: Span, _ context: AdminContext) async throws(AdminFailure) -> BackupChanges {
+        let page = try await span.records(.after, of: nil, context)
+        let records = page?.records ?? []
+        func mutations(of kind: BackupRecord.Kind) throws(AdminFailure) -> [BackupChanges.Table] {
+            try Dictionary(grouping: records.filter { $0.kind == kind }, by: \.table).map { (id, writes) throws(AdminFailure) in
+                // A restore gives the rows its own table, so any storage id will do.
+                var mutation = MutationWriter()
+                mutation.begin(table: id)
+                for write in writes { write.key.withView { key in write.value.withView { mutation.add(key: key, value: $0) } } }
+                let bytes = mutation.bytes.array
+                // A row of a CQL table replaces the saved one, so it must stay whole.
+                let blocks =
+                    kind == .row ? [Data(bytes).base64EncodedString()] : try BackupCommands.blocks(of: bytes, span.database)
+                return BackupChanges.Table(id: id.description, blocks: blocks)
+            }
+        }
+        var answer = BackupChanges()
+        answer.isLost = page == nil
+        answer.next = page?.next.map { Data($0).base64EncodedString() }
+        answer.tables = try mutations(of: .document)
+        answer.rows = try mutations(of: .row)
+        answer.gaps = records.filter { [.gap, .load, .truncate].contains($0.kind) }.map(\.table.description)
+        return answer
+    }
+
+    private static func records(_ arguments: AdminArguments, _ context: AdminContext) async throws(AdminFailure) -> BackupRecords {
+        let ids = arguments.texts("ids").compactMap { Model.UUID($0) }
+        guard let image = RecordImage(rawValue: arguments.text("image") ?? ""), ids.count == arguments.texts("ids").count else {
+            throw AdminFailure(.badRequest, "expected before or after as image, and UUIDs as ids")
+        }
+        let page = try await Span(arguments).records(image, of: arguments.flag("all", default: false) ? nil : Set(ids), context)
+        var answer = BackupRecords()
+        answer.isLost = page == nil
+        answer.next = page?.next.map { Data($0).base64EncodedString() }
+        answer.records = Data(BackupRecord.encoded(page?.records ?? [])).base64EncodedString()
+        return answer
+    }
+
+    private static func counts(_ arguments: AdminArguments, _ context: AdminContext) async throws(AdminFailure) -> ChangeCounts {
+        let span = try Span(arguments)
+        let page = try await retrying(context) { () async throws(DocumentError) in
+            try await context.documents.countChanges(
+                in: span.database,
+                of: arguments.text("collection"),
+                after: span.start,
+                upTo: span.end,
+                from: span.position
+            )
+        }
+        var answer = ChangeCounts()
+        answer.isLost = page == nil
+        answer.next = page?.next.map { Data($0).base64EncodedString() }
+        answer.seconds = page?.seconds ?? []
+        return answer
+    }
+
+    /// Repeats a read after timeouts and overloads, which must not end a backup of hours.
+    private static func retrying<Value>(
+        _ context: AdminContext,
+        _ read: () async throws(DocumentError) -> Value
+    ) async throws(AdminFailure) -> Value {
+        var delay: Int = 100
+        while true {
+            do throws(DocumentError) {
+                return try await read()
+            } catch {
+                guard [.exceededTimeLimit, .temporarilyUnavailable].contains(error.code), delay < 20_000 else {
+                    throw AdminFailure(.failed, "cannot read the history: \(error.message)")
+                }
+            }
+            await context.wait(milliseconds: delay)
+            delay *= 2
+        }
+    }
+}

@@ -1,0 +1,110 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import AdminProtocol
+internal import Documents
+import Model
+internal import Node
+
+/// The schema edits of `restore --replace`, which fills a staging table for each saved table and then swaps them all at once.
+///
+/// Until the swap, clients see the old tables as they are, so an interrupted restore harms nothing.
+struct Replacement: Sendable {
+    let saved: Schema
+    let target: RestoreTarget
+
+    private var tables: [TableSchema] { saved.tables.filter { $0.view == nil } }
+
+    /// The saved schema under the staging names. Materialized views are created by the swap.
+    var staged: Schema {
+        var schema = saved
+        for table in saved.tables { schema.apply(.dropTable(keyspace: table.keyspace, name: table.name), version: saved.version) }
+        for table in tables {
+            let name = TableSchema.stagingName(for: table.name)
+            let indexes = table.indexes.map { $0.definition == nil ? $0.renamed("\(name)_\($0.id)") : $0 }
+            let copy = table.changing(name: name, indexes: indexes, masks: masks(of: table))
+            schema.apply(.putTable(copy), version: saved.version)
+        }
+        return schema
+    }
+
+    /// What would make the swap fail, or lose a materialized view.
+    func conflicts(in schema: Schema) -> [String] {
+        var conflicts: [String] = []
+        for table in tables {
+            guard let old = schema.table(table.keyspace, table.name) else { continue }
+            if old.view != nil || (old.collection == nil) != (table.collection == nil) {
+                conflicts.append("\(old.qualifiedName) is of another kind than the saved one; drop it")
+            }
+            for view in schema.keyspaces[old.keyspace]?.views(of: old) ?? [] where saved.table(view.keyspace, view.name) == nil {
+                conflicts.append("the materialized view \(view.qualifiedName) is not among the restored ones; drop it")
+            }
+        }
+        guard conflicts.isEmpty else { return conflicts }
+        return target.plan(into: schema) { plan in
+            for edit in droppingOldTables(in: schema) { plan.apply(edit) }
+            for name in saved.keyspaceNames { saved.keyspaces[name].map { plan.add($0, cluster: target.fit) } }
+        }.conflicts
+    }
+
+    /// The edits that put the staging tables in the place of the old ones, and the events that they need.
+    ///
+    /// - Parameter staging: returns the finished staging table of a saved table.
+    func swap(
+        in schema: Schema,
+        staging: (TableSchema) throws(RestoreError) -> TableSchema
+    ) throws(RestoreError) -> (edits: [SchemaEdit], events: [RestoreEvent]) {
+        let conflicts = conflicts(in: schema)
+        guard conflicts.isEmpty else { throw .conflicts(conflicts) }
+        var edits = droppingOldTables(in: schema)
+        // A drop takes the grants on its table with it.
+        let replaced = tables.map { Resource.table(keyspace: $0.keyspace, name: $0.name) }
+        edits += schema.roles.all.filter { role in replaced.contains { role.grants[$0] != nil } }.map { .putRole($0) }
+        var events: [RestoreEvent?] = []
+        for table in tables {
+            let filled = try staging(table)
+            let indexes = filled.indexes.map { index in
+                index.definition == nil ? index.renamed(table.indexes.first { $0.id == index.id }?.name ?? index.name) : index
+            }
+            let new = filled.changing(name: table.name, indexes: indexes)
+            edits += [.dropTable(keyspace: filled.keyspace, name: filled.name), .putTable(new)]
+            events.append(RestoreEvent(new, schema.table(table.keyspace, table.name) == nil ? .created : .replaced))
+        }
+        let plan = target.plan(into: schema, reusesIDs: false) { plan in
+            for edit in edits { plan.apply(edit) }
+            for name in saved.keyspaceNames {
+                // Only the materialized views are missing by now, and a unique index that was dropped must stay so.
+                guard var keyspace = saved.keyspaces[name] else { continue }
+                keyspace.tables = keyspace.tables.filter { $0.value.collection == nil }
+                plan.add(keyspace, cluster: target.fit)
+            }
+        }
+        return (try plan.checkedEdits(), events.compactMap { $0 })
+    }
+
+    private func droppingOldTables(in schema: Schema) -> [SchemaEdit] {
+        tables.compactMap { schema.table($0.keyspace, $0.name) }.flatMap { old in
+            ((schema.keyspaces[old.keyspace]?.views(of: old) ?? []) + [old]).flatMap { CollectionTables.dropping($0, in: schema) }
+        }
+    }
+
+    /// The saved masks and those of the table that is replaced: a restore must not show what was masked since.
+    private func masks(of table: TableSchema) -> ColumnMasks {
+        var masks = table.masks
+        guard let old = target.context.node.schema.table(table.keyspace, table.name), !old.masks.isEmpty else { return masks }
+        masks.secret = old.masks.secret
+        for column in table.columns {
+            guard let known = old.column(column.name), known.type == column.type, let mask = old.masks.byColumn[known.id] else {
+                continue
+            }
+            masks.byColumn[column.id] = mask
+        }
+        return masks
+    }
+}
+
+extension IndexSchema {
+    /// For an index of CQL, whose name is unique in its keyspace.
+    fileprivate func renamed(_ name: String) -> IndexSchema {
+        IndexSchema(id: id, name: name, column: column, part: part, implementation: implementation, options: options)
+    }
+}

@@ -1,0 +1,159 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import AdminProtocol
+package import BSON
+internal import Bytes
+package import Model
+internal import Node
+internal import Storage
+
+/// Which state of a row the record of a write has.
+package enum RecordImage: String, Sendable {
+    case before, after
+}
+
+/// The history as backups and restores need it.
+extension DocumentService {
+    /// The databases among `keyspaces`, or among all if it is empty, that have a history.
+    package func databasesWithHistory(among keyspaces: [String]) -> [String] { histories(among: keyspaces).map(\.database) }
+
+    /// Starts the missing histories of some databases, or of all present and future ones if none is named.
+    package func startHistories(of keyspaces: [String]) async throws(DocumentError) {
+        let operation = Operation(self)
+        guard !keyspaces.isEmpty else { return try await ChangeLog(database: nil).start(operation) }
+        for name in keyspaces where Catalog.hasCollections(name, in: node.schema) { _ = try await History.start(name, operation) }
+    }
+
+    /// Picks one time after all acknowledged writes, and closes it in each of those databases.
+    package func closeHistories(among keyspaces: [String]) async throws(DocumentError) -> BackupTime {
+        let operation: Operation = Operation(self)
+        while true {
+            let histories: [History] = histories(among: keyspaces)
+            var time: Int64 = node.clock.now()
+            for history in histories { time = max(time, history.horizon, try await history.currentTime(operation)) }
+            for history in histories { try await history.close(time, operation) }
+            var closed = BackupTime(time: time, databases: histories.map(\.database))
+            closed.horizons = histories.map(\.horizon)
+            // A transaction before that time may have written to a database whose history has just started.
+            if closed.databases == databasesWithHistory(among: keyspaces) { return closed }
+        }
+    }
+
+    /// One page of the changes after `start` and up to the closed time `end`.
+    ///
+    /// - Parameters:
+    ///   - position: the previous page's `next`.
+    ///   - tables: the ids of those whose writes are wanted; nil for all. Changes of the catalog are always included.
+    /// - Returns: nil if the history does not reach back to `start`, or cannot rebuild a document.
+    package func records(
+        in database: String,
+        after start: Int64,
+        upTo end: Int64,
+        from position: [UInt8]?,
+        image: RecordImage,
+        of tables: Set<UUID>?
+    ) async throws(DocumentError) -> (records: [BackupRecord], next: [UInt8]?)? {
+        guard let history = history(of: database, reaching: start) else { return nil }
+        let page: (records: [HistoryRecord], next: [UInt8]?)
+        do throws(DocumentError) {
+            let position = position ?? History.position(after: start)
+            page = try await history.readWithImages(after: position, upTo: end, of: tables, Operation(self))
+        } catch {
+            guard error.code == 286 else { throw error }
+            return nil
+        }
+        guard self.history(of: database, reaching: start) != nil else { return nil }
+        var records: [BackupRecord] = []
+        for record in page.records {
+            if record.kind == .other {
+                records += Self.catalogChanges(of: record)
+            } else if tables?.contains(record.table) != false {
+                records +=
+                    record.isRow ? Self.rows(of: record, image, in: history) : [Self.document(of: record, image, in: history)]
+            }
+        }
+        return (records, page.next)
+    }
+
+    /// Counts the changes of a database, or of one collection in it, by second. The arguments are those of `records`.
+    package func countChanges(
+        in database: String,
+        of collection: String?,
+        after start: Int64,
+        upTo end: Int64,
+        from position: [UInt8]?
+    ) async throws(DocumentError) -> (seconds: [ChangeCounts.Interval], next: [UInt8]?)? {
+        guard let history = history(of: database, reaching: start) else { return nil }
+        let page = try await history.read(after: position ?? History.position(after: start), upTo: end, Operation(self))
+        guard self.history(of: database, reaching: start) != nil else { return nil }
+        var seconds: [ChangeCounts.Interval] = []
+        for record in page.records where ChangeLog.Entry(database: database, record: record).concerns(collection) {
+            if seconds.last?.time != record.time / 1_000_000 { seconds.append(.init(time: record.time / 1_000_000)) }
+            let last = seconds.count - 1
+            switch record.kind {
+            case .insert: seconds[last].inserts += 1
+            case .update, .replace: seconds[last].updates += 1
+            case .delete: seconds[last].deletes += 1
+            case .other:
+                let words = [record.details?["operationType"], record.details?["ns"]?.asDocument?["coll"]]
+                seconds[last].events.append(words.compactMap { $0?.asString }.joined(separator: " "))
+            }
+        }
+        return (seconds, page.next)
+    }
+
+    private func history(of database: String, reaching time: Int64) -> History? {
+        History(database, in: node.schema).flatMap { $0.horizon <= time ? $0 : nil }
+    }
+
+    private func histories(among keyspaces: [String]) -> [History] {
+        let schema: Schema = node.schema
+        return schema.keyspaceNames.filter { keyspaces.isEmpty || keyspaces.contains($0) }.compactMap { History($0, in: schema) }
+    }
+
+    private static func document(of record: HistoryRecord, _ image: RecordImage, in history: History) -> BackupRecord {
+        let key = DocumentRow.key(record.id)
+        // Only the row is taken from the mutation, so any table will do.
+        var mutation = RowMutation(timestamp: record.time)
+        if let document = image == .before ? record.before : record.after {
+            mutation.put(document, position: record.cappedPosition, at: key, in: history.table)
+        } else {
+            mutation.delete(at: key, in: history.table)
+        }
+        var row: [UInt8] = []
+        try? MutationReader.forEachEntry(of: mutation.bytes) { _, _, value in row = value.array }
+        return BackupRecord(.document, time: record.time, table: record.table, key: key, value: row)
+    }
+
+    private static func rows(of record: HistoryRecord, _ image: RecordImage, in history: History) -> [BackupRecord] {
+        guard let rows = record.cells.flatMap(ChangedRows.decoded) else {
+            return [BackupRecord(.gap, time: record.time, table: record.table, name: "\(history.database).\(record.collection)")]
+        }
+        return rows.map {
+            BackupRecord(.row, time: record.time, table: record.table, key: $0.key, value: image == .before ? $0.before : $0.after)
+        }
+    }
+
+    /// Views and `dropDatabase` have none: they name no table with rows.
+    private static func catalogChanges(of record: HistoryRecord) -> [BackupRecord] {
+        func id(_ value: Value?) -> UUID? {
+            if case .binary(_, let bytes)? = value { bytes.withView { UUID($0) } } else { nil }
+        }
+        func name(_ value: Value?) -> String {
+            ["db", "coll"].compactMap { value?.asDocument?[$0]?.asString }.joined(separator: ".")
+        }
+        guard let event = record.details, let table = id(event["collectionUUID"]) else { return [] }
+        let change = event["tableChange"]?.asDocument
+        let kind: BackupRecord.Kind =
+            switch event["operationType"]?.asString ?? "" {
+            case "create": .create
+            case "rename": .rename
+            case "drop": change == nil ? .drop : .truncate
+            case RestoreEvent.type: event[RestoreEvent.createdField] == true ? .load : .gap
+            default: change == nil ? .redefine : change?["cdc"] == nil ? .alter : .gap
+            }
+        let own = BackupRecord(kind, time: record.time, table: table, name: name(event["ns"]), newName: event["to"].map(name))
+        guard let target = id(event["operationDescription"]?.asDocument?["dropTarget"]) else { return [own] }
+        return [BackupRecord(.drop, time: record.time, table: target, name: own.newName), own]
+    }
+}

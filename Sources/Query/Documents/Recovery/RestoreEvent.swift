@@ -1,0 +1,83 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import BSON
+package import Model
+internal import Node
+
+/// Notes in a database's history that a restore has written rows of one table, which have no records.
+///
+/// Snapshots and streams of that table fail on it. Those of other tables go on.
+package struct RestoreEvent: Sendable {
+    static let type: String = "restore"
+    /// Set if the table is new, so that no consumer has a copy of it.
+    private static let newField: String = "newCollection"
+    /// Set if the restore has created the table, perhaps in the place of another one.
+    static let createdField: String = "created"
+
+    package enum Kind: Sendable {
+        case created, replaced, merged
+    }
+
+    private let table: TableSchema
+    private let kind: Kind
+
+    /// Nil for a table whose writes are in no history.
+    package init?(_ table: TableSchema, _ kind: Kind) {
+        guard table.isVisibleCollection || table.options.cdc else { return nil }
+        self.table = table
+        self.kind = kind
+    }
+
+    package var keyspace: String { table.keyspace }
+
+    /// The edits of a restore with those that list these events and the edits' own. Call `writeCatalogEvents` after the change.
+    package static func adding(
+        _ events: [RestoreEvent],
+        to edits: [SchemaEdit],
+        in schema: Schema,
+        newID: () -> UUID
+    ) -> [SchemaEdit] {
+        let byDatabase = Dictionary(grouping: events, by: \.keyspace).mapValues { $0.map(\.fields) }
+        return CatalogEvents.adding(to: edits, events: byDatabase, in: schema, newID: newID)
+    }
+
+    private var fields: Value {
+        [
+            "operationType": .string(Self.type), "collectionUUID": table.uuid,
+            "ns": ["db": .string(table.keyspace), "coll": .string(table.name)],
+            Self.createdField: .bool(kind != .merged), Self.newField: .bool(kind == .created),
+        ]
+    }
+
+    /// Throws if a stream that reaches this record would otherwise skip writes. `collection` is the stream's, if it has one.
+    static func check(_ record: HistoryRecord, for collection: String?) throws(DocumentError) {
+        guard record.kind == .other, let event = record.details, event["operationType"] == .string(type),
+            collection != nil || event[newField] != true
+        else { return }
+        throw ChangeLog.lost("\(ExtendedJSON.text(event["ns"] ?? .null)) was restored, and restored rows have no events")
+    }
+}
+
+extension DocumentService {
+    /// Gives a database that a restore is about to fill a history, if all new databases get one.
+    package func trackFromCreation(_ database: String) async throws(DocumentError) {
+        guard Catalog.needsTrackingFromCreation(database, in: node.schema), History(database, in: node.schema) == nil else {
+            return
+        }
+        try await catalog.trackFromCreation(database)
+    }
+
+    /// Writes the events that schema changes have listed. If that fails, the next writer or `CatalogMaintenance` does it.
+    package func writeCatalogEvents() async {
+        for database in CatalogEvents.unfinished(in: node.schema) {
+            try? await CatalogEvents.finish(in: database, catalog)
+            changeFeeds.noteWrite(in: database)
+        }
+        indexMaintenance.wakeCatalog()
+    }
+}
+
+extension CollectionTables {
+    /// The edits that drop a table with the hidden tables of its indexes.
+    package static func dropping(_ table: TableSchema, in schema: Schema) -> [SchemaEdit] { Catalog.dropping(table, in: schema) }
+}
