@@ -19,13 +19,12 @@ public struct TholosPage: Sendable {
         pagingState = result.metadata.pagingState
         do throws(MalformedBytes) {
             for cells in result.arrays {
-                var values: [TholosValue] = []
+                var values: [CodedValue] = []
                 for (cell, column) in zip(cells, columns) {
-                    values.append(
-                        try cell?.withView { (view) throws(MalformedBytes) in try TholosValue(view, column.type) } ?? .null
-                    )
+                    let value = try cell?.withView { (view) throws(MalformedBytes) in try CodedValue(view, column.type) }
+                    values.append(value ?? CodedValue(.scalar(.null), origin: column.type))
                 }
-                rows.append(TholosRow(columns: names, values: values))
+                rows.append(TholosRow(columns: names, values: values.map(\.tholosValue), cells: values))
             }
         } catch {
             throw TholosError(.connection, "invalid response from the server: \(error)")
@@ -39,9 +38,27 @@ public struct TholosRow: Sendable {
     public let columns: [String]
     /// One value for each column.
     public let values: [TholosValue]
+    package let cells: [CodedValue]
 
     /// The value of a column; nil if the result has no such column.
     public subscript(column: String) -> TholosValue? { columns.firstIndex(of: column).map { values[$0] } }
+
+    /// The row as a value whose properties are named like the columns, apart from case and underscores.
+    ///
+    /// A row of one column also decodes as a number, a string or another single value.
+    public func decode<Row: Decodable>(_ type: Row.Type = Row.self) throws(TholosError) -> Row {
+        if columns.count == 1, type is any DirectlyCoded.Type { return try decode(type, from: columns[0]) }
+        return try CodedValue(.fields(Array(zip(columns, cells)))).decode(type, isCQL: true)
+    }
+
+    /// The value of one column.
+    public func decode<Value: Decodable>(_ type: Value.Type = Value.self, from column: String) throws(TholosError) -> Value {
+        guard let index = columns.firstIndex(resembling: column) else {
+            let known: String = columns.joined(separator: ", ")
+            throw TholosError(.invalidArgument, "the result has no column \(column); it has \(known)", reason: .decoding)
+        }
+        return try cells[index].decode(type, name: column, isCQL: true)
+    }
 }
 
 /// The rows of all pages of a query, for `for try await`.

@@ -2,16 +2,24 @@
 
 internal import CQLProtocol
 internal import Client
-internal import Model
+internal import Synchronization
 
-/// A connection to a Tholos cluster.
+/// A connection to a Tholos cluster, or a folder that `TholosEmbedded` has opened.
 ///
 /// A session finds the other nodes, reconnects, and sends prepared statements to the shard that owns their partition. Create one for the
 /// whole application, use it from any task, and `close()` it at the end.
 public final class TholosSession: Sendable {
-    private let client: ClusterClient
+    package let backend: any SessionBackend
+    package let ownWrites: OwnWrites = OwnWrites()
+    package let documentPort: Int
+    package let statements: StatementCache
+    private let state: Mutex<(documents: (any SessionExtension)?, isClosed: Bool)> = Mutex((nil, false))
 
-    private init(_ client: ClusterClient) { self.client = client }
+    package init(_ backend: any SessionBackend, documentPort: Int = 0) {
+        self.backend = backend
+        self.documentPort = documentPort
+        statements = StatementCache(backend)
+    }
 
     /// Connects to the cluster through the first of `hosts` that answers.
     ///
@@ -23,6 +31,7 @@ public final class TholosSession: Sendable {
     ///   - login: for a cluster that requires one.
     ///   - tls: nil for plain connections.
     ///   - loadBalancing: which nodes get the requests.
+    ///   - documentPort: the document port of all nodes, which only `TholosDocuments` connects to.
     /// - Returns: a session that is ready for requests.
     /// - Throws: if no host answers, the login or TLS fails, or the keyspace or data center does not exist.
     public static func connect(
@@ -32,44 +41,61 @@ public final class TholosSession: Sendable {
         requestTimeout: Duration = .seconds(30),
         login: TholosLogin? = nil,
         tls: TholosTLS? = nil,
-        loadBalancing: TholosLoadBalancing = TholosLoadBalancing()
+        loadBalancing: TholosLoadBalancing = TholosLoadBalancing(),
+        documentPort: Int = 27017
     ) async throws(TholosError) -> TholosSession {
-        guard (1...65_535).contains(port) else { throw TholosError(.invalidArgument, "port: expected 1 to 65535, got \(port)") }
+        for (name, number) in [("port", port), ("documentPort", documentPort)] where !(1...65_535).contains(number) {
+            throw TholosError(.invalidArgument, "\(name): expected 1 to 65535, got \(number)")
+        }
         var settings: ClientSettings = ClientSettings(hosts: hosts, port: port, security: try ConnectionSecurity(login, tls))
         settings.keyspace = keyspace
         settings.requestTimeout = UInt64(min(max(requestTimeout / .nanoseconds(1), 0), 1e18))
         let routing: RoutingSettings = try loadBalancing.routing()
-        return TholosSession(
-            try await translating { () async throws(ClientError) in try await ClusterClient.connect(settings, routing) }
-        )
+        let client = try await TholosError.translating { () async throws(ClientError) in
+            try await ClusterClient.connect(settings, routing)
+        }
+        return TholosSession(client, documentPort: documentPort)
     }
 
-    /// Closes all connections.
+    /// Closes all connections, or the folder.
     ///
-    /// Requests in flight fail.
-    public func close() async { await client.close() }
+    /// Requests in flight to a cluster fail. A folder finishes its requests first, and is free for others when this returns.
+    public func close() async {
+        let documents = state.withLock { state in
+            state.isClosed = true
+            return state.documents
+        }
+        await documents?.close()
+        await backend.close()
+    }
 
-    /// Prepares a statement with `?` markers, to be executed many times.
+    /// The part for documents, which the first call makes.
+    package func documents<Part: SessionExtension>(_ make: () -> Part) throws(TholosError) -> Part {
+        try state.withLock { (state) throws(TholosError) in
+            guard !state.isClosed else { throw .closed }
+            let part = state.documents as? Part ?? make()
+            state.documents = part
+            return part
+        }
+    }
+
+    /// Prepares a statement with `?` or `:name` markers, to be executed many times.
     public func prepare(_ cql: String) async throws(TholosError) -> TholosStatement {
-        TholosStatement(try await Self.translating { () async throws(ClientError) in try await client.prepare(cql) })
+        let statement = try await statements.statement(cql)
+        _ = try await statements.current(statement)
+        return statement
     }
 
     /// Executes a statement and returns its first page, which is empty unless it yields rows.
     ///
-    /// With `values`, the statement is prepared first, which takes a second request.
+    /// A statement with `values` is prepared the first time, and the session remembers it.
     @discardableResult
     public func execute(
         _ cql: String,
         _ values: [any TholosBindable] = [],
         options: TholosOptions = TholosOptions()
     ) async throws(TholosError) -> TholosPage {
-        guard values.isEmpty else { return try await execute(prepare(cql), values, options: options) }
-        let parameters: QueryParameters = try options.parameters(.none)
-        return try TholosPage(
-            await Self.translating { () async throws(ClientError) in
-                try await client.query(cql, parameters, isIdempotent: options.isIdempotent)
-            }
-        )
+        try await execute(cql, arguments: TholosArguments(values), options: options)
     }
 
     /// Executes a prepared statement with one value for each marker, and returns its first page.
@@ -79,19 +105,100 @@ public final class TholosSession: Sendable {
         _ values: [any TholosBindable] = [],
         options: TholosOptions = TholosOptions()
     ) async throws(TholosError) -> TholosPage {
-        let parameters: QueryParameters = try options.parameters(statement.bind(values))
-        return try TholosPage(
-            await Self.translating { () async throws(ClientError) in
-                try await client.execute(statement.prepared, parameters, isIdempotent: options.isIdempotent)
+        try await execute(statement, arguments: TholosArguments(values), options: options)
+    }
+
+    /// Executes a statement with values by position, by name or from an `Encodable` value, and returns its first page.
+    @discardableResult
+    public func execute(
+        _ cql: String,
+        arguments: TholosArguments,
+        options: TholosOptions = TholosOptions()
+    ) async throws(TholosError) -> TholosPage {
+        guard arguments.isNone else { return try await execute(statements.statement(cql), arguments: arguments, options: options) }
+        let parameters = try options.parameters(.none)
+        defer { if !PreparedStatement.reads(cql) { ownWrites.note(.everything) } }
+        let message = try await TholosError.translating { () async throws(ClientError) in
+            try await backend.query(cql, parameters, isIdempotent: options.isIdempotent)
+        }
+        statements.notice(message)
+        return try TholosPage(message)
+    }
+
+    /// Executes a prepared statement with values by position, by name or from an `Encodable` value, and returns its first page.
+    @discardableResult
+    public func execute(
+        _ statement: TholosStatement,
+        arguments: TholosArguments,
+        options: TholosOptions = TholosOptions()
+    ) async throws(TholosError) -> TholosPage {
+        var parameters = try options.parameters(.none)
+        return try await run([(statement, arguments)]) { (bound) async throws(ClientError) in
+            parameters.values = bound[0].values
+            return try await backend.execute(bound[0].statement, parameters, isIdempotent: options.isIdempotent)
+        }
+    }
+
+    /// Executes the statements of a batch in one request. The page has rows only if the batch has conditions.
+    @discardableResult
+    public func execute(_ batch: TholosBatch, options: TholosOptions = TholosOptions()) async throws(TholosError) -> TholosPage {
+        guard batch.entries.count <= UInt16.max else {
+            throw TholosError(.invalidArgument, "the batch has \(batch.entries.count) statements; the limit is \(UInt16.max)")
+        }
+        let parameters = try options.parameters(.none)
+        var entries: [(TholosStatement, TholosArguments)] = []
+        for (cql, arguments) in batch.entries { entries.append((try await statements.statement(cql), arguments)) }
+        return try await run(entries) { (bound) async throws(ClientError) in
+            try await backend.executeBatch(
+                bound,
+                kind: batch.requestKind,
+                consistency: parameters.consistency,
+                serialConsistency: parameters.serialConsistency,
+                isIdempotent: options.isIdempotent ?? false
+            )
+        }
+    }
+
+    /// Binds statements and sends them. If the server no longer knows one with these markers, it prepares and binds them again.
+    private func run(
+        _ entries: [(TholosStatement, TholosArguments)],
+        _ send: ([BoundStatement]) async throws(ClientError) -> ResponseMessage
+    ) async throws(TholosError) -> TholosPage {
+        var renewalsLeft = 3
+        while true {
+            var bound: [BoundStatement] = []
+            for (statement, arguments) in entries {
+                let prepared = try await statements.current(statement)
+                bound.append(BoundStatement(prepared, try arguments.bind(to: prepared.markers)))
             }
-        )
+            defer { for entry in bound where !PreparedStatement.reads(entry.statement.text) { ownWrites.note(entry.scope) } }
+            let message: ResponseMessage
+            do throws(ClientError) {
+                message = try await send(bound)
+            } catch {
+                guard case .unprepared? = error.serverError?.kind, renewalsLeft > 0 else { throw TholosError(error) }
+                renewalsLeft -= 1
+                for (statement, _) in entries { statement.expire() }
+                continue
+            }
+            statements.notice(message)
+            return try TholosPage(message)
+        }
     }
 
     /// All rows of a query.
     ///
     /// Each page is fetched when the previous one has been consumed.
     public func rows(_ cql: String, _ values: [any TholosBindable] = [], options: TholosOptions = TholosOptions()) -> TholosRows {
-        TholosRows(options: options) { (options) async throws(TholosError) in try await self.execute(cql, values, options: options)
+        rows(cql, arguments: TholosArguments(values), options: options)
+    }
+
+    /// All rows of a query with values by position, by name or from an `Encodable` value.
+    ///
+    /// Each page is fetched when the previous one has been consumed.
+    public func rows(_ cql: String, arguments: TholosArguments, options: TholosOptions = TholosOptions()) -> TholosRows {
+        TholosRows(options: options) { (options) async throws(TholosError) in
+            try await self.execute(cql, arguments: arguments, options: options)
         }
     }
 
@@ -107,67 +214,15 @@ public final class TholosSession: Sendable {
             try await self.execute(statement, values, options: options)
         }
     }
-
-    private static func translating<Value>(_ body: () async throws(ClientError) -> Value) async throws(TholosError) -> Value {
-        do throws(ClientError) { return try await body() } catch { throw TholosError(error) }
-    }
 }
 
-/// A prepared statement.
-///
-/// It is prepared again automatically if a node has forgotten it.
-public struct TholosStatement: Sendable {
-    let prepared: PreparedStatement
-
-    init(_ prepared: PreparedStatement) { self.prepared = prepared }
-
-    func bind(_ values: [any TholosBindable]) throws(TholosError) -> BoundValues {
-        let markers: [ColumnSpecification] = prepared.markers
-        guard values.count == markers.count else {
-            throw TholosError(.invalidArgument, "the statement has \(markers.count) markers, but got \(values.count) values")
-        }
-        var builder: BoundValuesBuilder = BoundValuesBuilder()
-        for (value, marker) in zip(values, markers) {
-            builder.append(try value.tholosValue.encoded(as: marker.type, marker: marker.name))
-        }
-        return builder.finish()
-    }
-}
-
-/// The options of one request.
-public struct TholosOptions: Sendable {
-    /// How many replicas must respond.
-    public enum Consistency: UInt16, Sendable {
-        case any, one, two, three, quorum, all, localQuorum, eachQuorum, serial, localSerial, localOne
-    }
-
-    /// The consistency level.
-    public var consistency: Consistency
-    /// The most rows of a page.
-    public var pageSize: Int
-    /// Where to continue: the `pagingState` of the previous page.
-    public var pagingState: [UInt8]?
-    /// Whether the request may be retried when its outcome is unknown.
-    ///
-    /// By default, only `SELECT` is.
-    public var isIdempotent: Bool?
-
-    /// Creates options; see the properties.
-    public init(consistency: Consistency = .localOne, pageSize: Int = 5000, pagingState: [UInt8]? = nil, isIdempotent: Bool? = nil)
-    {
-        self.consistency = consistency
-        self.pageSize = pageSize
-        self.pagingState = pagingState
-        self.isIdempotent = isIdempotent
-    }
-
-    func parameters(_ values: BoundValues) throws(TholosError) -> QueryParameters {
-        guard pageSize > 0 else { throw TholosError(.invalidArgument, "pageSize: expected 1 or more, got \(pageSize)") }
-        return QueryParameters(
-            consistency: Model.Consistency(rawValue: consistency.rawValue) ?? .localOne,
-            values: values,
-            pageSize: Int32(clamping: pageSize),
-            pagingState: pagingState
-        )
+extension BoundStatement {
+    /// What it may write. The markers of a batch or a transaction need not name all its tables.
+    fileprivate var scope: OwnWrites.Scope {
+        let verb = statement.text.drop(while: \.isWhitespace).prefix(6).uppercased()
+        guard ["INSERT", "UPDATE", "DELETE"].contains(verb), let marker = statement.markers.first else { return .everything }
+        let table = OwnWrites.Table(keyspace: marker.keyspace, name: marker.table)
+        return PreparedStatement.token(statement.result.bind, values).map { .partitions([Int($0.value)], of: table) }
+            ?? .table(table)
     }
 }

@@ -25,6 +25,8 @@ public enum TholosValue: Hashable, Sendable {
     /// `list`, `set`, `tuple` and `vector`.
     case array([TholosValue])
     /// `map`, and a user-defined type with its field names as keys.
+    ///
+    /// `TholosMap` keeps the order of a map, and keys that differ only in Unicode normalization.
     case dictionary([TholosValue: TholosValue])
 
     /// The value if it is `.bool`.
@@ -56,61 +58,76 @@ public protocol TholosBindable: Sendable {
 }
 
 extension TholosValue: TholosBindable {
+    /// The value to bind.
     public var tholosValue: TholosValue { self }
 }
 
 extension Bool: TholosBindable {
+    /// The value to bind.
     public var tholosValue: TholosValue { .bool(self) }
 }
 
 extension Int: TholosBindable {
+    /// The value to bind.
     public var tholosValue: TholosValue { .int(Int64(self)) }
 }
 
 extension Int32: TholosBindable {
+    /// The value to bind.
     public var tholosValue: TholosValue { .int(Int64(self)) }
 }
 
 extension Int64: TholosBindable {
+    /// The value to bind.
     public var tholosValue: TholosValue { .int(self) }
 }
 
 extension Float: TholosBindable {
+    /// The value to bind.
     public var tholosValue: TholosValue { .double(Double(self)) }
 }
 
 extension Double: TholosBindable {
+    /// The value to bind.
     public var tholosValue: TholosValue { .double(self) }
 }
 
 extension String: TholosBindable {
+    /// The value to bind.
     public var tholosValue: TholosValue { .string(self) }
 }
 
 extension Data: TholosBindable {
+    /// The value to bind.
     public var tholosValue: TholosValue { .data(self) }
 }
 
 extension UUID: TholosBindable {
+    /// The value to bind.
     public var tholosValue: TholosValue { .uuid(self) }
 }
 
 extension Date: TholosBindable {
+    /// The value to bind.
     public var tholosValue: TholosValue { .date(self) }
 }
 
 extension Optional: TholosBindable where Wrapped: TholosBindable {
+    /// The value to bind.
     public var tholosValue: TholosValue { self?.tholosValue ?? .null }
 }
 
 extension Array: TholosBindable where Element: TholosBindable {
+    /// The value to bind.
     public var tholosValue: TholosValue { .array(map(\.tholosValue)) }
 }
 
 extension Set: TholosBindable where Element: TholosBindable {
+    /// The value to bind.
     public var tholosValue: TholosValue { .array(map(\.tholosValue)) }
 }
 
 extension Dictionary: TholosBindable where Key: TholosBindable, Value: TholosBindable {
+    /// The value to bind.
     public var tholosValue: TholosValue { .dictionary(.init(map { ($0.tholosValue, $1.tholosValue) }) { $1 }) }
 }

@@ -5,7 +5,7 @@ enum ImportRule {
     /// The modules of the toolchain, which need no declaration, and who may import them.
     private static let toolchain: [String: Set<String>] = [
         "Foundation": ["Admin", "S3", "Server"],
-        "FoundationEssentials": ["TholosClient"],
+        "FoundationEssentials": ["TholosClient", "TholosDocuments"],
         "Glibc": tools.union([
             "BSON", "Bytes", "Client", "ClientOptions", "DocumentQuery", "Environment", "Simulator", "TLS", "ToolSupport", "Transport",
         ]),

@@ -4,7 +4,7 @@
 struct Manifest {
     struct Target: Equatable {
         let name: String
-        /// Its folder in `Sources`; nil for the two products.
+        /// Its folder in `Sources`; nil for the products.
         let layer: String?
         var dependencies: Set<String> = []
     }

@@ -45,6 +45,7 @@ import Testing
         let built = Manifest.current.closure(of: "TholosClient")
         #expect(built.isSuperset(of: ["Client", "TLS", "CLZ4"]))
         #expect(built.isDisjoint(with: ["CICU", "CDecimal", "Cluster", "Storage"]))
+        #expect(Manifest.current.closure(of: "TholosDocuments").isDisjoint(with: ["Cluster", "Storage", "DocumentQuery"]))
     }
 
     @Test func wordsStandWhereTheyMay() {

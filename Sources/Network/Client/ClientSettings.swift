@@ -110,7 +110,7 @@ package struct ClientError: Error, Sendable, CustomStringConvertible {
     }
 
     static let closed = ClientError(.closed, "the client was closed")
-    static let cancelled = ClientError(.cancelled, "the request was cancelled")
+    package static let cancelled = ClientError(.cancelled, "the request was cancelled")
 
     /// The same for a request that never left.
     package var unsent: ClientError {

@@ -5,7 +5,7 @@ internal import Ring
 internal import Environment
 package import Model
 internal import NIOCore
-package import NIOPosix
+internal import NIOPosix
 internal import Synchronization
 
 /// A client of a cluster: sends each request to a node that has what it is about, and there to the shard.
@@ -76,7 +76,7 @@ package final class ClusterClient: Sendable {
 
     package let settings: ClientSettings
     let routing: RoutingSettings
-    package let group: MultiThreadedEventLoopGroup
+    let group: MultiThreadedEventLoopGroup
     let dataCenter: String
     /// This machine's address, as the first node sees it.
     let localHost: String

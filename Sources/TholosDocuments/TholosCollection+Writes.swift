@@ -1,0 +1,149 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import BSON
+public import TholosClient
+
+/// What an update or a replacement has done.
+public struct TholosUpdateResult: Sendable, Equatable {
+    /// How many documents matched the filter.
+    public let matched: Int
+    /// How many of them have changed.
+    public let modified: Int
+    /// The `_id` of the document that an upsert has inserted.
+    public let upsertedID: TholosBSON?
+}
+
+extension TholosCollection {
+    /// Inserts a document and returns its `_id`, which is a new `TholosObjectID` if it has none.
+    @discardableResult
+    public func insert(_ element: Element) async throws(TholosError) -> TholosBSON { try await insert(contentsOf: [element])[0] }
+
+    /// Inserts documents in their order, and returns their `_id`s. After a failure, those before it stay.
+    @discardableResult
+    public func insert(contentsOf elements: some Sequence<Element>) async throws(TholosError) -> [TholosBSON] {
+        let documents = try elements.map { (element) throws(TholosError) in try Self.identified(element) }
+        var rest = documents[...]
+        while !rest.isEmpty {
+            var size = 0
+            let count = rest.prefix(1000).prefix { document in
+                size += document.size
+                return size <= 4 << 20
+            }.count
+            let batch = Array(rest.prefix(Swift.max(count, 1)))
+            rest = rest.dropFirst(batch.count)
+            let scope = OwnWrites.Scope.partitions(batch.map { CacheKey(id: $0["_id"] ?? .null).partition }, of: table)
+            _ = try await run(
+                .init(body: ["insert": .string(name)], database: database, documents: batch, scope: scope, retry: .numbered)
+            )
+        }
+        return documents.map { TholosBSON($0["_id"] ?? .null) }
+    }
+
+    private static func identified(_ element: Element) throws(TholosError) -> Document {
+        var document = try Value(encoding: element).document(for: "\(Element.self)")
+        if document["_id"] == nil {
+            var builder = DocumentBuilder(capacity: document.size + 17)
+            builder.append("_id", .objectID(TholosObjectID().id))
+            builder.append(contentsOf: document)
+            document = builder.finish()
+        }
+        try DocumentSession.check(document)
+        return document
+    }
+
+    /// Changes the first document that matches a filter. `update` has operators such as `$set`, or is a pipeline.
+    @discardableResult
+    public func updateOne(
+        _ filter: TholosBSON,
+        _ update: TholosBSON,
+        upsert: Bool = false
+    ) async throws(TholosError) -> TholosUpdateResult {
+        try await self.update(filter, Self.operators(update), upsert: upsert, isMany: false)
+    }
+
+    /// Changes all documents that match a filter. It is not retried once it was sent, and a failure may leave some changed.
+    @discardableResult
+    public func updateMany(
+        _ filter: TholosBSON,
+        _ update: TholosBSON,
+        upsert: Bool = false
+    ) async throws(TholosError) -> TholosUpdateResult {
+        try await self.update(filter, Self.operators(update), upsert: upsert, isMany: true)
+    }
+
+    /// Replaces the first document that matches a filter.
+    @discardableResult
+    public func replaceOne(
+        _ filter: TholosBSON,
+        with element: Element,
+        upsert: Bool = false
+    ) async throws(TholosError) -> TholosUpdateResult {
+        let document = try Value(encoding: element).document(for: "\(Element.self)")
+        if let name = document.first?.name, name.utf8.first == UInt8(ascii: "$") {
+            throw TholosError(.invalidArgument, "a replacement cannot begin with the field \(name); use updateOne for operators")
+        }
+        return try await update(filter, .document(document), upsert: upsert, isMany: false)
+    }
+
+    /// Changes the first document that matches a filter, and returns it as the update left it; nil if none matches.
+    public func findOneAndUpdate(
+        _ filter: TholosBSON,
+        _ update: TholosBSON,
+        sort: TholosBSON = [:],
+        upsert: Bool = false
+    ) async throws(TholosError) -> Element? {
+        let query = try filter.document(for: "filter")
+        let body: Document = [
+            "findAndModify": .string(name), "query": query, "sort": try sort.document(for: "sort"),
+            "update": try Self.operators(update), "new": true, "upsert": .bool(upsert),
+        ]
+        return try await write(body, matching: query, isMany: false)["value"]?.decode(Element?.self) ?? nil
+    }
+
+    /// Deletes the first document that matches a filter, and returns whether there was one.
+    @discardableResult
+    public func deleteOne(_ filter: TholosBSON) async throws(TholosError) -> Bool { try await delete(filter, isMany: false) > 0 }
+
+    /// Deletes all documents that match a filter, and returns their number. It is not retried once it was sent.
+    @discardableResult
+    public func deleteMany(_ filter: TholosBSON) async throws(TholosError) -> Int { try await delete(filter, isMany: true) }
+
+    /// The server would take a document without operators for a replacement, and delete all other fields.
+    private static func operators(_ update: TholosBSON) throws(TholosError) -> Value {
+        let value = try update.get()
+        guard value.type == .array || value.asDocument?.first?.name.hasPrefix("$") == true else {
+            throw TholosError(.invalidArgument, "update: expected operators such as $set, got \(ExtendedJSON.excerpt(value))")
+        }
+        return value
+    }
+
+    private func update(
+        _ filter: TholosBSON,
+        _ change: Value,
+        upsert: Bool,
+        isMany: Bool
+    ) async throws(TholosError) -> TholosUpdateResult {
+        let query = try filter.document(for: "filter")
+        let statement: Value = ["q": query, "u": change, "upsert": .bool(upsert), "multi": .bool(isMany)]
+        let reply = try await write(["update": .string(name), "updates": [statement]], matching: query, isMany: isMany)
+        let upserted = reply["upserted"]?.asArray?.first?.asDocument?["_id"]
+        return TholosUpdateResult(
+            matched: upserted == nil ? Int(reply["n"]?.asExactInt64 ?? 0) : 0,
+            modified: Int(reply["nModified"]?.asExactInt64 ?? 0),
+            upsertedID: upserted.map { TholosBSON($0) }
+        )
+    }
+
+    private func delete(_ filter: TholosBSON, isMany: Bool) async throws(TholosError) -> Int {
+        let query = try filter.document(for: "filter")
+        let statement: Value = ["q": query, "limit": isMany ? 0 : 1]
+        let reply = try await write(["delete": .string(name), "deletes": [statement]], matching: query, isMany: isMany)
+        return Int(reply["n"]?.asExactInt64 ?? 0)
+    }
+
+    private func write(_ body: Document, matching filter: Value, isMany: Bool) async throws(TholosError) -> Document {
+        var scope = OwnWrites.Scope.table(table)
+        if let id = filter.asDocument?["_id"], id.isPlainOperand { scope = .partitions([CacheKey(id: id).partition], of: table) }
+        return try await run(.init(body: body, database: database, scope: scope, retry: isMany ? .ifUnsent : .numbered))
+    }
+}

@@ -1,0 +1,161 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import BSON
+internal import Synchronization
+public import TholosClient
+
+extension TholosSession {
+    /// Runs `body` as one transaction over any collections, and returns its result once that has committed.
+    ///
+    ///     try await session.transaction { transaction in
+    ///         try await accounts.in(transaction).updateOne(["_id": "ada"], ["$inc": ["balance": -10]])
+    ///         try await accounts.in(transaction).updateOne(["_id": "bob"], ["$inc": ["balance": 10]])
+    ///     }
+    ///
+    /// After a conflict or the loss of a node, `body` runs again, so it should have no other effects. If it throws, or one of its
+    /// statements fails, nothing is written. Only an error with the reason `unknownCommit` leaves the outcome open.
+    ///
+    /// - Parameters:
+    ///   - retryTime: after this time, no further attempt begins.
+    ///   - body: the reads and writes, each through `collection.in(transaction)`.
+    /// - Returns: the result of the attempt that has committed.
+    /// - Throws: what `body` throws, or a `TholosError`.
+    @discardableResult
+    public func transaction<Output: Sendable>(
+        retryFor retryTime: Duration = .seconds(60),
+        _ body: @Sendable (TholosTransaction) async throws -> Output
+    ) async throws -> Output {
+        let session = try documentSession
+        let start = Instant.now
+        let mayRetry = { start.duration(to: .now) < retryTime }
+        var failureCount = 0
+        while true {
+            let transaction = TholosTransaction(session)
+            do {
+                let output = try await body(transaction)
+                try await transaction.commit(while: mayRetry)
+                return output
+            } catch {
+                await transaction.abort()
+                guard transaction.mayRunAgain, mayRetry() else { throw error }
+            }
+            failureCount += 1
+            try await session.backOff(after: failureCount)
+        }
+    }
+}
+
+/// One attempt of a transaction, for `TholosCollection.in(_:)`. Statements of concurrent tasks run one after the other.
+public final class TholosTransaction: Sendable {
+    private struct State {
+        /// Nil before the first statement.
+        var node: String?
+        /// With it, any node can tell the outcome.
+        var recoveryToken: Value?
+        var scopes: [OwnWrites.Scope] = []
+        /// What has ended it without a commit.
+        var failure: TholosError?
+        var hasEnded: Bool = false
+    }
+
+    private static let transientLabel: String = "TransientTransactionError"
+
+    private let session: DocumentSession
+    private let lease: DocumentSession.Lease
+    private let turn: Semaphore = Semaphore(1)
+    private let state: Mutex<State> = Mutex(State())
+
+    fileprivate init(_ session: DocumentSession) {
+        self.session = session
+        lease = session.takeLease()
+    }
+
+    /// Whether it has certainly not committed, for a cause that may pass.
+    fileprivate var mayRunAgain: Bool {
+        state.withLock { $0.failure.map { $0.isTransient || $0.labels.contains(Self.transientLabel) } ?? false }
+    }
+
+    func run(_ command: DocumentSession.Command) async throws(TholosError) -> DocumentSession.Reply {
+        do throws(TholosError) {
+            try await turn.acquire()
+            defer { turn.release() }
+            let (node, isFirst) = try state.withLock { (state) throws(TholosError) in
+                if let failure = state.failure { throw failure }
+                guard !state.hasEnded else {
+                    throw TholosError(.invalidArgument, "the transaction has ended; use it only in its body")
+                }
+                let isFirst = state.node == nil
+                let node = if let node = state.node { node } else { try session.node() }
+                state.node = node
+                if let scope = command.scope { state.scopes.append(scope) }
+                return (node, isFirst)
+            }
+            let reply = try await session.send(command, adding: fields(isFirst ? ["startTransaction": true] : [:]), to: node)
+            if let token = reply["recoveryToken"]?.asDocument?.detached { state.withLock { $0.recoveryToken = .document(token) } }
+            return (reply, node)
+        } catch {
+            // Without this, a body that catches the error would commit only a part.
+            state.withLock { if $0.failure == nil, !$0.hasEnded { $0.failure = error } }
+            throw error
+        }
+    }
+
+    private func fields(_ more: Document) -> Document {
+        var builder = DocumentBuilder()
+        builder.append(contentsOf: lease.fields)
+        builder.append("autocommit", false)
+        builder.append(contentsOf: more)
+        return builder.finish()
+    }
+
+    /// Commits, and asks again, also other nodes, until the outcome is known.
+    fileprivate func commit(while mayRetry: () -> Bool) async throws(TholosError) {
+        try await turn.acquire()
+        defer { turn.release() }
+        let known = try state.withLock { (state) throws(TholosError) in
+            if let failure = state.failure { throw failure }
+            if Task.isCancelled { throw .cancelled }
+            state.hasEnded = true
+            return state
+        }
+        guard var node = known.node else { return session.giveBack(lease) }
+        defer { for scope in known.scopes { session.ownWrites.note(scope) } }
+        let command = DocumentSession.Command(body: ["commitTransaction": 1], database: "admin")
+        let fields = fields(known.recoveryToken.map { ["recoveryToken": $0] } ?? [:])
+        var failureCount = 0
+        while true {
+            do throws(TholosError) {
+                if failureCount > 0 {
+                    try await session.backOff(after: failureCount)
+                    node = try session.node(avoiding: [node])
+                }
+                _ = try await session.send(command, adding: fields, to: node)
+                return session.giveBack(lease)
+            } catch {
+                if error.labels.contains(Self.transientLabel) {
+                    state.withLock { $0.failure = error }
+                    throw error
+                }
+                failureCount += 1
+                if error.isTransient, mayRetry() { continue }
+                if failureCount == 1, !error.isTransient, case .server = error.kind { throw error }
+                throw TholosError(error.kind, "the transaction may or may not have committed: \(error)", reason: .unknownCommit)
+            }
+        }
+    }
+
+    /// Frees what it holds on its node, unless it has reached its commit.
+    fileprivate func abort() async {
+        let (node, failure) = state.withLock { state in
+            defer { state.hasEnded = true }
+            return (state.hasEnded ? nil : state.node, state.failure)
+        }
+        guard let node else { return }
+        // In a task of its own, since the caller's may be cancelled.
+        let request = Task {
+            try? await session.send(.init(body: ["abortTransaction": 1], database: "admin"), adding: fields([:]), to: node)
+        }
+        // A node that has not answered may take a whole timeout again.
+        if failure?.kind != .connection, failure?.kind != .timeout, !Task.isCancelled { _ = await request.value }
+    }
+}

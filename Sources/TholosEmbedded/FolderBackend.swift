@@ -1,0 +1,122 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Assembly
+internal import BSON
+internal import CQL
+internal import CQLProtocol
+internal import Client
+internal import Model
+internal import Node
+internal import Synchronization
+internal import TholosClient
+internal import TholosDocuments
+
+/// Runs a session's requests on a database in this process.
+final class FolderBackend: SessionBackend, DocumentTransport {
+    private struct State {
+        var keyspace: String?
+        var requestCount: Int = 0
+        var closing: Task<Void, Never>?
+    }
+
+    private let embedded: EmbeddedDatabase
+    private let log: @Sendable (String) -> Void
+    private let state: Mutex<State> = Mutex(State())
+    /// Completed when it is closing and has no more requests.
+    private let drained: Promise<Void> = Promise()
+
+    init(_ embedded: EmbeddedDatabase, log: @escaping @Sendable (String) -> Void) {
+        self.embedded = embedded
+        self.log = log
+    }
+
+    var keyspace: String? { state.withLock { $0.keyspace } }
+    var changeCount: Int { Int(truncatingIfNeeded: embedded.database.node.schemaEpoch) }
+
+    func query(_ text: String, _ parameters: QueryParameters, isIdempotent _: Bool?) async throws(ClientError) -> ResponseMessage {
+        try await respond { cql, origin, done in cql.query(text, parameters, origin, done) }
+    }
+
+    func prepare(_ text: String, keyspace named: String?) async throws(ClientError) -> Client.PreparedStatement {
+        let keyspace = named ?? keyspace
+        let message = try await respond { cql, origin, done in cql.prepare(text, in: keyspace, origin, done) }
+        guard case .result(.prepared(let result)) = message.response else {
+            throw ClientError(.protocolViolation, "the database did not answer PREPARE with a statement")
+        }
+        return Client.PreparedStatement(text: text, keyspace: keyspace, result: result)
+    }
+
+    func execute(
+        _ statement: Client.PreparedStatement,
+        _ parameters: QueryParameters,
+        isIdempotent _: Bool?
+    ) async throws(ClientError) -> ResponseMessage {
+        try await respond { cql, origin, done in cql.execute(statement.result.id, resultMetadataID: nil, parameters, origin, done) }
+    }
+
+    func executeBatch(
+        _ statements: [BoundStatement],
+        kind: BatchRequest.Kind,
+        consistency: Consistency,
+        serialConsistency: Consistency?,
+        isIdempotent _: Bool
+    ) async throws(ClientError) -> ResponseMessage {
+        let entries = statements.map { BatchRequest.Entry(.prepared($0.statement.result.id), values: $0.values) }
+        let batch = BatchRequest(kind: kind, entries: entries, consistency: consistency, serialConsistency: serialConsistency)
+        return try await respond { cql, origin, done in cql.batch(batch, origin, done) }
+    }
+
+    private func respond(
+        _ start: (QueryProcessor, StatementOrigin, @escaping QueryProcessor.Completion) -> Void
+    ) async throws(ClientError) -> ResponseMessage {
+        let outcome: StatementOutcome = try await perform { start(embedded.database.cql, StatementOrigin(keyspace: keyspace), $0) }
+        let result = try outcome.result.mapError { ClientError($0) }.get()
+        if case .setKeyspace(let keyspace) = result { state.withLock { $0.keyspace = keyspace } }
+        return ResponseMessage(stream: 0, response: .result(result))
+    }
+
+    func nodes() -> [String] { [embedded.folder] }
+
+    func send(_ request: CommandRequest, to _: String, wait _: Duration) async throws(TholosError) -> Document {
+        try await TholosError.translating { () async throws(ClientError) in
+            try await perform { [embedded] done in Task { done(await embedded.database.run(request)) } }
+        }
+    }
+
+    /// Starts a request and waits for its result. If the task is cancelled, the request goes on without it.
+    private func perform<Output: Sendable>(
+        _ start: (@escaping @Sendable (Output) -> Void) -> Void
+    ) async throws(ClientError) -> Output {
+        guard !Task.isCancelled else { throw .cancelled }
+        try state.withLock { (state) throws(ClientError) in
+            guard state.closing == nil else { throw ClientError(.closed, TholosError.closed.description) }
+            state.requestCount += 1
+        }
+        let output = Promise<Output>()
+        start { [self] result in
+            output.complete(.success(result))
+            state.withLock { state in
+                state.requestCount -= 1
+                if state.requestCount == 0, state.closing != nil { drained.complete(.success(())) }
+            }
+        }
+        do { return try await output.value() } catch { throw .cancelled }
+    }
+
+    /// Refuses further requests, and closes the folder after the last one. Every caller waits for that.
+    func close() async {
+        let closing = state.withLock { state in
+            if state.requestCount == 0 { drained.complete(.success(())) }
+            let closing = state.closing ?? Task { await closeWhenDrained() }
+            state.closing = closing
+            return closing
+        }
+        await closing.value
+    }
+
+    private func closeWhenDrained() async {
+        try? await drained.value()
+        // The commit log has all acknowledged writes, so the next start only takes longer.
+        do { try await embedded.close() } catch { log(error.description) }
+    }
+}
