@@ -161,6 +161,43 @@ struct OrderedIndexCursorTests {
         #expect(Set(kept) == Set(model.keys.map(ByteTerms.key)))
     }
 
+    @Test("a flush does not forget the stale postings that a scan has passed")
+    func deadHeadSurvivesFlush() throws {
+        let store = makeStore()
+        for id in 100..<200 { try put("\(id)", [1], at: 1, in: store) }
+        try flush(store)
+        for id in 100..<190 { try put("\(id)", [], at: 2, in: store) }
+        var scan = OrderedScan(index: 2)
+        scan.rowsMax = 1
+        var examined: [Int] = []
+        for _ in 0..<2 {
+            guard case .page(let page) = try read(scan, store) else { throw StorageError.wouldBlock }
+            #expect(page.rows.map(\.key.array) == [ByteTerms.key("190")])
+            examined.append(page.keysExamined)
+            try put("other", [2], at: 3, in: store)
+            try flush(store)
+        }
+        #expect(examined == [91, 2])
+    }
+
+    @Test("rows that are read after their positions are dropped if they have lost their terms")
+    func rowsAfterPositions() throws {
+        let store = makeStore()
+        for id in 1...6 { try put("\(id)", [UInt8(id)], at: 1, in: store) }
+        var scan = OrderedScan(index: 2)
+        scan.eagerCount = 2
+        guard case .page(let positions) = try read(scan, store) else { throw StorageError.wouldBlock }
+        #expect(positions.rows.map(\.hasFragment) == [true, true, false, false, false, false])
+        try put("3", [], at: 2, in: store)
+        try put("4", [9], at: 2, in: store)
+        try put("5", [5], at: 2, in: store)
+        let cursor = OrderedIndexCursor(OrderedScan(index: 2), tokens: [.all], now: 9)
+        cursor.readRows(Array(positions.rows.dropFirst(2)))
+        guard case .page(let page) = try cursor.read(store) else { throw StorageError.wouldBlock }
+        #expect(page.rows.map(\.key.array) == ["5", "6"].map(ByteTerms.key))
+        #expect(page.rows.map(\.hasFragment) == [true, true] && page.next == nil)
+    }
+
     @Test("a read of one index key skips the files that lack it")
     func termFilter() throws {
         let store = makeStore()

@@ -9,6 +9,7 @@ from datetime import datetime
 
 import pytest
 from bson import Decimal128, Int64, ObjectId, encode
+from cql_frames import Connection
 from nodes import wait_for, without_times
 from random_queries import NATURAL, Checker, Generator, Query
 
@@ -96,6 +97,20 @@ def test_queries_return_the_same_when_replicas_differ(db, cluster, seed):
         # A coordinator is always one of the replicas that it reads.
         with stale.connect() as second:
             check(second[db.name].indexed, 150 if IS_THOROUGH else 40)
+        client.drop_database(db.name)
+
+
+def test_queries_return_the_same_when_no_node_has_all_documents(db, cluster):
+    make = Generator(SEEDS[0] + 1)
+    replication = "{'class': 'SimpleStrategy', 'replication_factor': 2}"
+    Connection(cluster[0].cql_port).query(f"CREATE KEYSPACE {db.name} WITH replication = {replication}")
+    with cluster[0].connect() as client:
+        collection = client[db.name].indexed
+        collection.create_indexes(make.index_models())
+        write([db.plain, collection], make.writes(100))
+        checker = Checker(db.plain, collection)
+        for _ in range(600 if IS_THOROUGH else 40):
+            checker.check(make.query())
         client.drop_database(db.name)
 
 

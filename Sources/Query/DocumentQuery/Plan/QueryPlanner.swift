@@ -65,7 +65,7 @@ package struct QueryPlanner {
     package func plans() throws(DocumentError) -> [QueryPlan] {
         guard hint == nil, min == nil, max == nil else { return try prescribedPlans() }
         if let key = filter.idKey { return [QueryPlan(access: .ids([key]), isSorted: true, filter: filter, sort: sort)] }
-        if grouped == nil, let plan = ComparisonPlanner(filter: filter, sort: sort)?.plan(with: indexes) { return [plan] }
+        if !mayJump, let plan = ComparisonPlanner(filter: filter, sort: sort)?.plan(with: indexes) { return [plan] }
         guard sort?.natural == nil, filter.search == nil else { return try prescribedPlans() }
         let (analyzed, usable): (AnalyzedFilter, [PlannerIndex]) = (AnalyzedFilter(filter), usable)
         if let plan = groupedPlan(on: usable, analyzed) { return [plan] }
@@ -88,6 +88,12 @@ package struct QueryPlanner {
     }
 
     private var usable: [PlannerIndex] { [PlannerIndex(definition: .id)] + indexes.filter { $0.isUsable } }
+
+    /// Whether some index has the grouped path, so that a scan might jump from value to value.
+    private var mayJump: Bool {
+        guard let path = grouped?.path else { return false }
+        return indexes.contains { index in index.definition.pattern.parts.contains { $0.path == path } }
+    }
 
     private func groupedPlan(on usable: [PlannerIndex], _ analyzed: AnalyzedFilter) -> QueryPlan? {
         guard let grouped else { return nil }

@@ -10,6 +10,10 @@ internal import Environment
 private final class DistinctValues: Collector {
     private let path: [String]
     private let collator: (any Collator)?
+    /// Set if scalars at the path can be looked up without decoding them.
+    private let plainPath: FieldPath?
+    private var plainKey: ByteWriter = ByteWriter(capacity: 64)
+    private var lookedUp: [UInt8] = []
     private let lease: MemoryLease
     private var found: [[UInt8]: (value: Value, id: Value)] = [:]
     /// The bytes that the values take in the reply.
@@ -23,11 +27,15 @@ private final class DistinctValues: Collector {
         path = key.utf8.split(separator: UInt8(ascii: "."), maxSplits: 2 * ValueLimits.depthMax, omittingEmptySubsequences: false)
             .map { String(decoding: $0, as: UTF8.self) }
         collator = context.collator
+        let isPlain: Bool =
+            collator == nil && path.count <= 8 && key.utf8.count <= 256 && !path.contains("") && !key.utf8.contains(0)
+        plainPath = isPlain ? FieldPath(path.map { Array($0.utf8) }) : nil
         lease = MemoryLease("distinct", context)
     }
 
     func add(_ document: Document) throws {
         let id: Value = document["_id"] ?? .null
+        if takeRepeat(document, id: id) { return }
         // One copy for all values of the document, so that they do not keep all of it in memory.
         var keptID: Value?
         try visit(.document(document), path[...]) { value in
@@ -48,6 +56,26 @@ private final class DistinctValues: Collector {
             found[key] = (value.detached, keptID ?? id)
             (size, replySize) = (size + added, replySize + valueSize)
         }
+    }
+
+    /// Takes a document that has a known value once more, as most do, without allocating; false for any other.
+    private func takeRepeat(_ document: Document, id: Value) -> Bool {
+        defer { extendLifetime(document) }
+        guard id.type == .objectID || id.isNumber, let value = plainPath?.value(in: document.bytes) else { return false }
+        let type: BSONType
+        switch value {
+        case .string(let text) where text.count <= 256: type = .string
+        case .int32: type = .int32
+        case .bool: type = .bool
+        case .objectID: type = .objectID
+        default: return false
+        }
+        plainKey.removeAll()
+        guard OrderedKey.append(value, to: &plainKey) else { return false }
+        lookedUp.refill(plainKey.view)
+        guard let place = found.index(forKey: lookedUp), found.values[place].value.type == type else { return false }
+        if id.compare(found.values[place].id) < 0 { found.values[place].id = id }
+        return true
     }
 
     func next() throws -> Document? {

@@ -1,0 +1,170 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Replicas count, skip, filter and aggregate by themselves. The answers are those of a lone node, also where the replicas differ."""
+
+import contextlib
+import random
+import re
+from pathlib import Path
+
+from cassandra import ConsistencyLevel
+from cassandra.cluster import Cluster
+from cassandra.query import SimpleStatement
+from nodes import wait_for
+from pymongo import DeleteOne, InsertOne, UpdateOne
+
+SIZE = 48
+INDEX = [("part", 1), ("k", 1), ("n", 1)]
+ORDER = [("k", 1), ("n", 1)]
+QUERIES = {
+    "count": lambda c, part: c.count_documents({"part": part}),
+    "count by keys": lambda c, part: c.count_documents({"part": part, "n": {"$gte": 500}}),
+    "count by filter": lambda c, part: c.count_documents({"part": part, "tag": 1}),
+    "skip": lambda c, part: list(c.find({"part": part}).sort(ORDER).skip(33).limit(5)),
+    "filter": lambda c, part: list(c.find({"part": part, "tag": {"$ne": 1}}).sort(ORDER).limit(3)),
+    "or": lambda c, part: list(c.find({"part": part, "$or": [{"k": 3}, {"n": {"$lt": 200}}]}).sort(ORDER).hint(INDEX)),
+    "distinct": lambda c, part: c.distinct("k", {"part": part}),
+    "first": lambda c, part: list(
+        c.aggregate([{"$match": {"part": part}}, {"$sort": dict(ORDER)}, {"$group": {"_id": "$k", "first": {"$first": "$$ROOT"}}}])
+    ),
+    "ids": lambda c, part: list(c.find({"_id": {"$in": list(range(100 * part, 100 * part + 60))}})),
+}
+
+
+def fields(chance):
+    return {"k": chance.randrange(6), "n": chance.random() * 1000, "tag": chance.randrange(3)}
+
+
+def documents(chance, part):
+    return [{"_id": 100 * part + number, "part": part, "text": "x" * 2000} | fields(chance) for number in range(SIZE)]
+
+
+def changes(chance, stored):
+    """As many inserts as deletes, so that the numbers of rows stay equal. The first documents of the index change most."""
+    part, (first, second, third, *others) = stored[0]["part"], sorted(stored, key=lambda each: (each["k"], each["n"]))
+    writes = [DeleteOne({"_id": first["_id"]}), InsertOne({"_id": 100 * part + SIZE, "part": part} | fields(chance) | {"k": 7})]
+    writes.append(UpdateOne({"_id": second["_id"]}, {"$set": {"tag": int(second["tag"] != 1)}}))
+    return writes + [UpdateOne({"_id": each["_id"]}, {"$set": fields(chance)}) for each in (third, chance.choice(others))]
+
+
+def bytes_written(nodes, action):
+    def total():
+        return sum(int(re.search(r"wchar: (\d+)", Path(f"/proc/{node.started.pid}/io").read_text())[1]) for node in nodes)
+
+    before = total()
+    action()
+    return total() - before
+
+
+def wait_until_up(nodes):
+    wait_for(lambda: all(node.admin("status").count("\nUN ") == 3 for node in nodes), "three nodes that are up")
+
+
+@contextlib.contextmanager
+def without(node, cluster):
+    """The node misses the writes in between, and gets no hints of them."""
+    others = [each for each in cluster if each is not node]
+    try:
+        for each in others:
+            each.admin("disablehandoff")
+        node.kill()
+        yield
+    finally:
+        node.start()
+        for each in others:
+            each.admin("enablehandoff")
+        wait_until_up(cluster)
+
+
+def test_index_scans_are_right_when_a_replica_is_stale_and_another_is_down(db, cluster):
+    fresh, stale, down = cluster
+    chance = random.Random(5)
+    # A read repairs what it meets, so each query has documents of its own for each coordinator.
+    parts = [documents(chance, part) for part in range(2 * len(QUERIES))]
+    with fresh.connect() as client:
+        both = [db.c, client[db.name].c]
+        for collection in both:
+            collection.create_index(INDEX)
+            collection.insert_many([each for part in parts for each in part], ordered=False)
+        with without(stale, cluster):
+            writes = [write for part in parts for write in changes(chance, part)]
+            for collection in both:
+                collection.bulk_write(writes, ordered=False)
+        with without(down, cluster), stale.connect() as second:
+            for number, (name, query) in enumerate(QUERIES.items()):
+                for part, coordinator in enumerate([client, second], 2 * number):
+                    assert query(coordinator[db.name].c, part) == query(db.c, part), (name, part)
+            assert list(second[db.name].c.find()) == list(db.c.find())
+        client.drop_database(db.name)
+
+
+def test_replicas_read_no_more_documents_than_a_lone_node(db, cluster):
+    with cluster[0].connect(w=3) as client:
+        both = [db.c, client[db.name].c]
+        for collection in both:
+            collection.create_index(INDEX)
+            collection.insert_many([each | {"part": 0} for part in range(4) for each in documents(random.Random(part), part)])
+        for command in [
+            {"count": "c", "query": {"part": 0}},
+            {"count": "c", "query": {"part": 0, "n": {"$gte": 500}}},
+            {"distinct": "c", "key": "k", "query": {"part": 0}},
+            {"find": "c", "filter": {"part": 0}, "sort": dict(ORDER), "skip": 150, "limit": 5},
+            {"find": "c", "filter": {"part": 0, "tag": 1}, "sort": dict(ORDER), "limit": 2},
+        ]:
+            explained = [each.database.command("explain", command, verbosity="executionStats") for each in both]
+            alone, replicated = (each["executionStats"]["totalDocsExamined"] for each in explained)
+            assert replicated <= alone + 2 < 50, command
+        client.drop_database(db.name)
+
+
+TABLE = "CREATE TABLE t (p int, c int, d int, n int, big bigint, x double, m decimal, note text, PRIMARY KEY (p, c, d))"
+AGGREGATES = "count(*), count(n), sum(n), avg(n), sum(big), avg(big), sum(x), avg(m), min(note), max(m), max(c)"
+SELECTS = [
+    f"SELECT p, c, {AGGREGATES} FROM t {rest}"
+    for rest in ["", "GROUP BY p", "GROUP BY p, c LIMIT 17", "WHERE p = 0", "WHERE p IN (0, 1) AND c > 0 GROUP BY p, c", "WHERE p = 99"]
+]
+
+
+@contextlib.contextmanager
+def keyspace(node, name, replicas):
+    with Cluster(["127.0.0.1"], port=node.cql_port, schema_metadata_enabled=False) as driver, driver.connect() as session:
+        session.default_timeout = 60
+        session.execute(f"CREATE KEYSPACE {name} WITH replication = {{'class': 'SimpleStrategy', 'replication_factor': {replicas}}}")
+        session.set_keyspace(name)
+        session.execute(TABLE)
+        yield session
+        session.execute(f"DROP KEYSPACE {name}")
+
+
+def run(session, text, level=ConsistencyLevel.ALL):
+    return list(session.execute(SimpleStatement(text, consistency_level=level, fetch_size=7)))
+
+
+def fill(sessions):
+    chance = random.Random(3)
+    for p in range(8):
+        values = [
+            f"{p}, {row % 4}, {row}, {chance.choice(['null', 2**31 - 1, -5, row])}, {chance.randrange(2**63)}, "
+            f"{chance.random() * 10 ** chance.randrange(15)}, {row}.{p}5, '{chance.randbytes(150).hex()}'"
+            for row in range(400 if p == 0 else 40)
+        ]
+        for start in range(0, len(values), 40):
+            inserts = [f"INSERT INTO t (p, c, d, n, big, x, m, note) VALUES ({row});" for row in values[start : start + 40]]
+            for session in sessions:
+                run(session, f"BEGIN UNLOGGED BATCH {' '.join(inserts)} APPLY BATCH")
+
+
+def test_cql_aggregates_stay_on_replicas(node, cluster):
+    with keyspace(node, "folds", 1) as alone, keyspace(cluster[0], "folds", 2) as replicated:
+        fill([alone, replicated])
+        for text in SELECTS:
+            assert run(replicated, text) == run(alone, text), text
+        rows = bytes_written(cluster, lambda: run(replicated, "SELECT count(*) FROM t PER PARTITION LIMIT 1000"))
+        folded = bytes_written(cluster, lambda: run(replicated, "SELECT count(*), sum(n) FROM t"))
+        assert folded < rows / 3
+        with without(cluster[2], cluster):
+            for p in range(8):
+                for text in [f"DELETE FROM t WHERE p = {p} AND c = 2", f"UPDATE t SET n = 77 WHERE p = {p} AND c = 3 AND d = 39"]:
+                    run(alone, text)
+                    run(replicated, text, ConsistencyLevel.ONE)
+        for text in [SELECTS[3], SELECTS[1], SELECTS[0]]:
+            assert run(replicated, text) == run(alone, text), text

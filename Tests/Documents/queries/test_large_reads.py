@@ -1,0 +1,52 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Reads of many shards, of more data than is cached, and of parts of it give the same answers for less work."""
+
+import random
+
+import pytest
+
+COUNT = 3000
+
+
+@pytest.fixture
+def events(new_node):
+    """Larger than the block cache, and than the memory of a sort."""
+    node = new_node(num_shards=8, block_cache_size="1MiB", document_stage_memory="1MiB").start()
+    with node.connect() as client:
+        events = client.app.events
+        events.create_index("at")
+        events.insert_many({"_id": n, "at": n * 7 % COUNT, "kind": n % 40, "text": "x" * 800} for n in range(COUNT))
+        node.admin("flush")
+        yield events
+
+
+def test_uncached_documents_are_read_only_if_they_are_returned_or_in_file_order(events):
+    for skip in (0, 500):
+        page = events.find({"at": {"$gte": 100}}).sort("at").skip(skip).limit(20)
+        assert page.explain()["executionStats"]["totalDocsExamined"] == 20
+        assert [each["at"] for each in page] == list(range(100 + skip, 120 + skip))
+    for query, options in [({}, {}), ({}, {"allow_disk_use": False}), ({}, {"sort": [("_id", 1)]}), ({"kind": 3}, {})]:
+        expected = [n for n in range(COUNT) if not query or n % 40 == 3]
+        assert [each["_id"] for each in events.find(query, **options)] == expected
+    # The index gives the first batch, and the sorted files give the rest.
+    cursor = events.find()
+    first = [next(cursor)["_id"] for _ in range(101)]
+    events.delete_one({"_id": 2000})
+    assert first + [each["_id"] for each in cursor] == [n for n in range(COUNT) if n != 2000]
+    explained = events.find().hint("_id_").explain()["executionStats"]
+    assert explained["totalKeysExamined"] < explained["nReturned"] / 2
+
+
+@pytest.mark.parametrize("direction", [1, -1])
+def test_an_or_on_later_fields_of_an_index_jumps(db, direction):
+    chance = random.Random(1)
+    index = [("name", 1), ("due", 1), ("priority", -1), ("locked", 1)]
+    jobs = [{"_id": n, "name": "a", "due": None, "priority": n % 2, "locked": None} for n in range(1200)]
+    for job in chance.sample(jobs, 30):
+        job |= chance.choice([{"due": chance.randrange(100)}, {"locked": chance.randrange(100)}])
+    db.jobs.create_index(index)
+    db.jobs.insert_many(jobs)
+    query = {"name": "a", "$or": [{"locked": None, "due": {"$lte": 50}}, {"locked": {"$lte": 50}}]}
+    found = db.jobs.find(query).sort([("due", direction), ("priority", -direction)]).hint(index)
+    assert found.explain()["executionStats"]["totalKeysExamined"] < 300
+    assert sorted(each["_id"] for each in found) == [each["_id"] for each in db.jobs.find(query).hint([("$natural", 1)])] != []
