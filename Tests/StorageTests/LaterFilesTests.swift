@@ -18,7 +18,10 @@ struct LaterFilesTests {
         options.blockCount = 128
         let sstables = try zip(1..., memtables).map { (number: UInt64, memtable) in
             try writeSSTable(files, "\(number)", memtable, options: options)
-            return LiveSSTable(number: number, reader: try SSTableReader.open(fileSystem: files, path: "\(number)", fileNumber: number))
+            return LiveSSTable(
+                number: number,
+                reader: try SSTableReader.open(fileSystem: files, path: "\(number)", fileNumber: number)
+            )
         }
         return TableStore.test(ByteTerms.table, sstables)
     }
@@ -26,7 +29,11 @@ struct LaterFilesTests {
     private static func row(_ number: Int, at timestamp: Int64, isDeleted: Bool = false) -> TestEntry {
         var value = ByteWriter()
         let deletion = Deletion(timestamp: timestamp, localTime: 1)
-        RowEncoder.begin(liveness: isDeleted ? nil : Liveness(timestamp: timestamp), deletion: isDeleted ? deletion : nil, to: &value)
+        RowEncoder.begin(
+            liveness: isDeleted ? nil : Liveness(timestamp: timestamp),
+            deletion: isDeleted ? deletion : nil,
+            to: &value
+        )
         return TestEntry(key: TestEntries.row(partition, UInt32(number)), value: value.array)
     }
 
@@ -66,7 +73,8 @@ struct LaterFilesTests {
             let store = try Self.store(memtables)
             for round in 0..<8 {
                 let ends = (0..<2).map { _ in UInt32(numbers.next() % UInt64(Self.windowCount * Self.width)) }.sorted()
-                let lower = round < 2 ? Self.partition + [Key.staticRow] : TestEntries.marker(Self.partition, ends[0], end: Key.endBefore)
+                let lower =
+                    round < 2 ? Self.partition + [Key.staticRow] : TestEntries.marker(Self.partition, ends[0], end: Key.endBefore)
                 let upper = round < 4 ? Self.partition + [4] : TestEntries.marker(Self.partition, ends[1], end: Key.endAfter)
                 let isReversed = round % 2 == 1
                 let sources = memtables.map { SourceCursor.memtable(MemtableCursor($0), $0) }

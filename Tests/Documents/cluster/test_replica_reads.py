@@ -158,7 +158,8 @@ def test_cql_aggregates_stay_on_replicas(node, cluster):
         fill([alone, replicated])
         for text in SELECTS:
             assert run(replicated, text) == run(alone, text), text
-        rows = bytes_written(cluster, lambda: run(replicated, "SELECT count(*) FROM t PER PARTITION LIMIT 1000"))
+        # Replicas do not compute functions, so the rows travel for this one.
+        rows = bytes_written(cluster, lambda: run(replicated, "SELECT max(writetime(n)) FROM t"))
         folded = bytes_written(cluster, lambda: run(replicated, "SELECT count(*), sum(n) FROM t"))
         assert folded < rows / 3
         with without(cluster[2], cluster):

@@ -222,6 +222,21 @@ def test_a_table_is_joined_and_never_written(db, cql):
         db.airlines.find_one(hint="name_1")
 
 
+def test_a_table_can_be_read_in_ranges_of_its_ids(db, cql):
+    cql.execute("CREATE TABLE plain (k int PRIMARY KEY)")
+    cql.execute("CREATE TABLE compound (k text, c int, PRIMARY KEY (k, c))")
+    inserts = [f"INSERT INTO plain (k) VALUES ({n}); INSERT INTO compound (k, c) VALUES ('{n % 3}', {n});" for n in range(-9, 9)]
+    cql.execute(f"BEGIN UNLOGGED BATCH {' '.join(inserts)} APPLY BATCH")
+    for table in (db.plain, db.compound):
+        ids = [row["_id"] for row in table.find(sort=[("_id", 1)])]
+        for bounds, expected in [
+            ({"_id": {"$gte": ids[3], "$lt": ids[11]}}, ids[3:11]),
+            ({"$and": [{"_id": {"$gt": ids[3]}}, {"_id": {"$lte": ids[11]}}]}, ids[4:12]),
+            ({"_id": {"$lt": "text"}}, []),
+        ]:
+            assert [row["_id"] for row in table.find(bounds, sort=[("_id", 1)])] == expected
+
+
 def test_both_directions_work_in_a_cluster(cluster):
     inserts = "".join(f"INSERT INTO both.t (k, c, s) VALUES ({n % 7}, {n}, 1);" for n in range(40))
     table = "CREATE TABLE both.t (k int, c int, s int STATIC, PRIMARY KEY (k, c))"
