@@ -30,7 +30,10 @@ final class MeteredStatement: MeteredRequest {
         self.start = start ?? pool.clock.monotonicNanoseconds()
     }
 
-    func checkDeadline() throws(CQLError) {
+    /// With a typed error here, Swift 6.3 crashes where it inlines this into an async function of `MeteredRequest`.
+    @inline(never) func checkDeadline() throws { try check() }
+
+    func check() throws(CQLError) {
         // Its client has been told why.
         if running?.isOver() == true { throw .stopped }
         let elapsed: UInt64 = pool.clock.monotonicNanoseconds() - start

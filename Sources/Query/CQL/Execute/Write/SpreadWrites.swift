@@ -155,7 +155,7 @@ struct SpreadWrites: Sendable {
             completion: completion
         ).measured(by: meter).gather { made in
             do throws(CQLError) {
-                try deadline.checkDeadline()
+                try deadline.check()
                 try gathered.merged.add(mutations(made, part.plan.table, partition), of: part.plan.table, processor)
             } catch {
                 return completion(StatementOutcome(.failure(error)))
