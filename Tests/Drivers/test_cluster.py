@@ -261,6 +261,18 @@ def test_conditional_writes_have_one_winner(each):
     assert 45 <= each[2].execute(serial).one().v <= 45 + len(unknown)
 
 
+def test_conditional_writes_that_share_a_round_see_each_other(each):
+    each[0].execute("CREATE TABLE k.hot (p int PRIMARY KEY, owner int, seen list<int>)")
+    claims = [each[0].execute_async("INSERT INTO k.hot (p, owner) VALUES (1, %s) IF NOT EXISTS", (n,)) for n in range(20)]
+    results = [claim.result() for claim in claims]
+    (winner,) = [n for n, result in enumerate(results) if result.was_applied]
+    assert {result.one().owner for result in results if not result.was_applied} == {winner}
+    appends = [each[0].execute_async("UPDATE k.hot SET seen = seen + [%s] WHERE p = 1 IF EXISTS", (n,)) for n in range(20)]
+    assert all(append.result().was_applied for append in appends)
+    serial = SimpleStatement("SELECT seen FROM k.hot WHERE p = 1", consistency_level=ConsistencyLevel.SERIAL)
+    assert sorted(each[1].execute(serial).one().seen) == list(range(20))
+
+
 def test_batches_lists_and_schema_changes_from_all_nodes(each):
     each[0].execute("CREATE TABLE k.mixed (p int PRIMARY KEY, l list<int>)")
     each[1].execute("INSERT INTO k.mixed (p, l) VALUES (1, [1, 2, 3])")

@@ -150,13 +150,14 @@ def test_a_stream_resumes_after_any_event_of_an_ordered_batch(db):
             assert keys(take(stream, 61 - first)) == list(range(first, 61))
 
 
-def test_an_ordered_batch_stops_at_its_failure_and_is_retried_once(client, db):
+def test_an_ordered_batch_stops_at_its_failure_and_is_retried_once(node, db):
     db.c.create_index("u", unique=True)
-    with db.c.watch() as stream, client.start_session() as session:
+    # The shared client would use the session again, with the same txnNumbers.
+    with db.c.watch() as stream, node.connect() as own, own.start_session() as session:
         documents = [{"_id": -n, "u": n % 12} for n in range(20)]
         updates = [{"q": {"_id": -n}, "u": {"$inc": {"u": 100 * (n % 4)}}} for n in range(12)]
         for number, command in enumerate([{"insert": "c", "documents": documents}, {"update": "c", "updates": updates}]):
-            first, second = (db.command(command | {"txnNumber": Int64(number + 1)}, session=session) for _ in range(2))
+            first, second = (own[db.name].command(command | {"txnNumber": Int64(number + 1)}, session=session) for _ in range(2))
             assert (first["n"], second["n"], first.get("writeErrors")) == (12, 12, second.get("writeErrors"))
         db.c.insert_one({"_id": "end", "u": 1})
         assert keys(take(stream, 22)) == [-n for n in range(12)] + [-n for n in range(12) if n % 4] + ["end"]
