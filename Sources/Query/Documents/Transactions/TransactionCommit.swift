@@ -22,7 +22,7 @@ struct TransactionCommit {
         // A mutation has the new document, and history rows with at most the old and the new.
         let memory: MemoryReservation = MemoryReservation(transaction.budget, .documents)
         defer { withExtendedLifetime(memory) {} }
-        try memory.hold(3 * transaction.size + 256 * transaction.partitionCount)
+        try memory.hold(3 * transaction.size)
         var parts: [GroupPart] = []
         for buffer in transaction.buffers where !buffer.stored.isEmpty {
             try buffer.update(to: try? operation.service.catalog.collection(buffer.view.namespace))
