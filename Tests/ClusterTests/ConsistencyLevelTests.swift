@@ -117,7 +117,7 @@ import Testing
                         outcomes.append(outcome)
                         if level == .any, hintCount > 0 {
                             #expect(outcome == .success, "seed \(seed)")
-                        } else if replicas.count > 5, level != .any {
+                        } else if replicas.count > 5 {
                             checkMoving(outcome, known, "seed \(seed)")
                         } else {
                             check(outcome, known, "seed \(seed)")

@@ -156,6 +156,25 @@ private let twoCenters = ReplicationFactors(byDataCenter: [("dc1", 3), ("dc2", 2
         #expect(refused.hintRefused(for: node("a")) == [.complete(.timeout(received: 0, required: 1, hasData: false))])
     }
 
+    /// The one that answers may be about to lose the range, by the end of the movement or by its abort.
+    @Test(arguments: [("a", "b"), ("b", "a")] as [(Character, Character)])
+    func anyNeedsAHintOrBothSidesOfAMovement(first: Character, second: Character) {
+        let one = rule(.any, ReplicationFactors(total: 1))
+        let timeout = [WriteOperation.Action.complete(.timeout(received: 0, required: 1, hasData: false))]
+        var write = WriteOperation(one, replicas: replicas("ab", pending: "b", moved: "b"))
+        _ = write.start()
+        #expect(write.answered(by: node(first)) == [])
+        var (hinted, refused) = (write, write)
+        #expect(write.answered(by: node(second)) == [.complete(.success)])
+        #expect(hinted.timedOut() + hinted.hinted() == [.hint(node(second)), .complete(.success)])
+        #expect(refused.timedOut() + refused.hintRefused(for: node(second)) == [.hint(node(second))] + timeout)
+
+        write = WriteOperation(one, replicas: replicas("ab", dead: String(second), pending: "b", moved: "b"))
+        #expect(write.start().contains(.send(node(first))))
+        #expect(write.hintRefused(for: node(second)) == [])
+        #expect(write.answered(by: node(first)) == timeout)
+    }
+
     /// Whoever has it until then forgets it.
     @Test func aWriteIsSettledWhenEachReplicaHasItOrAHint() {
         var write = WriteOperation(rule(.any), replicas: replicas("abc", dead: "c"), settles: true)

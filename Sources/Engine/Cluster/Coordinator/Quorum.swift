@@ -36,8 +36,11 @@ extension [Replica] {
 
 extension ConsistencyRule {
     /// The acknowledgements that a write needs.
-    package func quorums(of replicas: [Replica]) -> [Quorum] {
-        level == .any ? [] : ownQuorums(of: replicas.filter { !$0.isPending }) + otherQuorums(of: replicas)
+    package func quorums(of replicas: [Replica]) -> [Quorum] { level == .any ? [] : quorumsWithoutHints(of: replicas) }
+
+    /// The same if no hint is stored. ANY then asks for as much as ONE: a replica on only one side of a change may lose the range.
+    func quorumsWithoutHints(of replicas: [Replica]) -> [Quorum] {
+        ownQuorums(of: replicas.filter { !$0.isPending }) + otherQuorums(of: replicas)
     }
 
     /// Those of `quorums` that only a change of the replicas asks for.

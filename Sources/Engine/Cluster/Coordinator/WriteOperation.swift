@@ -121,13 +121,9 @@ package struct WriteOperation: Sendable {
         return endWithoutHint()
     }
 
-    /// ANY needn't wait for its deadline if a hint was the last hope.
     private mutating func endWithoutHint() -> [Action] {
         refusedHintCount += 1
-        let actions = conclude()
-        guard !isComplete, replicas.rule.level == .any, hintCount == 0, isSettled else { return actions }
-        isComplete = true
-        return [.complete(.timeout(received: receivedCount, required: required, hasData: false))]
+        return conclude()
     }
 
     /// The deadline has come.
@@ -198,6 +194,11 @@ package struct WriteOperation: Sendable {
         if isMet || (replicas.rule.level == .any && hintCount > 0) {
             isComplete = true
             return replicas.success
+        }
+        // ANY needn't wait for its deadline once no answer and no hint is left to come.
+        if replicas.rule.level == .any, isSettled {
+            isComplete = true
+            return [.complete(.timeout(received: receivedCount, required: required, hasData: false))]
         }
         guard !failures.isEmpty, replicas.rule.level != .any,
             !replicas.rule.isMet(by: dataCenters { $0 == .done || $0 == .missing })

@@ -23,7 +23,7 @@ package final class WriteReplicas: Sendable {
     let success = [WriteOperation.Action.complete(.success)]
 
     package init(_ rule: ConsistencyRule, _ replicas: [Replica]) {
-        let jointQuorums = rule.joint == nil && !replicas.contains(where: \.isPending) ? [] : rule.quorums(of: replicas)
+        let jointQuorums = rule.joint == nil && !replicas.contains(where: \.isPending) ? [] : rule.quorumsWithoutHints(of: replicas)
         let required = rule.required
         let alive = replicas.filter(\.isAlive).map(\.dataCenter)
         self.rule = rule
@@ -33,7 +33,7 @@ package final class WriteReplicas: Sendable {
         self.required = required
         self.jointQuorums = jointQuorums
         let isAlive = { (id: NodeID) in replicas.contains { $0.id == id && $0.isAlive } }
-        if let lack = jointQuorums.first(where: { !$0.isMet(by: isAlive) }) {
+        if rule.level != .any, let lack = jointQuorums.first(where: { !$0.isMet(by: isAlive) }) {
             unavailable = .unavailable(required: lack.count, alive: lack.replicas.count(where: isAlive))
         } else if rule.level == .any || rule.isMet(by: alive) {
             unavailable = nil
