@@ -206,6 +206,11 @@
 # Values: a size from 0MiB to 64TiB.
 # document_spill_limit: 64GiB
 
+# When a database starts its history: at its first transaction or change stream, or at its creation.
+# Give all nodes the same value.
+# Values: one of on_demand, always.
+# document_history: on_demand
+
 # How long the history behind change streams, transactions and atomic backups is kept. Give all
 # nodes the same value.
 # Values: a duration from 1s to 365d.

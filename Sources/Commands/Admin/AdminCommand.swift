@@ -53,7 +53,8 @@ package struct AdminCommand: AsyncParsableCommand {
                 name: "Tables",
                 subcommands: [
                     TableStats.self, TableHistograms.self, Flush.self, Scrub.self, GetSSTables.self,
-                    TopPartitions.self, ViewBuildStatus.self, RefreshSizeEstimates.self, HistoryStats.self,
+                    TopPartitions.self, ViewBuildStatus.self, RefreshSizeEstimates.self, HistoryStats.self, EnableHistory.self,
+                    DisableHistory.self,
                 ]
             ),
             CommandGroup(

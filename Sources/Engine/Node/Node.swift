@@ -32,6 +32,7 @@ package final class Node: Sendable {
     package let clock: HybridClock
     let transactions: TransactionRegistry = TransactionRegistry()
     let writeTimes: WriteTimes = WriteTimes()
+    let removals: RemovalTimes
     package let intents: WriteIntents = WriteIntents()
     private let recorder: Mutex<(any ChangeRecorder)?> = Mutex(nil)
     /// Set by the document layer at the start.
@@ -86,6 +87,7 @@ package final class Node: Sendable {
         timestampBound = parts.timestampBound
         writeClock = WriteClock(parts.environment.clock, parts.timestampBound)
         clock = parts.clock
+        removals = RemovalTimes(start: parts.environment.clock.monotonicNanoseconds())
         memory = MemoryBudget(size: (parts.options.memory ?? 8 << 30) / 4)
         computePool = ComputePool(parts.environment, memory: memory, parallelism: parts.shards.count)
         let answerShare = max(memory.limit(of: .responses) / 2, parts.options.answerSpaceMax)
@@ -303,7 +305,10 @@ package final class Node: Sendable {
         }, done: { [self] _ in
             // Another that came after it may have overtaken it.
             published.withLock { schema in
-                if new.epoch > schema.epoch { schema = new }
+                if new.epoch > schema.epoch {
+                    removals.note(from: schema, to: new, at: environment.clock.monotonicNanoseconds())
+                    schema = new
+                }
                 publishedEpoch.store(schema.epoch, ordering: .releasing)
             }
             schemaObserver.value?()

@@ -17,6 +17,10 @@ package struct DocumentSettings: Sendable {
     package var slowQueryThreshold: UInt64 = 0
     /// For how many nanoseconds the history of a database is kept.
     package var historyRetention: UInt64 = 86_400_000_000_000
+    /// Whether every database has a history, and not only those that a transaction or change stream has used.
+    package var keepsAllHistories: Bool = false
+    /// The bytes of the data folder's file system; nil if that is unknown.
+    package var diskSize: Int?
     /// The most bytes of history on this node; nil for no limit.
     package var historySpace: Int?
     /// For how many nanoseconds a transaction may be open.
@@ -81,7 +85,7 @@ package final class DocumentService: Sendable {
         pool = node.computePool
         documentMemory = DocumentMemory(node.memory)
         activity = Activity(start: node.environment.clock.monotonicNanoseconds())
-        catalog = Catalog(node: node)
+        catalog = Catalog(node: node, keepsAllHistories: settings.keepsAllHistories)
         temporaries = TemporaryCollections(node: node)
         self.admission = CommandAdmission(node, admission ?? AdmissionControl(clock: clock, executors: node.shards.map(\.executor)))
         cursors = CursorRegistry(node.environment, timeout: settings.cursorTimeout, budget: node.memory)

@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """Counts, sizes and samples of a whole collection need no scan."""
 
+import shutil
 from collections import Counter
 
 import pytest
@@ -105,3 +106,9 @@ def test_a_small_sample_is_fair_and_reads_few_documents(db, node):
     db.c.insert_many({"_id": number} for number in range(400, 2000))
     command = {"aggregate": "c", "pipeline": [{"$sample": {"size": 10}}], "cursor": {}}
     assert db.command("explain", command, verbosity="executionStats")["executionStats"]["totalDocsExamined"] < 1000
+
+
+def test_db_stats_has_the_sizes_of_the_disk(node, db):
+    statistics = db.command("dbStats", scale=1024)
+    assert statistics["fsTotalSize"] == shutil.disk_usage(node.data).total / 1024
+    assert 0 < statistics["fsUsedSize"] < statistics["fsTotalSize"]

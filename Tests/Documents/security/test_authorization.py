@@ -535,3 +535,44 @@ def test_a_change_stream_needs_and_keeps_needing_the_right_to_read(db, user):
         db.command("revokeRolesFromUser", user.name, roles=["read"])
         with pytest.raises(OperationFailure, match="not authorized"):
             stream.try_next()
+
+
+def test_privileges_are_spelled_out(client, db, user):
+    def actions(database, resource):
+        status = database.command("connectionStatus", showPrivileges=True)["authInfo"]["authenticatedUserPrivileges"]
+        [found] = [set(each["actions"]) for each in status if each["resource"] == resource]
+        return found
+
+    own = actions(user("read"), {"db": db.name, "collection": ""})
+    assert ({"find", "changeStream"} <= own, "insert" in own) == (True, False)
+    assert {"find", "changeStream", "createRole"} <= actions(client.admin, {"db": "", "collection": ""})
+
+
+def test_an_administrator_of_all_users_manages_custom_roles_but_gains_no_root(db, user):
+    manager, local = user({"role": "userAdminAnyDatabase", "db": "admin"}), user("userAdmin")
+    root = {"role": "root", "db": "admin"}
+    db.command("createRole", "mighty", privileges=[], roles=[root])
+    for command in [
+        {"createRole": "clerk", "privileges": [], "roles": ["read"]},
+        {"createUser": "app", "pwd": "p", "roles": ["clerk"]},
+        {"updateUser": "app", "pwd": "q"},
+        {"updateRole": "clerk", "roles": ["readWrite"]},
+    ]:
+        assert [code(local, command), code(manager, command)] == [13, 0], command
+    for command in [
+        {"createRole": "other", "privileges": [], "roles": [root]},
+        {"updateRole": "clerk", "roles": ["mighty"]},
+        {"updateRole": "mighty", "roles": []},
+        {"grantRolesToUser": "app", "roles": ["mighty"]},
+        {"dropRole": "mighty"},
+    ]:
+        assert code(manager, command) == 13, command
+    assert code(manager, "dropRole", "clerk") == 0
+
+
+def test_a_reader_watches_a_missing_database_without_creating_it(node, client, db, user):
+    with user("read").c.watch(max_await_time_ms=50) as stream:
+        assert stream.try_next() is None
+        assert db.name not in [each["name"] for each in json.loads(node.admin("--json", "historystats"))["databases"]]
+        db.c.insert_one({"_id": 1})
+        assert wait_for(stream.try_next, "the first write")["fullDocument"] == {"_id": 1}

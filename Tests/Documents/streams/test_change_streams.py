@@ -2,14 +2,18 @@
 """Change streams: their events, resuming, and the ends of collections and databases."""
 
 import concurrent.futures
+import gzip
 import itertools
+import pathlib
+import struct
 import time
 
 import pytest
-from bson import Int64, Timestamp
+from bson import Int64, Timestamp, decode_all
 from nodes import Node, wait_for
 from pymongo import UpdateOne
 from pymongo.errors import OperationFailure
+from random_writes import events_of
 
 
 @pytest.fixture(scope="module")
@@ -78,18 +82,78 @@ def test_update_description_names_the_changed_paths(db):
     cases = [
         ({"$set": {"a.b": 2}}, {"a.b": 2}, []),
         ({"$set": {"a.b": 1.0}}, {"a.b": 1.0}, []),
-        ({"$set": {"n.m": 1}, "$unset": {"a.b": 1, "l": 1}}, {"n": {"m": 1}}, ["a.b", "l"]),
+        ({"$set": {"n.m": 1}, "$unset": {"a.b": 1, "l": 1}}, {"n": {"m": 1}}, ["l", "a.b"]),
         ({"$push": {"l": 4}}, {"l.3": 4}, []),
         ({"$pop": {"l": 1}}, {"l": [{"x": 1}, 2]}, []),
         ({"$set": {"l.0.x": 5}}, {"l.0.x": 5}, []),
         ({"$set": {"l": [7, 8, 9]}}, {"l": [7, 8, 9]}, []),
-        ({"$set": {"a": {"b.c": 1}}}, {"a": {"b.c": 1}}, []),
+        ({"$set": {"a": {"b": 2}}}, {"a": {"b": 2}}, []),
+        ({"$set": {"l": [{"x": 1}, 2, 3, 4]}}, {"l": [{"x": 1}, 2, 3, 4]}, []),
     ]
     db.c.insert_many({"_id": n, "a": {"b": 1}, "l": [{"x": 1}, 2, 3]} for n in range(len(cases)))
     with db.c.watch() as stream:
         db.c.bulk_write([UpdateOne({"_id": n}, case[0]) for n, case in enumerate(cases)])
         found = [event["updateDescription"] for event in take(stream, len(cases))]
     assert [(each["updatedFields"], each["removedFields"]) for each in found] == [case[1:] for case in cases]
+
+
+def test_random_writes_have_the_events_that_mongodb_gave(client):
+    """tools/checks/compare-events --record wrote the file."""
+    recorded = decode_all(gzip.decompress(pathlib.Path(__file__).with_name("events.bson.gz").read_bytes()))
+    for case, found in zip(recorded, events_of(client, [case["step"] for case in recorded]), strict=True):
+        assert found == case["events"], case["step"]
+
+
+def test_tokens_begin_with_their_cluster_time(db):
+    def start_of(token):
+        marker, seconds, increment = struct.unpack(">BII", bytes.fromhex(token["_data"])[:9])
+        return marker, Timestamp(seconds, increment)
+
+    with db.c.watch() as stream:
+        idle = start_of(stream.resume_token)
+        db.c.insert_one({})
+        [event] = take(stream, 1)
+    assert start_of(event["_id"]) == (130, event["clusterTime"])
+    assert (130, Timestamp(event["clusterTime"].time - 60, 0)) < idle <= start_of(event["_id"])
+
+
+def test_a_large_event_is_split_and_resumes_after_any_fragment(db):
+    split = [{"$changeStreamSplitLargeEvent": {}}]
+    images = {"full_document": "required", "full_document_before_change": "required"}
+    db.create_collection("c", changeStreamPreAndPostImages={"enabled": True})
+    db.c.insert_one({"_id": 1, "text": "a" * (9 << 20)})
+    with db.c.watch(split, **images) as stream:
+        db.c.update_one({}, {"$set": {"n": 1}})
+        db.c.insert_one({"_id": 2})
+        first, second, small = take(stream, 3)
+    assert [each.get("splitEvent") for each in (first, second, small)] == [{"fragment": 1, "of": 2}, {"fragment": 2, "of": 2}, None]
+    assert (first["operationType"], "n" in first["fullDocumentBeforeChange"], second["fullDocument"]["n"]) == ("update", False, 1)
+    for after, expected in [(first, second), (second, small)]:
+        with db.c.watch(split, resume_after=after["_id"], **images) as stream:
+            assert take(stream, 1)[0]["_id"] == expected["_id"]
+    assert code_of(db.c.watch, split + [{"$match": {}}]) == 7182802
+    assert code_of(db.c.watch, [{"$changeStreamSplitLargeEvent": {"a": 1}}]) == 7182800
+    assert code_of(db.c.aggregate, split) == 20
+
+
+def test_a_first_stream_starts_at_an_earlier_time_only_if_nothing_has_changed_since(client, db):
+    changes = {
+        "none": lambda db: None,
+        "insert": lambda db: db.c.insert_many({} for _ in range(10)),
+        "delete": lambda db: db.c.delete_one({}),
+        "drop": lambda db: db.c.drop(),
+    }
+    for name, change in changes.items():
+        own = client[db.name + name]
+        own.c.insert_one({"_id": 0})
+        start = own.command("ping")["operationTime"]
+        change(own)
+        if name != "none":
+            assert code_of(own.c.watch, start_at_operation_time=start) == 286, name
+            continue
+        with own.c.watch(start_at_operation_time=start) as stream:
+            own.c.insert_one({"_id": 1})
+            assert keys(take(stream, 1)) == [1]
 
 
 def test_images_need_the_collection_option(db):

@@ -112,14 +112,99 @@ def test_an_old_history_is_removed_and_so_is_that_of_a_database_without_collecti
         things = client.shop.things
         token = token_before_a_write(things)
         things.insert_many({"bytes": os.urandom(10_000)} for _ in range(20))
+        things.delete_many({"bytes": {"$exists": True}})
         assert history(node, "shop")["bytes"] > 200_000
         token_before_a_write(client.gone.things)
         client.gone.things.drop()
         node.admin("flush")
         wait_for(lambda: history(node, "shop")["bytes"] == 0, "the history to be compacted away")
         assert is_lost(things, token)
-        assert things.count_documents({}) == 21
+        assert things.count_documents({}) == 1
         wait_for(lambda: history(node, "gone") is None, "the hidden tables to be dropped")
+
+
+def test_the_history_keeps_differences_and_rebuilds_images_after_a_delete_and_a_drop(node, db):
+    text = os.urandom(50_000)
+    token = token_before_a_write(db.a)
+    db.a.insert_many({"_id": key, "views": 0, "text": text} for key in (1, 2))
+    for key in (1, 2) * 40:
+        db.a.update_one({"_id": key}, {"$inc": {"views": 1}})
+    # A few of the records may be checkpoints. Whole images would take 8 MB.
+    assert history(node, db.name)["bytes"] < 800_000
+    db.a.delete_one({"_id": 1})
+    db.a.drop()
+    with db.a.watch(resume_after=token, full_document="required", full_document_before_change="required") as stream:
+        events = [stream.next() for _ in range(84)][1:]
+    for key in (1, 2):
+        versions = [{"_id": key, "views": views, "text": text} for views in range(41)]
+        own = [event for event in events if event["documentKey"]["_id"] == key]
+        assert [event.get("fullDocument") for event in own] == versions + [None] * (key == 1)
+        assert [event.get("fullDocumentBeforeChange") for event in own] == ([None] + versions)[: len(own)]
+
+
+def test_a_snapshot_undoes_only_the_writes_that_it_needs(client, db):
+    db.a.create_index(["shop", "stock"])
+    db.a.insert_many({"_id": key, "shop": key % 2, "stock": key} for key in range(6))
+    before = list(db.a.find({"shop": 0}))
+    with client.start_session(snapshot=True) as session:
+        for change in [
+            lambda: None,
+            lambda: db.a.insert_one({"_id": 6, "shop": 0}),
+            lambda: db.a.update_one({"_id": 0}, {"$set": {"note": 1}}),
+            lambda: db.a.update_one({"_id": 2}, {"$inc": {"stock": 100}}),
+            lambda: db.a.update_many({"_id": {"$in": [3, 4]}}, [{"$set": {"shop": {"$subtract": [1, "$shop"]}}}]),
+            lambda: db.a.delete_many({}),
+        ]:
+            change()
+            for batch_size in (100, 2):
+                assert list(db.a.find({"shop": 0}, sort=["stock"], batch_size=batch_size, session=session)) == before
+
+
+def test_admin_turns_a_history_on_and_off(node, client, db):
+    db.a.insert_one({"_id": 1, "balance": 5})
+    node.admin("enablehistory", db.name)
+    start = db.command("insert", "a", documents=[{"_id": 2}])["operationTime"]
+    with db.a.watch(start_at_operation_time=start) as stream:
+        token = stream.next()["_id"]
+    db.create_collection("log", capped=True, size=4096)
+    with pytest.raises(AssertionError, match="is capped"):
+        node.admin("disablehistory", db.name)
+    db.log.drop()
+    node.admin("disablehistory", db.name)
+    db.a.insert_one({"_id": 3})
+    assert (history(node, db.name), is_lost(db.a, token)) == (None, True)
+    transfer(db.a, db.b, 1)
+    assert (db.a.find_one({"_id": 1})["balance"], is_lost(db.a, token)) == (4, True)
+
+
+def test_a_setting_keeps_the_history_of_every_database(new_node):
+    node = new_node().start()
+    with node.connect() as client:
+        client.old.things.insert_one({})
+    assert node.terminate() == 0
+    with node.start("document_history: always\n").connect() as client:
+        start = client.admin.command("ping")["operationTime"]
+        client.new.things.insert_many([{"_id": 1}, {"_id": 2}])
+        with client.new.things.watch(start_at_operation_time=start) as stream:
+            assert [stream.next()["documentKey"]["_id"] for _ in range(2)] == [1, 2]
+        wait_for(lambda: history(node, "old"), "the history of an earlier database")
+
+
+def test_waiting_for_events_is_no_latency(client, db):
+    def microseconds():
+        return client.admin.command("serverStatus")["opLatencies"]["reads"]["latency"]
+
+    with db.a.watch(max_await_time_ms=1000) as stream:
+        before = microseconds()
+        assert stream.try_next() is None
+        assert microseconds() - before < 900_000
+
+
+def test_a_reader_of_the_oplog_is_told_to_use_change_streams(client):
+    oplog = client.local["oplog.rs"]
+    for read in (oplog.find_one, oplog.estimated_document_count, lambda: oplog.count_documents({})):
+        with pytest.raises(OperationFailure, match="change stream"):
+            read()
 
 
 def test_a_backup_holds_the_transactions_made_while_it_runs_as_a_whole(node, client, db, tmp_path):

@@ -89,6 +89,8 @@ extension Database.Settings {
         documents.stageMemory = configuration.documentStageMemory
         documents.spillLimit = configuration.documentSpillLimit
         documents.historyRetention = configuration.documentHistoryRetention.nanoseconds
+        documents.keepsAllHistories = configuration.documentHistory == .always
+        documents.diskSize = MachineLimits.diskSize(at: configuration.dataDirectory)
         documents.historySpace = configuration.documentHistorySpace
         documents.transactionLifetime = configuration.documentTransactionLifetime.nanoseconds
         documents.intentWait = configuration.documentTransactionWait.nanoseconds

@@ -78,6 +78,7 @@ package struct Configuration: Sendable, Equatable {
     package var documentSpillLimit: Int = 64 << 30
     /// 0 logs none.
     package var documentSlowQueryThreshold: Duration = .milliseconds(100)
+    package var documentHistory: DocumentHistory = .onDemand
     package var documentHistoryRetention: Duration = .seconds(86_400)
     /// Nil to have it follow from the disk's size.
     package var documentHistorySpace: Int?
@@ -158,6 +159,12 @@ package struct Configuration: Sendable, Equatable {
 /// Which connections between nodes go under TLS.
 package enum InternodeEncryption: String, Sendable, CaseIterable {
     case none, optional, all
+}
+
+/// Which databases keep a history.
+package enum DocumentHistory: String, Sendable, CaseIterable {
+    case onDemand = "on_demand"
+    case always
 }
 
 /// Whether a node repairs its ranges by itself.

@@ -311,6 +311,12 @@ extension Setting {
                     "Disk space that all sorts and groups of document queries together may use for temporary files; 0 never"
                         + " spills."
                 ),
+                .choice(
+                    "document_history",
+                    \.documentHistory,
+                    "When a database starts its history: at its first transaction or change stream, or at its creation. Give all"
+                        + " nodes the same value."
+                ),
                 .duration(
                     "document_history_retention",
                     \.documentHistoryRetention,

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import AdminProtocol
+internal import BSON
 internal import Documents
 internal import Node
 
@@ -29,7 +30,31 @@ enum MonitoringCommands {
             context in
             await history(context)
         },
+        historySwitch("enablehistory", "Start the history of a database.") { (service, name) throws(DocumentError) in
+            try await service.enableHistory(of: name)
+        },
+        historySwitch("disablehistory", "Delete the history of a database, and stop adding to it.") {
+            (service, name) throws(DocumentError) in
+            try await service.disableHistory(of: name)
+        },
     ]
+
+    private static func historySwitch(
+        _ name: String,
+        _ meaning: String,
+        _ change: @escaping @Sendable (DocumentService, String) async throws(DocumentError) -> Void
+    ) -> NodeCommand {
+        NodeCommand(name, .change, meaning, [.init("keyspace", .text, "The database.")]) {
+            (arguments, context) throws(AdminFailure) in
+            guard let database = arguments.text("keyspace") else {
+                throw AdminFailure(.badRequest, "\(name) needs the argument keyspace")
+            }
+            do throws(DocumentError) { try await change(context.documents, database) } catch {
+                throw AdminFailure(.failed, error.message)
+            }
+            return await history(context)
+        }
+    }
 
     static func history(_ context: AdminContext) async -> HistoryStatistics {
         var answer: HistoryStatistics = HistoryStatistics()

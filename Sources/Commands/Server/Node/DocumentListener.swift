@@ -97,7 +97,7 @@ private final class DocumentConnection: DocumentRequestHandler {
     }
 
     func run(_ request: CommandRequest) async -> Document {
-        let start: UInt64 = latencies.clock.monotonicNanoseconds()
+        let arrival: UInt64 = latencies.clock.monotonicNanoseconds()
         service.quiesce.note(request, on: state)
         let reply: Document =
             if let points = service.failPoints {
@@ -106,6 +106,7 @@ private final class DocumentConnection: DocumentRequestHandler {
                 await service.run(request, connection: state)
             }
         let end: UInt64 = latencies.clock.monotonicNanoseconds()
+        let start: UInt64 = min(arrival + state.takeWaitTime(), end)
         if let operation = RequestOperation(command: request.body.first?.name ?? "") {
             latencies.end(operation, error: RequestErrorKind(reply: reply, to: operation), since: start, at: end)
         }

@@ -5,7 +5,7 @@ package import Bytes
 /// A request about a node's hybrid clock or its open writes (docs/internals/transactions.md).
 ///
 ///     body = 01 | 02 time (8) keyspace (UTF-8) | 03 storage-id (16) partition (length-prefixed) 2 ballots (16 each) | 04
-///          | 10 key (4)*
+///          | 10 key (4)* | 11 keyspace (UTF-8)
 package enum ClockMessage: MessageBody, Hashable {
     /// Asks for a `ClockAnswer` at once.
     case read
@@ -18,11 +18,17 @@ package enum ClockMessage: MessageBody, Hashable {
     case readWallClock
     /// Asks for a `WriteTimesAnswer`. It needs `ClusterFeature.historyDeltas`.
     case writeTimes([UInt32])
+    /// Asks for one with two times: of the last change in a keyspace, and the present if a change stream is open on it, or else 0.
+    /// It needs that feature too.
+    case activity(String)
 
     package func append(to writer: inout ByteWriter) {
         switch self {
         case .read: writer.append(1)
         case .readWallClock: writer.append(4)
+        case .activity(let keyspace):
+            writer.append(0x11)
+            writer.append(utf8: keyspace)
         case .writeTimes(let keys):
             writer.append(0x10)
             for key in keys { writer.appendBigEndian(key) }
@@ -42,6 +48,7 @@ package enum ClockMessage: MessageBody, Hashable {
         switch try reader.readByte() {
         case 1: self = .read
         case 4: self = .readWallClock
+        case 0x11: self = .activity(String(decoding: try reader.readView(reader.remaining).buffer, as: UTF8.self))
         case 0x10:
             var keys: [UInt32] = []
             while !reader.isAtEnd { keys.append(try reader.readBigEndian()) }

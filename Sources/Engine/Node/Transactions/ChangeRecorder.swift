@@ -35,6 +35,9 @@ package protocol ChangeRecorder: Sendable {
     /// Wakes the streams of a keyspace.
     func noteWrite(in keyspace: String)
 
+    /// Whether a change stream is open on a keyspace, which need not exist.
+    func isWatched(_ keyspace: String) -> Bool
+
     /// Whether the keyspace is tracked, and its history has a horizon.
     func hasHistory(_ keyspace: String, in schema: Schema) -> Bool
 

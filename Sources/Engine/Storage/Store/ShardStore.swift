@@ -403,6 +403,7 @@ package final class ShardStore: @unchecked Sendable {  // Owner: the shard's exe
         do throws(MalformedBytes) {
             if let only, let table {
                 table.countWrite(only.key)
+                noteWriteTime(of: table)
                 return try applyNew(only.key, only.value, to: table, at: position)
             }
             var reader = MutationReader(mutation)
@@ -411,6 +412,7 @@ package final class ShardStore: @unchecked Sendable {  // Owner: the shard's exe
                 guard let table = self.table(storageID: group.storageID) else {
                     invariantFailure("a write to an unknown table was admitted")
                 }
+                noteWriteTime(of: table)
                 for _ in 0..<group.count {
                     let (key, value) = try reader.nextEntry()
                     let token: Token = Key.token(of: key)
@@ -422,6 +424,10 @@ package final class ShardStore: @unchecked Sendable {  // Owner: the shard's exe
         } catch {
             invariantFailure("a mutation of our own is malformed: \(error)")
         }
+    }
+
+    private func noteWriteTime(of table: TableStore) {
+        if table.schema.collection != nil, !table.isInternal { table.lastWriteTime = environment.clock.monotonicNanoseconds() }
     }
 
     /// Merges an entry that was never here before: repairs have to look at its part of the table again.

@@ -132,6 +132,8 @@ package final class TableStore: @unchecked Sendable {  // Owner: the shard's exe
     var segmentCounts: SegmentCounts?
     /// When one of the last 16 writes came, on the monotonic clock.
     var recentWriteTime: UInt64?
+    /// When the last write of a collection came, on the monotonic clock; 0 if none has since the start.
+    package internal(set) var lastWriteTime: UInt64 = 0
     /// Before which moments deletions may be purged if repairs decide that; nil: no other node has rows of this one.
     var repairHorizon: PurgeHorizon?
 

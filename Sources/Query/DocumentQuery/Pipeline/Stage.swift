@@ -100,6 +100,9 @@ enum StageTable {
         guard field.name != "$changeStream" else {
             throw DocumentError(40602, "$changeStream must be the first stage of an aggregate command's own pipeline")
         }
+        guard field.name != "$changeStreamSplitLargeEvent" else {
+            throw DocumentError(.illegalOperation, "\(field.name) can only end a $changeStream pipeline")
+        }
         if SourceStage.parsers[field.name] != nil { throw DocumentError(40602, "\(field.name) must be the first stage") }
         guard let parse = parsers[field.name] else {
             throw DocumentError(40324, "Unrecognized pipeline stage name: \(field.name.excerpt)")

@@ -15,6 +15,8 @@ package struct Update: Sendable {
 
     private let form: Form
     private let context: QueryContext
+    /// Whether it is a pipeline with other stages than those that only set fields.
+    private var mayDropID: Bool = false
     /// The command's `bypassEmptyTsReplacement`: whether `Timestamp(0, 0)` in a replacement is stored as it is.
     package var keepsEmptyTimestamps = false
 
@@ -28,6 +30,7 @@ package struct Update: Sendable {
         case .array(let stages):
             guard arrayFilters.isEmpty else { throw DocumentError(.failedToParse, "a pipeline update takes no arrayFilters") }
             form = .pipeline(try UpdatePipeline(stages, context: context))
+            mayDropID = stages.contains { !["$set", "$addFields"].contains($0.asDocument?.first?.name) }
         default: throw DocumentError(.failedToParse, "an update", needs: "a document or a pipeline", got: specification)
         }
     }
@@ -55,9 +58,12 @@ package struct Update: Sendable {
     /// The `UpdateDifference` of a document and what `apply` has made of it; nil if change streams report a replacement.
     package func difference(from old: Document, to new: Document, matchedBy filter: Filter) throws(DocumentError) -> Document? {
         switch form {
-        case .operators(let operators): try operators.difference(from: old, to: new, matchedBy: filter)
-        case .replacement: nil
-        case .pipeline: try UpdateDifference.between(old, new)
+        case .operators(let operators): return try operators.difference(from: old, to: new, matchedBy: filter)
+        case .replacement: return nil
+        case .pipeline(let pipeline):
+            // A result without `_id` is a replacement, and only running the stages again tells.
+            if mayDropID, try pipeline.apply(to: old).field("_id") == nil { return nil }
+            return try UpdateDifference.between(old, new)
         }
     }
 

@@ -94,6 +94,7 @@ final class TailScan: DocumentStream {
         while case let start = now, start < end {
             let timeout: UInt64 = min(end - start, isAlone ? Self.checkInterval : Self.pollInterval)
             await queue.wait(after: headVersion, timeout: timeout, on: service.node.shards[0].executor)
+            getMore.connection.noteWait(now - start)
             try operation.checkDeadline()
             try ChangeStream.checkStillWanted(getMore, cursor: cursor)
             try checkCollection()

@@ -20,6 +20,8 @@ final class Catalog: Sendable {
     }
 
     let node: Node
+    /// `DocumentSettings.keepsAllHistories`.
+    let keepsAllHistories: Bool
     /// In each data center, for a new database.
     private static let replicasMax = 3
     /// The collections and views that were parsed in one state of the schema, by name.
@@ -27,7 +29,10 @@ final class Catalog: Sendable {
     private let lastParsed: Mutex<[UUID: Collection]> = Mutex([:])
     private let cache = Mutex<(epoch: UInt64, sources: [Namespace: Source])>((0, [:]))
 
-    init(node: Node) { self.node = node }
+    init(node: Node, keepsAllHistories: Bool = false) {
+        self.node = node
+        self.keepsAllHistories = keepsAllHistories
+    }
 
     // MARK: Lookup
 
@@ -147,13 +152,19 @@ final class Catalog: Sendable {
     @discardableResult
     func change(_ plan: @escaping @Sendable (Schema) throws(DocumentError) -> [SchemaEdit]) async throws(DocumentError) -> Schema {
         var prepared: Set<String> = []
+        let mayWantHistory = keepsAllHistories || node.options.security.requiresLogin
         while true {
             let (unprepared, listed): (Collected<String?>, Collected<[String]>) = (Collected(nil), Collected([]))
             let schema: Schema = try await commit { [self, prepared] (schema) throws(DocumentError) in
                 let edits: [SchemaEdit] = CatalogEvents.adding(to: try plan(schema), in: schema, newID: newID)
                 let tables: [TableSchema] = edits.compactMap { if case .putTable(let table) = $0 { table } else { nil } }
                 let new: String? = tables.filter(\.isVisibleCollection).map(\.keyspace).first {
-                    Self.needsTrackingFromCreation($0, in: schema) && (!prepared.contains($0) || History($0, in: schema) == nil)
+                    guard !Self.needsTrackingFromCreation($0, in: schema) else {
+                        return !prepared.contains($0) || History($0, in: schema) == nil
+                    }
+                    return mayWantHistory && !prepared.contains($0) && !Self.hasCollections($0, in: schema)
+                        && History($0, in: schema) == nil
+                        && !ChangeStreamRequest.internalDatabases.contains($0)
                 }
                 unprepared.change { $0 = new }
                 listed.change { $0 = tables.filter { $0.name == TrackedKeyspace.locksName }.map(\.keyspace) }
@@ -164,7 +175,11 @@ final class Catalog: Sendable {
                 for database in listed.value { try? await CatalogEvents.finish(in: database, self) }
                 return schema
             }
-            try await trackFromCreation(database)
+            if Self.needsTrackingFromCreation(database, in: schema) {
+                try await trackFromCreation(database)
+            } else if await wantsHistory(database) {
+                _ = try await History.start(database, self, node.proxy)
+            }
             prepared.insert(database)
         }
     }

@@ -84,7 +84,8 @@ final class Collection: Sendable {
         self.namespace = namespace
         self.table = table
         self.receipts = receipts
-        history = table.id == receipts.id ? nil : TrackedKeyspace(table.keyspace, in: schema)?.history
+        let tracked = table.id == receipts.id ? nil : TrackedKeyspace(table.keyspace, in: schema)
+        history = tracked?.history.isStoppingHistory == true ? nil : tracked?.history
         options = definition["options"]?.asDocument ?? Document()
         collation = try Collation.ofCollection(options: options)
         validator = try DocumentValidator(namespace, options: options)

@@ -61,3 +61,11 @@ struct Namespace: Hashable, Sendable, CustomStringConvertible {
         }
     }
 }
+
+extension Namespace {
+    /// Call it for a read of a collection that does not exist. A reader of an empty oplog would wait for ever.
+    func refuseOplog() throws(DocumentError) {
+        guard database == "local", collection == "oplog.rs" else { return }
+        throw DocumentError(115, "Tholos has no oplog; follow the writes with a change stream (watch)")
+    }
+}

@@ -48,7 +48,7 @@ struct ChangeEvents {
             record.kind == .insert ? nil : try image(record.before, of: entry, request.preImage, option: "fullDocumentBeforeChange")
         return try await operation.run { () throws(DocumentError) in
             try charge(entry.size / 16)
-            var event: DocumentBuilder = Self.begin(record, token: .position, type: Self.typeName(of: record.kind))
+            var event: DocumentBuilder = begin(record, token: .position, type: Self.typeName(of: record.kind))
             if request.isExpanded { event.append("collectionUUID", .binary(subtype: 4, record.table.bytes)) }
             if let postImage { event.append("fullDocument", postImage) }
             event.append("ns", ["db": .string(entry.database), "coll": .string(record.collection)])
@@ -78,15 +78,15 @@ struct ChangeEvents {
     }
 
     private func event(_ record: HistoryRecord, token: ResumeToken.Kind, fields: Document) -> Document {
-        var event: DocumentBuilder = Self.begin(record, token: token, type: fields["operationType"] ?? .null)
+        var event: DocumentBuilder = begin(record, token: token, type: fields["operationType"] ?? .null)
         let hidden: [String] = request.isExpanded ? [DefinitionEvents.mark] : ["collectionUUID", "operationDescription"]
         for field in fields where field.name != "operationType" && !hidden.contains(field.name) { event.append(field) }
         return event.finish()
     }
 
-    private static func begin(_ record: HistoryRecord, token: ResumeToken.Kind, type: Value) -> DocumentBuilder {
+    private func begin(_ record: HistoryRecord, token: ResumeToken.Kind, type: Value) -> DocumentBuilder {
         var event: DocumentBuilder = DocumentBuilder(capacity: 512)
-        event.append("_id", ResumeToken(record.position, token).value)
+        event.append("_id", request.value(of: ResumeToken(record.position, token)))
         event.append("operationType", type)
         event.append("clusterTime", Value(clusterTime: record.time))
         event.append("wallTime", .date(record.wallTime))

@@ -23,7 +23,11 @@ final class ChangeFeed: Sendable {
 
     private struct State {
         var closed: Int64 = 0
-        /// All records after `start`, up to the time `closed`.
+        /// How many streams follow each collection; nil stands for all.
+        var streamCounts: [String?: Int] = [:]
+        /// Whether a collection was added to those during the current round.
+        var hasNewCollection: Bool = false
+        /// All their records after `start`, up to the time `closed`.
         var recent: [ChangeLog.Entry] = []
         var recentSize: Int = 0
         var start: [UInt8] = History.position(after: 0)
@@ -35,6 +39,8 @@ final class ChangeFeed: Sendable {
         /// These times are on the monotonic clock.
         var timer: UInt64?
         var lastRound: (start: UInt64, end: UInt64) = (0, 0)
+        /// When the last poll began that found nothing after `closed`.
+        var lastIdlePoll: UInt64 = 0
         var failure: (error: DocumentError, since: UInt64)?
         /// How many records the last round has read.
         var lastCount: Int = 0
@@ -42,6 +48,13 @@ final class ChangeFeed: Sendable {
         var closes: [(start: UInt64, time: Int64)] = []
 
         var end: [UInt8] { History.position(after: closed) }
+
+        /// Keeps no record, so that streams which are behind read for themselves.
+        mutating func forgetRecords() {
+            recent = []
+            recentSize = 0
+            start = end
+        }
 
         func entries(after position: [UInt8]) -> ArraySlice<ChangeLog.Entry> {
             recent.suffix(recent.reversed().prefix { position.lexicographicallyPrecedes($0.position) }.count)
@@ -76,8 +89,34 @@ final class ChangeFeed: Sendable {
     private var now: UInt64 { service.clock.monotonicNanoseconds() }
     private var executor: any Executor { service.node.shards[0].executor }
 
-    /// When the last round that has ended began, on the monotonic clock.
-    var lastRoundStart: UInt64 { state.withLock { $0.lastRound.start } }
+    /// When the last round that has ended began, on the monotonic clock. A poll that found nothing counts as one.
+    var lastRoundStart: UInt64 { state.withLock { max($0.lastRound.start, $0.lastIdlePoll) } }
+
+    var hasWaiters: Bool { state.withLock { !$0.waiters.isEmpty } }
+
+    func changeStreamCount(of collection: String?, by change: Int) {
+        state.withLock { state in
+            if state.streamCounts[collection] == nil, state.streamCounts[nil] == nil {
+                state.forgetRecords()
+                state.hasNewCollection = true
+            }
+            let count = state.streamCounts[collection, default: 0] + change
+            state.streamCounts[collection] = count == 0 ? nil : count
+        }
+    }
+
+    /// Tells it the time of the latest write that was acknowledged, through any node, before a poll began.
+    func notePoll(begunAt start: UInt64, latestWrite: Int64) {
+        state.withLock { state in
+            guard latestWrite > state.closed || state.failure != nil else {
+                state.lastIdlePoll = start
+                if start > state.closes.last?.start ?? 0 { state.closes = state.closes.suffix(7) + [(start, state.closed)] }
+                return
+            }
+            state.isDue = true
+            schedule(&state)
+        }
+    }
 
     /// A time on the monotonic clock before which no write after `position` was acknowledged; nil if none is known.
     func coveredTime(upTo position: [UInt8]) -> UInt64? {
@@ -88,8 +127,9 @@ final class ChangeFeed: Sendable {
     func note(closed time: Int64) {
         state.withLock { state in
             guard !state.isRunning, state.waiters.isEmpty, time > state.closed else { return }
-            (state.closed, state.recent, state.start, state.failure) = (time, [], History.position(after: time), nil)
-            state.recentSize = 0
+            state.closed = time
+            state.failure = nil
+            state.forgetRecords()
             memory.force(to: 0)
         }
     }
@@ -151,10 +191,12 @@ final class ChangeFeed: Sendable {
     /// Sets the timer for the next round, if a stream waits.
     private func schedule(_ state: inout State) {
         guard !state.isRunning, !state.waiters.isEmpty else { return }
-        // A lone node hears of each write, while a member must ask for those of other nodes.
-        let (busy, idle): (UInt64, UInt64) = service.node.proxy.isAlone ? (2_000_000, 1_000_000_000) : (20_000_000, 80_000_000)
+        // A lone node hears of each write, and a member polls for those of others. Rounds without writes only advance the tokens.
+        let isAlone = service.node.proxy.isAlone
+        if !isAlone { service.changeFeeds.startPolling(service) }
         // A round costs as much as several writes, so under load more of them share one.
-        let pause: UInt64 = max(busy, UInt64(min(state.lastCount, 16)) * 500_000)
+        let pause: UInt64 = isAlone ? 1_000_000 + UInt64(min(state.lastCount, 16)) * 100_000 : 20_000_000
+        let idle: UInt64 = state.failure != nil && !isAlone ? 80_000_000 : isAlone ? 1_000_000_000 : 5_000_000_000
         let time: UInt64 = state.lastRound.end + (state.isDue && state.failure == nil ? pause : idle)
         guard time < state.timer ?? .max else { return }
         state.timer = time
@@ -167,6 +209,7 @@ final class ChangeFeed: Sendable {
             state.timer = nil
             guard !state.waiters.isEmpty else { return nil }
             (state.isRunning, state.isDue) = (true, false)
+            state.hasNewCollection = false
             return state.closed
         }
         guard let closed else { return }
@@ -178,8 +221,7 @@ final class ChangeFeed: Sendable {
         var (time, failure): (Int64, DocumentError?) = (closed, nil)
         do throws(DocumentError) { time = max(closed, try await log.closePresent(operation)) } catch { failure = error }
         // If the records are too many or cannot be read, each stream reads them itself, and gets its own error.
-        let page: ChangeLog.Page? =
-            time == closed ? nil : try? await log.read(after: History.position(after: closed), upTo: time, operation)
+        let page: ChangeLog.Page? = time == closed ? nil : try? await read(after: closed, upTo: time, operation)
         let woken: [Waiter] = state.withLock { state in
             state.closed = time
             if failure == nil { state.closes = state.closes.suffix(7) + [(start, time)] }
@@ -187,11 +229,11 @@ final class ChangeFeed: Sendable {
             (state.isRunning, state.lastRound, state.lastCount) = (false, (start, now), page?.entries.count ?? 0)
             // Where other nodes have just written, they are likely to write again.
             if page?.entries.isEmpty == false, !service.node.proxy.isAlone { state.isDue = true }
-            if let page, page.end == state.end {
+            if let page, page.end == state.end, !state.hasNewCollection {
                 state.recent += page.entries
                 state.recentSize += page.entries.reduce(0) { $0 + $1.size }
             } else if time > closed {
-                (state.recent, state.recentSize, state.start) = ([], 0, state.end)
+                state.forgetRecords()
             }
             var woken: [Waiter] = []
             for (id, var waiter) in state.waiters.sorted(by: { $0.key < $1.key }) {
@@ -204,6 +246,33 @@ final class ChangeFeed: Sendable {
             return woken
         }
         for waiter in woken { waiter.continuation.resume(returning: waiter.position) }
+    }
+
+    /// The records of the collections that streams follow, with the documents that all their events need.
+    private func read(after closed: Int64, upTo time: Int64, _ operation: Operation) async throws(DocumentError) -> ChangeLog.Page {
+        let start = History.position(after: closed)
+        let followed: [String?] = state.withLock {
+            $0.streamCounts[nil] == nil ? $0.streamCounts.keys.sorted { $0 ?? "" < $1 ?? "" } : [nil]
+        }
+        guard await log.mayHaveRecords(of: followed, after: closed, operation) else {
+            try log.histories(from: start, operation)
+            return ChangeLog.Page(entries: [], end: History.position(after: time))
+        }
+        var page = try await log.read(after: start, upTo: time, operation)
+        guard page.end == History.position(after: time) else { return page }
+        let names = Set(followed)
+        page.entries.removeAll { !names.contains(nil) && $0.record.kind != .other && !names.contains($0.record.collection) }
+        let lacksDocument: (HistoryRecord) -> Bool = { !$0.hasImages && $0.kind != .update }
+        var size = 0
+        for index in page.entries.indices where size < Self.recentSizeMax {
+            if lacksDocument(page.entries[index].record) {
+                guard (try? await ChangeLog.addImages(to: &page.entries[index...], operation, where: lacksDocument)) != nil else {
+                    break
+                }
+            }
+            size += page.entries[index].size
+        }
+        return page
     }
 
     /// Forgets the oldest records, if they are too many or memory is short.
@@ -219,41 +288,5 @@ final class ChangeFeed: Sendable {
         if count > 0 { state.start = state.recent[count - 1].position }
         state.recent.removeFirst(count)
         memory.force(to: state.recentSize)
-    }
-}
-
-/// The feeds of a node's open change streams.
-final class ChangeFeeds: Sendable {
-    /// By database; nil stands for all.
-    private let feeds: Mutex<[String?: (feed: ChangeFeed, streamCount: Int)]> = Mutex([:])
-    private let count: Atomic<Int> = Atomic(0)
-
-    var streamCount: Int { count.load(ordering: .relaxed) }
-
-    /// The feed for a new stream, which must `leave` it.
-    func join(_ log: ChangeLog, _ service: DocumentService) -> ChangeFeed {
-        count.add(1, ordering: .relaxed)
-        return feeds.withLock { feeds in
-            let (feed, streamCount): (ChangeFeed, Int) = feeds[log.database] ?? (ChangeFeed(log, service), 0)
-            feeds[log.database] = (feed, streamCount + 1)
-            return feed
-        }
-    }
-
-    func leave(_ feed: ChangeFeed) {
-        count.subtract(1, ordering: .relaxed)
-        feeds.withLock { feeds in
-            feeds[feed.log.database]?.streamCount -= 1
-            if feeds[feed.log.database]?.streamCount == 0 { feeds[feed.log.database] = nil }
-        }
-    }
-
-    /// Call it after a write to a database, so that waiting streams see it before their next regular round.
-    func noteWrite(in database: @autoclosure () -> String) {
-        guard streamCount > 0 else { return }
-        let name: String = database()
-        let (own, all): (ChangeFeed?, ChangeFeed?) = feeds.withLock { ($0[name]?.feed, $0[nil]?.feed) }
-        own?.noteWrite()
-        all?.noteWrite()
     }
 }

@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import Access
 internal import BSON
+internal import Cluster
 internal import Model
 internal import Node
 
@@ -37,6 +39,34 @@ struct ChangeLog: Sendable {
 
     /// Nil for all.
     let database: String?
+
+    /// Whether starting the history would create a database, which the client may not do.
+    func mustAwaitDatabase(_ operation: Operation) -> Bool {
+        guard let database, let privileges = operation.permissions?.privileges,
+            operation.service.node.schema.keyspaces[database] == nil,
+            operation.proxy.isEnabled(.historyDeltas)
+        else { return false }
+        return !privileges.allows(.create, on: nil, in: database)
+            && privileges.actions(on: nil, in: database).isDisjoint(with: ["createCollection", "insert"])
+    }
+
+    /// The databases in which a write may concern it.
+    func followedDatabases(in schema: Schema) -> [String] {
+        database.map { [$0] } ?? [Self.markDatabase] + Self.databases(in: schema)
+    }
+
+    /// Whether some collections may have records after a closed time. Asking that takes no read.
+    ///
+    /// - Parameter collections: nil stands for all.
+    func mayHaveRecords(of collections: [String?], after time: Int64, _ operation: Operation) async -> Bool {
+        let schema = operation.service.node.schema
+        guard let database, let history = TrackedKeyspace(database, in: schema)?.history else { return true }
+        let keys: [WriteKey] = collections.compactMap { name in
+            name.map { schema.table(database, $0).map { .anyWrite(to: $0.id) } } ?? .anyRecord(in: history.id)
+        }
+        let times = try? await operation.proxy.writeTimes(of: keys + [.anyWrite(to: history.id)], in: database)
+        return times?.contains { $0 > time } ?? true
+    }
 
     /// Starts the histories that are missing.
     func start(_ operation: Operation) async throws(DocumentError) {
@@ -105,7 +135,8 @@ struct ChangeLog: Sendable {
             let (name, horizon): (String, Value) = (ExtendedJSON.quoted(name), Value(clusterTime: history.horizon + 1))
             throw Self.lost(
                 "the history of \(name) begins at \(ExtendedJSON.text(horizon)), after the stream's position: it starts with a "
-                    + "database's first change stream, and is limited by document_history_retention and document_history_space"
+                    + "database's first change stream unless document_history is always, and is limited by "
+                    + "document_history_retention and document_history_space"
             )
         }
     }
@@ -146,7 +177,8 @@ struct ChangeLog: Sendable {
     }
 
     private static func noHistory(_ database: String) -> DocumentError {
-        let causes: String = "nodes were lost, its keyspace was dropped, or the token is from another cluster"
+        let causes: String =
+            "it was turned off, nodes were lost, its keyspace was dropped, or the token is from another cluster"
         return lost("the database \(ExtendedJSON.quoted(database)) has no history: \(causes)")
     }
 
@@ -169,6 +201,13 @@ extension Catalog {
     static func needsTrackingFromCreation(_ database: String, in schema: Schema) -> Bool {
         History(ChangeLog.markDatabase, in: schema) != nil && !ChangeStreamRequest.internalDatabases.contains(database)
             && !hasCollections(database, in: schema)
+    }
+
+    /// Whether a database that has no collection and no history should get one before its first write.
+    func wantsHistory(_ database: String) async -> Bool {
+        if keepsAllHistories, node.proxy.isEnabled(.transactions) { return true }
+        // Only a reader's stream can be open on such a database.
+        return node.options.security.requiresLogin ? await node.proxy.isWatched(database) : false
     }
 
     /// Gives a database without collections a history that is as complete as that of the whole cluster.

@@ -31,6 +31,10 @@ final class ChangeStream: DocumentStream {
     private var chunk: (output: any DocumentStream, tokens: ArraySlice<Value>, size: Int)?
     /// The drop or rename after which it has resumed. That record is read again, since it may invalidate the stream.
     private var resumedAt: [UInt8]?
+    /// The fragment after which it has resumed, and whose event it makes again.
+    private var resumedFragment: (position: [UInt8], index: Int)?
+    /// Whether its database does not exist, and its client may not create it. Whoever does that starts the history for it.
+    private var awaitsDatabase: Bool
     private var isInvalidated: Bool = false
     /// Those of the current command; nil without logins.
     private var permissions: PermissionCheck?
@@ -38,47 +42,59 @@ final class ChangeStream: DocumentStream {
     private var hasSeenCDC: Bool = false
     /// The current command: when it arrived and until when it waits, on the monotonic clock, and what ends it early.
     private var wait: (start: UInt64, end: UInt64, check: () throws(DocumentError) -> Void)?
+    /// The connection of the last `getMore`.
+    private var waiting: ConnectionState?
     /// When the last `getMore` arrived, on the monotonic clock.
     private var arrival: UInt64?
 
     /// Resumes after all that `next` has given.
     private(set) var token: Value
 
-    private init(_ request: ChangeStreamRequest, at start: ResumeToken, closed: Int64, _ invocation: Invocation) {
+    private init(_ request: ChangeStreamRequest, at start: ResumeToken, closed: Int64?, _ invocation: Invocation) {
         self.request = request
         access = DatabaseAccess(invocation: invocation, context: request.context)
-        feed = invocation.service.changeFeeds.join(ChangeLog(database: request.database), invocation.service)
-        feed.note(closed: closed)
+        feed = invocation.service.changeFeeds.join(
+            ChangeLog(database: request.database),
+            for: request.collection,
+            invocation.service
+        )
+        awaitsDatabase = closed == nil
+        if let closed { feed.note(closed: closed) }
         let (running, now): (RunningRequests, UInt64) =
             (invocation.service.admissionControl.running, invocation.service.clock.monotonicNanoseconds())
         ticket = running.add(ListedStream(invocation), shard: invocation.connection.id, now: now, timeLimit: nil)
-        token = start.value
+        token = request.value(of: start)
         permissions = invocation.permissions
-        resumedAt = start.kind == .catalogEvent ? start.position : nil
-        position = start.kind == .catalogEvent ? History.position(after: start.time - 1) : start.position
+        if case .fragment(let index) = start.kind { resumedFragment = (start.position, index) }
+        resumedAt = start.kind == .catalogEvent || resumedFragment != nil ? start.position : nil
+        position = resumedAt == nil ? start.position : History.position(after: start.time - 1)
     }
 
     deinit {
         service.admissionControl.running.remove(ticket)
-        service.changeFeeds.leave(feed)
+        service.changeFeeds.leave(feed, for: request.collection)
     }
 
     /// Runs an `aggregate` that begins with `$changeStream`.
     static func open(_ invocation: Invocation, batchSize: Int?) async throws(DocumentError) -> Document {
         let request = try await invocation.parse { () throws(DocumentError) in try ChangeStreamRequest(invocation) }
         let (log, operation): (ChangeLog, Operation) = (ChangeLog(database: request.database), invocation.operation)
-        if case .token = request.start { try await log.requireHistory(operation) }
-        try await log.start(operation)
-        let closes: Bool = !invocation.service.planted.contains(.watchWithoutClose)
-        let closed: Int64 = closes ? try await log.closePresent(operation) : invocation.service.node.clock.now()
-        operation.noteTime(closed)
+        var closed: Int64?
+        if !log.mustAwaitDatabase(operation) {
+            if case .token = request.start { try await log.requireHistory(operation) }
+            try await log.start(operation)
+            let closes: Bool = !invocation.service.planted.contains(.watchWithoutClose)
+            closed = closes ? try await log.closePresent(operation) : invocation.service.node.clock.now()
+        }
+        let present: Int64 = closed ?? invocation.service.node.clock.now()
+        operation.noteTime(present)
         let start: ResumeToken =
             switch request.start {
-            case .now: ResumeToken(History.position(after: closed))
+            case .now: ResumeToken(History.position(after: present))
             case .time(let time): ResumeToken(History.position(after: time - 1))
             case .token(let token): token
             }
-        try log.histories(from: start.position, operation)
+        if closed != nil { try log.histories(from: start.position, operation) }
         let stream: ChangeStream = ChangeStream(request, at: start, closed: closed, invocation)
         return try await invocation.service.cursors.open(
             Cursor(stream, namespace: request.namespace, invocation),
@@ -95,7 +111,8 @@ final class ChangeStream: DocumentStream {
     /// For `showProgress`: `next` has given the events of all writes that were acknowledged until so many microseconds after the
     /// arrival of the current `getMore`. Nil if that is not known.
     var progress: Value? {
-        guard request.showsProgress, let arrival, chunk == nil, entries.isEmpty, !isInvalidated, resumedAt == nil else {
+        guard request.showsProgress, let arrival, chunk == nil, entries.isEmpty, !isInvalidated, resumedAt == nil, !awaitsDatabase
+        else {
             return nil
         }
         return feed.coveredTime(upTo: position).map { .int64((Int64($0) - Int64(arrival)) / 1000) }
@@ -109,6 +126,7 @@ final class ChangeStream: DocumentStream {
         // Each batch has its own time slice, or an old stream's events would queue behind the costly requests.
         _ = operation.addShardTime(-operation.addShardTime(0))
         permissions = getMore.permissions
+        waiting = getMore.connection
         arrival = now
         wait = (now, end, { () throws(DocumentError) in try Self.checkStillWanted(getMore, cursor: id) })
     }
@@ -117,6 +135,7 @@ final class ChangeStream: DocumentStream {
         defer { wait = nil }
         var hasRead: Bool = false
         try wait?.check()
+        if awaitsDatabase, try await !awaitDatabase() { return [] }
         try checkTable()
         while true {
             try operation.checkDeadline()
@@ -143,9 +162,26 @@ final class ChangeStream: DocumentStream {
                 operation.releaseMemory()
                 let timeout: UInt64 = isOver ? end + Self.checkInterval - now : min(end - now, Self.checkInterval)
                 position = await feed.wait(after: position, of: request.collection, timeout: timeout, isUrgent: isOver)
+                waiting?.noteWait(service.clock.monotonicNanoseconds() - now)
                 try check()
             }
         }
+    }
+
+    /// Waits until its database exists, and joins its history; false if the command is to end before.
+    private func awaitDatabase() async throws(DocumentError) -> Bool {
+        while let database = request.database, !Catalog.hasCollections(database, in: service.node.schema) {
+            let now = service.clock.monotonicNanoseconds()
+            guard let (_, end, check) = wait, now < end else { return false }
+            await operation.pause(min(end - now, Self.checkInterval / 5))
+            waiting?.noteWait(service.clock.monotonicNanoseconds() - now)
+            try check()
+        }
+        try await feed.log.start(operation)
+        feed.note(closed: try await feed.log.closePresent(operation))
+        try feed.log.histories(from: position, operation)
+        awaitsDatabase = false
+        return true
     }
 
     /// A table without `cdc` may have been created under the stream's name.
@@ -165,15 +201,15 @@ final class ChangeStream: DocumentStream {
         {
             return
         }
-        token = ResumeToken(order).value
+        token = request.value(of: ResumeToken(order))
     }
 
     private func take(_ page: ChangeLog.Page) {
         position = page.end
-        entries =
-            page.entries.filter { $0.concerns(request.collection) && resumedAt?.lexicographicallyPrecedes($0.position) != false }[
-                ...
-            ]
+        let isNew: (ChangeLog.Entry) -> Bool = { [resumedAt, resumedFragment] in
+            resumedAt?.lexicographicallyPrecedes($0.position) != false || $0.position == resumedFragment?.position
+        }
+        entries = page.entries.filter { $0.concerns(request.collection) && isNew($0) }[...]
         guard let resumed = resumedAt, !position.lexicographicallyPrecedes(resumed) else { return }
         resumedAt = nil
         guard let entry = page.entries.first(where: { $0.position == resumed && $0.concerns(request.collection) }),
@@ -241,12 +277,26 @@ final class ChangeStream: DocumentStream {
                     )
                 }
                 chunk?.tokens = rest.dropFirst()
-                token = id
                 size += result.size
+                if request.splitsEvents, result.size > Document.sizeMax {
+                    batch += try await fragments(of: result, id: id)
+                } else {
+                    batch.append(result)
+                    token = id
+                }
             }
-            batch += results
         }
         return batch
+    }
+
+    /// The fragments of a large event that the client has not got yet.
+    private func fragments(of event: Document, id: Value) async throws(DocumentError) -> ArraySlice<Document> {
+        let position = try ResumeToken(id.asDocument ?? Document()).position
+        let all = try await operation.run { () throws(DocumentError) in
+            try EventSplitter.fragments(of: event, at: position, for: request)
+        }
+        token = all.last?["_id"] ?? id
+        return all.dropFirst(resumedFragment.flatMap { $0.position == position ? $0.index + 1 : nil } ?? 0)
     }
 
     /// Throws if a `getMore` that waits must end.

@@ -1,8 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import BSON
+internal import Cluster
 internal import DocumentQuery
 internal import Model
+internal import Node
 
 /// An `aggregate` whose first stage is `$changeStream`, parsed and checked.
 struct ChangeStreamRequest {
@@ -37,7 +39,11 @@ struct ChangeStreamRequest {
     let isExpanded: Bool
     /// `showProgress`, which MongoDB lacks.
     let showsProgress: Bool
-    /// The stages after `$changeStream`.
+    /// Whether it ends with `$changeStreamSplitLargeEvent`.
+    let splitsEvents: Bool
+    /// Whether its tokens have the version that begins with a cluster time.
+    let tokensTellTime: Bool
+    /// The stages between those two.
     let pipeline: Pipeline
     let context: QueryContext
 
@@ -70,8 +76,11 @@ struct ChangeStreamRequest {
         // As in MongoDB, a stream does not take its collection's collation.
         if try invocation.arguments.document("collation")?.isEmpty != false { context.collator = nil }
         self.context = context
-        pipeline = try Pipeline(stages: Array(stages.dropFirst()), context: context)
-        for case let name? in stages.dropFirst().map({ $0.asDocument?.first?.name }) where !Self.allowedStages.contains(name) {
+        splitsEvents = try EventSplitter.isLast(in: stages)
+        tokensTellTime = invocation.service.node.proxy.isEnabled(.historyDeltas)
+        let inner = Array(stages.dropFirst().dropLast(splitsEvents ? 1 : 0))
+        pipeline = try Pipeline(stages: inner, context: context)
+        for case let name? in inner.map({ $0.asDocument?.first?.name }) where !Self.allowedStages.contains(name) {
             let allowed: String = Self.allowedStages.joined(separator: ", ")
             throw DocumentError(.illegalOperation, "\(name) is not permitted in a $changeStream pipeline; use \(allowed)")
         }
@@ -79,6 +88,9 @@ struct ChangeStreamRequest {
             throw DocumentError(17313, "$text and $near need an index, so they cannot filter a change stream")
         }
     }
+
+    /// A token as its events and replies show it.
+    func value(of token: ResumeToken) -> Value { token.value(tellsTime: tokensTellTime) }
 
     /// As replies show it.
     var namespace: String { "\(database ?? "admin").\(collection ?? "$cmd.aggregate")" }

@@ -7,16 +7,34 @@ internal import Model
 /// The `_id` of an event, or a `postBatchResumeToken`: a position in the history, valid on every node.
 ///
 /// Its `_data` is the hexadecimal form of a version (1 byte), the position, the kind (1) and a checksum (2), so tokens sort as their
-/// events do.
+/// events do. Version 130 has the position's time as a BSON timestamp, which is how MongoDB's tokens begin, and connectors read it.
 struct ResumeToken {
-    enum Kind: UInt8 {
+    enum Kind: Equatable {
         case position
         /// A drop or rename, which an `invalidate` event may follow.
         case catalogEvent
         case invalidate
+        /// A part of a large event, counted from 0.
+        case fragment(Int)
+
+        private static let plain: [Kind] = [.position, .catalogEvent, .invalidate]
+
+        fileprivate init(_ byte: UInt8) {
+            self = byte < Self.plain.count ? Self.plain[Int(byte)] : .fragment(Int(byte) - Self.plain.count)
+        }
+
+        fileprivate var byte: UInt8 {
+            if case .fragment(let index) = self {
+                UInt8(Self.plain.count + index)
+            } else {
+                UInt8(Self.plain.firstIndex(of: self) ?? 0)
+            }
+        }
     }
 
-    private static let version: UInt8 = 1
+    static let fragmentCountMax: Int = 250
+    private static let firstVersion: UInt8 = 1
+    private static let timeVersion: UInt8 = 130
 
     let position: [UInt8]
     let kind: Kind
@@ -40,18 +58,25 @@ struct ResumeToken {
             throw DocumentError(.failedToParse, "the resume token \(excerpt) is not a hexadecimal string of a token's length")
         }
         let bytes: [UInt8] = stride(from: 0, to: digits.count, by: 2).map { digits[$0] << 4 | digits[$0 + 1] }
-        guard bytes.count >= HistoryRecord.orderSize + 4, bytes[0] == Self.version, bytes[1] < 0x80,
-            let kind = Kind(rawValue: bytes[bytes.count - 3]), bytes.suffix(2) == Self.checksum(Array(bytes.dropLast(2)))[...]
+        guard bytes.count >= HistoryRecord.orderSize + 4,
+            bytes[0] == Self.timeVersion || bytes[0] == Self.firstVersion && bytes[1] < 0x80,
+            bytes.suffix(2) == Self.checksum(Array(bytes.dropLast(2)))[...]
         else {
             throw DocumentError(50811, "the resume token \(excerpt) is damaged, or was not issued by Tholos; open a new stream")
         }
-        self.init(Array(bytes.dropFirst().dropLast(3)), kind)
+        var time: UInt64 = bytes.withView { $0.loadBigEndian(1, as: UInt64.self) }
+        if bytes[0] == Self.timeVersion { time = (time >> 32) * 1_000_000 + min(time & 0xFFFF_FFFF, 999_999) }
+        self.init(withUnsafeBytes(of: time.bigEndian, Array.init) + bytes.dropFirst(9).dropLast(3), Kind(bytes[bytes.count - 3]))
     }
 
     var time: Int64 { position.withView { $0.loadBigEndian(0, as: Int64.self) } }
 
-    var value: Value {
-        var bytes: [UInt8] = [Self.version] + position + [kind.rawValue]
+    /// - Parameter tellsTime: false while the cluster may have nodes that read only the first version.
+    func value(tellsTime: Bool) -> Value {
+        var start = UInt64(bitPattern: time)
+        if tellsTime { start = min(start / 1_000_000, UInt64(UInt32.max)) << 32 | start % 1_000_000 }
+        var bytes: [UInt8] = [tellsTime ? Self.timeVersion : Self.firstVersion] + withUnsafeBytes(of: start.bigEndian, Array.init)
+        bytes += position.dropFirst(8) + [kind.byte]
         bytes += Self.checksum(bytes)
         let text: String = String(unsafeUninitializedCapacity: 2 * bytes.count) { digits in
             for index in 0..<2 * bytes.count {

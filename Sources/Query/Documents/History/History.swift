@@ -3,6 +3,7 @@
 internal import BSON
 internal import Bytes
 internal import Cluster
+internal import Environment
 internal import Model
 internal import Node
 internal import Storage
@@ -38,24 +39,33 @@ struct History: Sendable {
             try await catalog.trackFromCreation(database)
         }
         if let history = History(database, in: node.schema) { return history }
+        let isFirst = Collected(false)
         let tracked: Schema = try await catalog.change { (schema) throws(DocumentError) in
-            try catalog.tracking(database, in: schema)
+            isFirst.change { $0 = TrackedKeyspace(database, in: schema) == nil }
+            return try catalog.tracking(database, in: schema)
         }
         // Writes that were planned without history rows are refused by now. Those that were accepted before get to a majority.
         let tables: [TableSchema] = tracked.tables.filter { $0.keyspace == database && $0.needsHistory }
         try await DocumentError.translating { () throws(ProxyError) in try await proxy.settleWrites(to: tables) }
-        let horizon: Int64 = try await DocumentError.translating { () throws(ProxyError) in
+        let present: Int64 = try await DocumentError.translating { () throws(ProxyError) in
             try await proxy.currentTime(in: database)
         }
         // Then every node picks a later time.
-        try await DocumentError.translating { () throws(ProxyError) in try await proxy.close(horizon, in: database) }
+        try await DocumentError.translating { () throws(ProxyError) in try await proxy.close(present, in: database) }
+        // It is complete since the last write, unless it starts again because writes may have been lost.
+        let quiet: Int64? = isFirst.value ? await proxy.lastChange(in: database == ChangeLog.markDatabase ? nil : database) : nil
+        let horizon: Int64 = min(present, quiet ?? .max)
         let started: UUID? = TrackedKeyspace(database, in: tracked)?.history.id
         let schema: Schema = try await catalog.change { schema in
-            guard History(database, in: schema) == nil, let table = started.flatMap(schema.table(id:)) else { return [] }
+            guard History(database, in: schema) == nil, let table = started.flatMap(schema.table(id:)), !table.isStoppingHistory
+            else { return [] }
             return [.putTable(table.changing(collection: CollectionTables.historyDefinition(horizon: horizon)))]
         }
         guard let history = History(database, in: schema) else {
-            throw DocumentError(.temporarilyUnavailable, "the database \(ExtendedJSON.quoted(database)) was dropped; try again")
+            throw DocumentError(
+                .temporarilyUnavailable,
+                "the database \(ExtendedJSON.quoted(database)) was dropped, or its history was turned off; try again"
+            )
         }
         return history
     }
@@ -124,6 +134,10 @@ extension Catalog {
         // Only the keyspace and its receipts are wanted, and no collection can have that name.
         let name: Namespace = try Namespace(database: database, collection: "tmp.\(newID().digits)")
         let keyspace: [SchemaEdit] = try creating(name, in: schema).edits.dropLast()
+        if let history = TrackedKeyspace(database, in: schema)?.history, history.isStoppingHistory {
+            let starting = history.changing(collection: CollectionTables.historyDefinition(horizon: nil))
+            return keyspace + [.putTable(starting)] + Self.fencingWrites(to: database, in: schema)
+        }
         guard TrackedKeyspace(database, in: schema) == nil, !keyspace.contains(where: \.putsLocks) else { return keyspace }
         var history = CollectionTables.history(of: database, id: newID())
         if node.proxy.isEnabled(.historyDeltas) { history = CollectionTables.keepingDeltas(history) }
@@ -143,7 +157,8 @@ extension Catalog {
         while node.proxy.isEnabled(.historyDeltas), !plan(node.schema).isEmpty { try await commit { plan($0) } }
     }
 
-    private static func fencingWrites(to database: String, in schema: Schema) -> [SchemaEdit] {
+    /// The edits after which replicas refuse the writes that were planned before.
+    static func fencingWrites(to database: String, in schema: Schema) -> [SchemaEdit] {
         schema.tables.filter { $0.keyspace == database && $0.needsHistory }.map {
             .putTable($0.changing(nextIndexID: $0.nextIndexID + 1))
         }

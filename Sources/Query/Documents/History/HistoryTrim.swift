@@ -33,7 +33,7 @@ final class HistoryTrim: Sendable {
 
     func start(_ service: DocumentService) {
         state.withLock { $0.service = service }
-        schedule(service)
+        if service.settings.keepsAllHistories { startPass() } else { schedule(service) }
     }
 
     func stop() {
@@ -65,6 +65,10 @@ final class HistoryTrim: Sendable {
     private func runPass(_ service: DocumentService) async {
         if service.node.proxy.isFirstLiveNode {
             await attempt(service) { () async throws(DocumentError) in try await service.catalog.upgradeHistories() }
+            for database in Self.databasesLackingHistory(service) where !Task.isCancelled {
+                await attempt(service) { () async throws(DocumentError) in _ = try await History.start(database, Operation(service))
+                }
+            }
         }
         let (node, tables): (Node, [TableSchema]) = (service.node, service.historyTables)
         let ages: [UUID: UInt64] = note(tables, at: service.clock.monotonicNanoseconds())
@@ -99,6 +103,15 @@ final class HistoryTrim: Sendable {
             _ = note(service.historyTables, at: service.clock.monotonicNanoseconds())
         }
         await compact(usage, service)
+    }
+
+    /// The databases that were created before `document_history` was set to `always`.
+    private static func databasesLackingHistory(_ service: DocumentService) -> [String] {
+        guard service.settings.keepsAllHistories, service.node.proxy.isEnabled(.transactions) else { return [] }
+        let schema = service.node.schema
+        return ChangeLog(database: nil).followedDatabases(in: schema).filter {
+            $0 != ChangeLog.markDatabase && TrackedKeyspace($0, in: schema) == nil
+        }
     }
 
     /// Returns for how many nanoseconds each table has had its definition, at least.

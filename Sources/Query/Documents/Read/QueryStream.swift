@@ -167,6 +167,7 @@ final class QueryStream: FoldableStream {
             (input, plan, scan) = (expanded.output, expanded.input.plan, expanded.input.scan)
             rejected = expanded.input.rejected
         case nil:
+            try namespace?.refuseOplog()
             if let namespace { try await operation.snapshot?.noteMissing(namespace, operation) }
             try query.filter.checkMissingCollection()
             input = ArrayStream([])

@@ -31,6 +31,8 @@ package final class ConnectionState: Sendable {
     let application: Mutex<String?> = Mutex(nil)
     /// The cluster time of the reply that is due, in microseconds; 0 for none.
     let replyTime: Atomic<Int64> = Atomic(0)
+    /// The nanoseconds for which the current command has waited for events or documents.
+    private let waitTime: Atomic<UInt64> = Atomic(0)
     private let state: Mutex<State>
 
     package init(id: Int = 0, client: String = "embedded", requiresLogin: Bool = false) {
@@ -56,6 +58,13 @@ package final class ConnectionState: Sendable {
         let time: Int64 = replyTime.exchange(0, ordering: .relaxed)
         guard time > 0, case .timestamp(let seconds, let increment) = Value(clusterTime: time) else { return nil }
         return UInt64(seconds) << 32 | UInt64(increment)
+    }
+
+    func noteWait(_ nanoseconds: UInt64) { waitTime.wrappingAdd(nanoseconds, ordering: .relaxed) }
+
+    /// The nanoseconds that the last command has waited as its client asked, and that are no latency; 0 when asked again.
+    package func takeWaitTime() -> UInt64 {
+        waitTime.load(ordering: .relaxed) == 0 ? 0 : waitTime.exchange(0, ordering: .relaxed)
     }
 
     /// What the client may do now; nil if logins are off.

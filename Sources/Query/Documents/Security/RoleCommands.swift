@@ -11,13 +11,17 @@ enum RoleCommands {
     private static let fields: Set<String> = ["privileges", "roles", "authenticationRestrictions"]
 
     static let all: [Command] = [
-        Command("createRole", needs: superuser, fields: fields, isWrite: true, run: define),
-        Command("updateRole", needs: superuser, fields: fields, isWrite: true, run: define),
-        Command("dropRole", needs: superuser, fields: [], isWrite: true, run: drop),
+        Command("createRole", needs: managingRoles, fields: fields, isWrite: true, run: define),
+        Command("updateRole", needs: managingRoles, fields: fields, isWrite: true, run: define),
+        Command("dropRole", needs: managingRoles, fields: [], isWrite: true, run: drop),
     ]
 
-    private static let superuser: Requirement = Requirement { (check, _) throws(DocumentError) in
-        try check.require(check.privileges.isSuperuser, to: "define roles, which needs the role root", resource: nil)
+    private static let managingRoles: Requirement = Requirement { (check, _) throws(DocumentError) in
+        try check.require(
+            check.administersUsers(of: nil),
+            to: "define roles, which needs userAdminAnyDatabase or root",
+            resource: nil
+        )
     }
 
     /// Checks what the definitions of roles and users have in common.
@@ -46,9 +50,11 @@ enum RoleCommands {
                 throw DocumentError(51002, "Role \"\(name)\" already exists")
             }
             guard var role = isNew ? new : name.custom(in: schema.roles) else { throw RoleSchema.unknown(name) }
+            try invocation.permissions?.requireGranting(role, among: schema.roles)
             role.actionGrants = grants ?? role.actionGrants
             for old in role.roleNames where inherited?.contains(old) == false { try role.revoke(old, among: schema.roles) }
             for granted in inherited ?? [] { try role.grant(granted, among: schema.roles) }
+            try invocation.permissions?.requireGranting(role, among: schema.roles)
             return try keepingRoot(.putRole(role), invocation, in: schema)
         }
         return Document()
@@ -67,6 +73,7 @@ enum RoleCommands {
         guard !name.isBuiltIn else { throw DocumentError(.badValue, "\(name) is a built-in role and cannot be dropped") }
         try await invocation.changeSchema(.roleChange) { (schema) throws(DocumentError) in
             guard let role = name.custom(in: schema.roles) else { throw RoleSchema.unknown(name) }
+            try invocation.permissions?.requireGranting(role, among: schema.roles)
             return try keepingRoot(.dropRole(name: role.name), invocation, in: schema)
         }
         return Document()

@@ -48,7 +48,8 @@ enum UserCommands {
         guard role.verifier != nil else { throw DocumentError(.badValue, "createUser needs a password in the field pwd") }
         try await invocation.changeSchema(.roleChange) { [role] (schema) throws(DocumentError) in
             var role: RoleSchema = role
-            for granted in roles { try role.grant(granted, among: invocation.grantableRoles(in: schema)) }
+            try invocation.requireGranting(roles, among: schema.roles)
+            for granted in roles { try role.grant(granted, among: schema.roles) }
             guard schema.roles.conflict(withNew: name) == nil else {
                 throw DocumentError(51003, "User \"\(user)@\(invocation.database)\" already exists")
             }
@@ -74,12 +75,13 @@ enum UserCommands {
         }
         let changed: Schema = try await invocation.changeSchema(.roleChange) { (schema) throws(DocumentError) in
             var user: RoleSchema = try existing(invocation, in: schema)
-            try invocation.permissions?.requireControl(of: user)
+            try invocation.permissions?.requireControl(of: user, among: schema.roles)
             user.verifier = verifier ?? user.verifier
             if let asked { user.verifier = try narrowing(user.verifier, to: asked) }
             user.customData = customData ?? user.customData
             for role in user.roleNames where roles?.contains(role) == false { try user.revoke(role, among: schema.roles) }
-            for role in roles ?? [] { try user.grant(role, among: invocation.grantableRoles(in: schema)) }
+            try invocation.requireGranting(roles ?? [], among: schema.roles)
+            for role in roles ?? [] { try user.grant(role, among: schema.roles) }
             return try putting(user, invocation, in: schema)
         }
         if let user = try? existing(invocation, in: changed) { noteMissingMechanisms(of: user, invocation) }
@@ -99,7 +101,7 @@ enum UserCommands {
     private static func drop(_ invocation: Invocation) async throws(DocumentError) -> Document {
         try await invocation.changeSchema(.roleChange) { (schema) throws(DocumentError) in
             let user: RoleSchema = try existing(invocation, in: schema)
-            try invocation.permissions?.requireControl(of: user)
+            try invocation.permissions?.requireControl(of: user, among: schema.roles)
             guard user.id != invocation.operation.user else {
                 throw DocumentError(.illegalOperation, "a user cannot drop itself; log in as another administrator")
             }
@@ -113,7 +115,7 @@ enum UserCommands {
         let count: Collected<Int> = Collected(0)
         try await invocation.changeSchema(.roleChange) { (schema) throws(DocumentError) in
             let users: [RoleSchema] = schema.roles.users(of: invocation.database).filter { $0.id != invocation.operation.user }
-            for user in users { try invocation.permissions?.requireControl(of: user) }
+            for user in users { try invocation.permissions?.requireControl(of: user, among: schema.roles) }
             count.change { $0 = users.count }
             return users.map { .dropRole(name: $0.name) }
         }
@@ -128,7 +130,8 @@ enum UserCommands {
         guard !roles.isEmpty else { throw DocumentError(.badValue, "\(invocation.arguments.owner).roles must not be empty") }
         try await invocation.changeSchema(.roleChange) { (schema) throws(DocumentError) in
             var user: RoleSchema = try existing(invocation, in: schema)
-            for role in roles { try change(&user, role, invocation.grantableRoles(in: schema)) }
+            try invocation.requireGranting(roles, among: schema.roles)
+            for role in roles { try change(&user, role, schema.roles) }
             return try putting(user, invocation, in: schema)
         }
         return Document()
@@ -231,14 +234,14 @@ extension Requirement {
     /// Administering the users of the command's database, and granting the `roles` that it names.
     fileprivate static let administerUsers: Requirement = Requirement { (check, invocation) throws(DocumentError) in
         try check.requireUsers(of: invocation.database)
-        for role in try invocation.roleNames() ?? [] { try check.requireGranting(role) }
+        for role in try invocation.roleNames() ?? [] { try check.requireGranting(role, among: check.node.schema.roles) }
     }
 
     /// As in MongoDB, the roles decide, and not the user's database.
     fileprivate static let grantRoles: Requirement = Requirement { (check, invocation) throws(DocumentError) in
         let roles: [RoleName] = try invocation.roleNames() ?? []
         if roles.isEmpty { try check.requireUsers(of: invocation.database) }
-        for role in roles { try check.requireGranting(role) }
+        for role in roles { try check.requireGranting(role, among: check.node.schema.roles) }
     }
 }
 
@@ -252,29 +255,43 @@ extension PermissionCheck {
         )
     }
 
-    fileprivate func requireGranting(_ role: RoleName) throws(DocumentError) {
-        // Granting an unknown name fails by itself. Only a superuser grants or revokes a role that is not built in.
+    fileprivate func requireGranting(_ role: RoleName, among roles: Roles) throws(DocumentError) {
+        if let custom = role.custom(in: roles) { return try requireGranting(custom, among: roles) }
         let isAllowed: Bool = privileges.isSuperuser || role.builtIn.map(mayGrant) == true
-        let isUnknown: Bool =
-            !role.isBuiltIn && role.custom(in: node.schema.roles) == nil && command != "revokeRolesFromUser"
-            && administersUsers(of: role.database)
+        // Granting an unknown name fails by itself. Only a superuser revokes a role that CQL has created.
+        let isUnknown: Bool = !role.isBuiltIn && command != "revokeRolesFromUser" && administersUsers(of: role.database)
         try require(isAllowed || isUnknown, to: "grant or revoke the role \(role)", resource: role.description)
+    }
+
+    /// A custom role may have actions on any database, so it is for those who administer the users of all.
+    func requireGranting(_ custom: RoleSchema, among roles: Roles) throws(DocumentError) {
+        let name = RoleName(ofCQL: custom.name)
+        let isWithin = administersUsers(of: nil) && mayGrantAll(of: custom, among: roles)
+        try require(privileges.isSuperuser || isWithin, to: "grant, revoke or change the role \(name)", resource: name.description)
     }
 
     /// The role `restore` can make superusers.
     private func mayGrant(_ role: BuiltInRole) -> Bool { role.kind != .restore && administersUsers(of: role.database) }
 
+    /// Whether it could give somebody else all that a user or role has and inherits.
+    private func mayGrantAll(of holder: RoleSchema, among roles: Roles) -> Bool {
+        roles.inherited(by: holder).allSatisfy { role in
+            !role.isSuperuser && role.builtInRoles.allSatisfy(mayGrant)
+                && (role.name == holder.name || role.isCustomRole)
+                && (role.memberOf.isEmpty && role.actionGrants.isEmpty || administersUsers(of: nil))
+                && role.grants.keys.allSatisfy { $0.keyspace.map(privileges.administersUsers) ?? false }
+        }
+    }
+
     /// Whoever sets a user's password gets the user's permissions.
-    fileprivate func requireControl(of user: RoleSchema) throws(DocumentError) {
-        let isWithin: Bool =
-            !user.isSuperuser && user.memberOf.isEmpty && administersUsers(of: user.documentUser.database)
-            && user.builtInRoles.allSatisfy(mayGrant) && user.actionGrants.isEmpty
-            && user.grants.keys.allSatisfy { $0.keyspace.map(privileges.administersUsers) ?? false }
+    fileprivate func requireControl(of user: RoleSchema, among roles: Roles) throws(DocumentError) {
+        let isWithin: Bool = administersUsers(of: user.documentUser.database) && mayGrantAll(of: user, among: roles)
         let deed: String = "change the user \(user.name), who has permissions that it cannot grant"
         try require(privileges.isSuperuser || isWithin, to: deed, resource: user.name)
     }
 
-    private func administersUsers(of database: String?) -> Bool {
+    /// - Parameter database: nil for all.
+    func administersUsers(of database: String?) -> Bool {
         database.map(privileges.administersUsers)
             ?? (privileges.isSuperuser
                 || privileges.roles.contains { $0.builtInRoles.contains(BuiltInRole(.userAdmin, database: nil)) })
@@ -282,9 +299,9 @@ extension PermissionCheck {
 }
 
 extension Invocation {
-    /// Empty unless the client is a superuser, since a custom role may have been created after the permission check.
-    fileprivate func grantableRoles(in schema: Schema) -> Roles {
-        permissions?.privileges.isSuperuser == false ? Roles() : schema.roles
+    /// Checks again within the change, since a custom role may have been created or changed after the permission check.
+    fileprivate func requireGranting(_ names: [RoleName], among roles: Roles) throws(DocumentError) {
+        for name in names { try permissions?.requireGranting(name, among: roles) }
     }
 
     func roleNames() throws(DocumentError) -> [RoleName]? {

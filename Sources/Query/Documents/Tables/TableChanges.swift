@@ -69,6 +69,8 @@ final class TableChanges: ChangeRecorder {
 
     func noteWrite(in keyspace: String) { feeds.noteWrite(in: keyspace) }
 
+    func isWatched(_ keyspace: String) -> Bool { feeds.isWatched(keyspace) }
+
     // MARK: Schema changes
 
     func delaysWrites(to table: TableSchema, in schema: Schema, of node: Node) -> Bool {

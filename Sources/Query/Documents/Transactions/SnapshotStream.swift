@@ -57,7 +57,11 @@ final class SnapshotStream: DocumentStream {
             (DocumentRow.id(of: $0), $0)
         }
         if !operation.service.planted.contains(.scanWithoutOverlay) {
-            try await view.findChanges(of: decidingPaths, among: found.map(\.id).filter { !isWritten($0) }, operation)
+            try await view.findChanges(
+                of: decidingPaths(isLast: isLast),
+                among: found.map(\.id).filter { !isWritten($0) },
+                operation
+            )
         }
         try await takeOverlays()
         let stored: [(match: Match, hash: UInt128)] = try await query.context.compactMap(page ?? []) { document in
@@ -85,14 +89,13 @@ final class SnapshotStream: DocumentStream {
         return documents
     }
 
-    /// The fields whose changes can hide a match of the snapshot from the plan; nil if those of any can.
-    private var decidingPaths: [String]? {
+    /// The fields whose changes can hide a match of the snapshot from the plan, or delay it; nil if those of any can.
+    private func decidingPaths(isLast: Bool) -> [String]? {
         guard query.filter.testsOnlyPaths else { return nil }
         var paths = query.filter.paths
         // Nodes of earlier releases do not tell whether a page was interrupted.
-        guard query.hint != nil || scan.isPiecemeal.load(ordering: .relaxed) || !operation.proxy.isEnabled(.historyDeltas) else {
-            return paths
-        }
+        let mayMiss = scan.isPiecemeal.load(ordering: .relaxed) || !operation.proxy.isEnabled(.historyDeltas)
+        guard mayMiss || query.hint != nil || order != nil && !isLast else { return paths }
         for case let index? in plan.scans.map(\.indexScan?.index) {
             guard !index.isWildcard, !index.isText, index.partialFilter?.testsOnlyPaths != false else { return nil }
             paths += index.keyPattern.map(\.name) + (index.partialFilter?.paths ?? [])

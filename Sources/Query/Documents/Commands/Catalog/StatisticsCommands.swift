@@ -91,6 +91,12 @@ enum StatisticsCommands {
             "storageSize": scaled(sizes.storage), "indexes": .long(sizes.indexes.count), "indexSize": scaled(sizes.indexTotal),
             "totalSize": scaled(sizes.storage + sizes.indexTotal), "scaleFactor": .long(scale),
         ])
+        let node = invocation.service.node
+        if let total = invocation.service.settings.diskSize,
+            let free = try? node.environment.fileSystem.freeSpace(node.options.dataDirectory)
+        {
+            reply.append(contentsOf: ["fsUsedSize": scaled(max(total - free, 0)), "fsTotalSize": scaled(total)])
+        }
         // SSTables are immutable and have no room that later writes could use.
         if wantsFreeStorage {
             reply.append(contentsOf: ["freeStorageSize": 0.0, "indexFreeStorageSize": 0.0, "totalFreeStorageSize": 0.0])

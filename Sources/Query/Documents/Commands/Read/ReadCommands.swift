@@ -133,6 +133,7 @@ enum ReadCommands {
 
     private static func count(_ invocation: Invocation) async throws(DocumentError) -> Document {
         let source = try invocation.service.catalog.source(try invocation.namespace())
+        if source == nil { try invocation.namespace().refuseOplog() }
         let query: Query = try await invocation.parse { () throws(DocumentError) in try countQuery(invocation) }
         let stream = QueryStream(query, on: source, invocation.operation)
         if let count = try await stream.countWithoutScan(isExact: false, invocation.operation) { return ["n": .integer(count)] }
