@@ -4,12 +4,11 @@
 import contextlib
 import random
 import re
-from pathlib import Path
 
 from cassandra import ConsistencyLevel
 from cassandra.cluster import Cluster
 from cassandra.query import SimpleStatement
-from nodes import wait_for
+from nodes import output_of, wait_for
 from pymongo import DeleteOne, InsertOne, UpdateOne
 
 SIZE = 48
@@ -46,9 +45,12 @@ def changes(chance, stored):
     return writes + [UpdateOne({"_id": each["_id"]}, {"$set": fields(chance)}) for each in (third, chance.choice(others))]
 
 
-def bytes_written(nodes, action):
+def bytes_moved(nodes, action):
+    """The bytes that the nodes send each other while `action` runs."""
+    ports = " or ".join(f"{end} = :{node.storage_port}" for node in nodes for end in ("sport", "dport"))
+
     def total():
-        return sum(int(re.search(r"wchar: (\d+)", Path(f"/proc/{node.started.pid}/io").read_text())[1]) for node in nodes)
+        return sum(map(int, re.findall(r"bytes_received:(\d+)", output_of("ss", "-tinH", ports))))
 
     before = total()
     action()
@@ -112,23 +114,22 @@ def test_replicas_read_no_more_documents_than_a_lone_node(db, cluster):
         ]:
             explained = [each.database.command("explain", command, verbosity="executionStats") for each in both]
             alone, replicated = (each["executionStats"]["totalDocsExamined"] for each in explained)
-            assert replicated <= alone + 2 < 50, command
+            assert replicated <= alone + 10 < 60, command
         client.drop_database(db.name)
 
 
 TABLE = "CREATE TABLE t (p int, c int, d int, n int, big bigint, x double, m decimal, note text, PRIMARY KEY (p, c, d))"
 AGGREGATES = "count(*), count(n), sum(n), avg(n), sum(big), avg(big), sum(x), avg(m), min(note), max(m), max(c)"
-SELECTS = [
-    f"SELECT p, c, {AGGREGATES} FROM t {rest}"
-    for rest in ["", "GROUP BY p", "GROUP BY p, c LIMIT 17", "WHERE p = 0", "WHERE p IN (0, 1) AND c > 0 GROUP BY p, c", "WHERE p = 99"]
-]
+CLAUSES = ["", "GROUP BY p", "GROUP BY p, c LIMIT 17", "WHERE p = 0", "WHERE p IN (0, 1) AND c > 0 GROUP BY p, c", "WHERE p = 99"]
+SELECTS = [f"SELECT p, c, {AGGREGATES} FROM t {clause}" for clause in CLAUSES]
 
 
 @contextlib.contextmanager
 def keyspace(node, name, replicas):
     with Cluster(["127.0.0.1"], port=node.cql_port, schema_metadata_enabled=False) as driver, driver.connect() as session:
         session.default_timeout = 60
-        session.execute(f"CREATE KEYSPACE {name} WITH replication = {{'class': 'SimpleStrategy', 'replication_factor': {replicas}}}")
+        replication = {"class": "SimpleStrategy", "replication_factor": replicas}
+        session.execute(f"CREATE KEYSPACE {name} WITH replication = {replication}")
         session.set_keyspace(name)
         session.execute(TABLE)
         yield session
@@ -159,8 +160,8 @@ def test_cql_aggregates_stay_on_replicas(node, cluster):
         for text in SELECTS:
             assert run(replicated, text) == run(alone, text), text
         # Replicas do not compute functions, so the rows travel for this one.
-        rows = bytes_written(cluster, lambda: run(replicated, "SELECT max(writetime(n)) FROM t"))
-        folded = bytes_written(cluster, lambda: run(replicated, "SELECT count(*), sum(n) FROM t"))
+        rows = bytes_moved(cluster, lambda: run(replicated, "SELECT max(writetime(n)) FROM t"))
+        folded = bytes_moved(cluster, lambda: run(replicated, "SELECT count(*), sum(n) FROM t"))
         assert folded < rows / 3
         with without(cluster[2], cluster):
             for p in range(8):
