@@ -27,6 +27,8 @@ struct LocalIndexScan: Sendable {
     var deadline: UInt64 = .max
     /// Until when each shard goes on with a count, on the monotonic clock.
     var countEnd: UInt64 = 0
+    /// False if each shard reads all its rows in the turn in which it finds them.
+    var mayDeferRows: Bool = true
 
     /// Starts the read.
     ///
@@ -39,7 +41,7 @@ struct LocalIndexScan: Sendable {
             addFragments(to: page, on: node, completion: completion)
         }
         scan.seen?.rewind(to: scan)
-        var part = scan.part(shardCount: node.shards.count)
+        var part = scan.part(shardCount: node.shards.count, mayDeferRows: mayDeferRows)
         for shard in node.shards {
             if !scan.afterInShards.isEmpty { part.after = scan.afterInShards[shard.index] }
             let page: @Sendable () -> Void = { [part] in
@@ -68,6 +70,8 @@ struct LocalIndexScan: Sendable {
     }
 
     /// Reads the rows behind the skipped ones that have come without their fragments.
+    ///
+    /// One that has lost its term since may have moved within the scan, so then the page is read again in one step.
     private func addFragments(to page: IndexPage, on node: Node, completion: @escaping @Sendable (Outcome) -> Void) {
         var complete: IndexPage = page
         complete.isInterrupted = true
@@ -81,7 +85,15 @@ struct LocalIndexScan: Sendable {
             }
         }
         let shards: [Shard] = node.shards.filter { !lacking[$0.index].isEmpty }
-        let batch = ShardedBatch<Outcome>(count: shards.count) { [complete] in completion(merge($0 + [.success(.page(complete))])) }
+        let batch = ShardedBatch<Outcome>(count: shards.count) { [complete] outcomes in
+            let merged: Outcome = merge(outcomes + [.success(.page(complete))])
+            guard case .success(.page(let whole)) = merged else { return completion(merged) }
+            let count: Int? = whole.next?.withView { end in page.rows.prefixCount { !scan.precedes(end, $0.position) } }
+            guard whole.rows.count < count ?? page.rows.count else { return completion(merged) }
+            var again: LocalIndexScan = self
+            again.mayDeferRows = false
+            again.start(on: node, completion: completion)
+        }
         var part: OrderedScan = scan
         part.skipCount = 0
         part.bytesMax = scan.bytesMax / shards.count
@@ -183,14 +195,16 @@ extension OrderedScan {
     }
 
     /// The scan for one shard of a node.
-    fileprivate func part(shardCount: Int) -> OrderedScan {
+    fileprivate func part(shardCount: Int, mayDeferRows: Bool) -> OrderedScan {
         guard shardCount > 1 else { return self }
         let fraction: Double = 1 / Double(shardCount)
-        let defersRows: Bool =
+        let isShort: Bool =
             predicate == nil && grouping == nil && seen == nil && !isCount && rowsMax <= Self.deferredRowsMax * shardCount
-        guard defersRows || skipCount > 0 else {
+        guard mayDeferRows, isShort || skipCount > 0 else {
             // The more shards there are, the likelier it is that one of them makes the page short.
-            return share(fraction, deviations: 1 + Double(Int.bitWidth - 1 - shardCount.leadingZeroBitCount) / 2)
+            var part: OrderedScan = share(fraction, deviations: 1 + Double(Int.bitWidth - 1 - shardCount.leadingZeroBitCount) / 2)
+            part.skipCount = 0
+            return part
         }
         var part: OrderedScan = share(fraction)
         if skipCount > 0 {
