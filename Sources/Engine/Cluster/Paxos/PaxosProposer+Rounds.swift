@@ -115,7 +115,7 @@ extension PaxosProposer {
                 return
             }
         }
-        if let commit = latestCommit, !isApplied(commit) {
+        if let commit = unreadCommit {
             begin(.committing(commit, .finish), moment)
             actions.append(.send(.commit(commit), to: request.commitTargets))
             return
@@ -145,10 +145,16 @@ extension PaxosProposer {
         }
     }
 
-    /// Whether the reads have what was committed.
-    private func isApplied(_ commit: PaxosVote) -> Bool {
-        isOutdated(commit.value)
-            || promises.contains { $0.promise.committed?.ballot == commit.ballot && !request.pending.contains($0.replica) }
+    /// The latest commit, if the reads may lack it.
+    private var unreadCommit: PaxosVote? {
+        guard let commit = latestCommit, !isOutdated(commit.value) else { return nil }
+        // One replica may know only the name of a final commit, and the other may have promised just before it applied the value.
+        for (_, promise) in promises where commit.value.isEmpty {
+            guard let vote = promise.accepted, vote.value.origin == commit.value.origin, vote.ballot <= commit.ballot else { continue }
+            return PaxosVote(ballot: commit.ballot, value: vote.value)
+        }
+        let isRead: Bool = promises.contains { $0.promise.committed?.ballot == commit.ballot && !request.pending.contains($0.replica) }
+        return isRead ? nil : commit
     }
 
     /// Sees to it that the latest commit is at a majority before anything is proposed on top of it.
