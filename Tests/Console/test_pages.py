@@ -196,6 +196,8 @@ def test_the_tasks_page_shows_progress_and_time_left(page, nodes):
     nodes.admin("setcompactionthroughput", mebibytes="1")
     page.open("tasks")
     page.shows("#repair", "Scheduled repairs")
+    page.shows("#backups", "never")
+    page.shows("#sessions", "Open change streams")
 
     def is_compacting():
         if not nodes.admin("compactionstats")["pending"]:

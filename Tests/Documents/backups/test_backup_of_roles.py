@@ -110,3 +110,17 @@ def test_only_a_superuser_saves_and_restores_them_and_only_with_everything(sourc
 
 def test_format_1_is_said_to_have_none(target):
     assert "holds no users" in admin(target, "restore", "--dry-run", FIXTURE.with_name("backup-1"))["warnings"][0]
+
+
+def test_the_role_backup_may_back_up_and_nothing_else(source, tmp_path):
+    with log_in(source, "cassandra", source.password) as client:
+        client.admin.command("createUser", "nightly", pwd=PASSWORD, roles=["backup"])
+        try:
+            for name in "full", "next":
+                report = admin(source, "backup", "--incremental", "--keep", "2", tmp_path / name, user="nightly")
+            assert (report["base"], report["rows"], report["roles"]) == ("full", 2, [])
+            for command in ["status"], ["restore", "--replace", tmp_path / "next"]:
+                with pytest.raises(AssertionError, match="permission"):
+                    admin(source, *command, user="nightly")
+        finally:
+            client.admin.command("dropUser", "nightly")

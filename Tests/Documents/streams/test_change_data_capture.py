@@ -224,7 +224,7 @@ def test_a_restored_table_is_followed_again(cql, db, node, tmp_path):
         token = stream.resume_token
     node.admin("restore", "--merge", tmp_path / "backup")
     with pytest.raises(OperationFailure, match="cannot resume"):
-        db.t.watch(resume_after=token)
+        db.t.watch(resume_after=token).next()
     cql(f"DROP KEYSPACE {db.name}")
     node.admin("restore", tmp_path / "backup")
     cql("INSERT INTO t (k) VALUES (2)")

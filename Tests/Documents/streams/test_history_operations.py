@@ -36,7 +36,8 @@ def token_before_a_write(collection):
 def is_lost(collection, token):
     try:
         with collection.watch(resume_after=token) as stream:
-            stream.try_next()
+            while stream.try_next():
+                pass
     except OperationFailure as error:
         if error.code != HISTORY_LOST:
             raise

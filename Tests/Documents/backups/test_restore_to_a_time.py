@@ -1,0 +1,217 @@
+# SPDX-License-Identifier: Apache-2.0
+"""`restore --replace` and `--at`, `backup --follow`, and `listchanges`."""
+
+import pathlib
+import shutil
+import types
+
+import pytest
+from nodes import BINARY, wait_for
+from object_storage import fill
+from pymongo.errors import DuplicateKeyError, OperationFailure
+from recovery import admin, contents, following, intercepting, kill_after, now
+
+TABLE = """CREATE TABLE t (p int, c int, v int, l list<int>, s text static, PRIMARY KEY (p, c))
+    WITH cdc = true AND transactional_mode = 'full'"""
+ROWS = "; ".join(f"INSERT INTO t (p, c, v, l, s) VALUES ({p}, {c}, {c}, [{p}], 's')" for p in range(3) for c in range(3))
+MISTAKES = """DELETE FROM t WHERE p = 0; DELETE FROM t WHERE p = 1 AND c > 0;
+    UPDATE t SET l = l + [9], s = 'x' WHERE p = 2 AND c = 0; INSERT INTO t (p, c) VALUES (0, 7)"""
+
+
+def rows(tools, table="t"):
+    return tools.query(f"SELECT p, c, v, l, s, writetime(v) FROM {table}")
+
+
+def test_replace_brings_back_what_a_merge_cannot(node, db, tmp_path):
+    db.a.create_index("mail", unique=True)
+    db.a.insert_many({"_id": n, "mail": n} for n in range(5))
+    expected = contents(db)
+    admin(node, "backup", tmp_path / "b", db.name)
+    db.a.delete_many({"_id": {"$lt": 3}})
+    db.a.update_one({"_id": 3}, {"$set": {"mail": 0}})
+    db.a.insert_one({"_id": 9})
+    assert "--replace" in admin(node, "restore", tmp_path / "b", code=1)
+    assert admin(node, "restore", tmp_path / "b", "--merge")["hidden"] == 4
+    (change,) = admin(node, "restore", tmp_path / "b", "--replace", "--dry-run")["changes"]
+    assert change == {"table": f"{db.name}.a", "inserts": 3, "updates": 1, "deletes": 1}
+    kill_after(node, "restorerows", "restore", tmp_path / "b", "--replace")
+    assert db.a.distinct("_id") == [3, 4, 9]
+    admin(node, "restore", tmp_path / "b", "--replace")
+    assert contents(db) == expected
+    with pytest.raises(DuplicateKeyError):
+        db.a.insert_one({"mail": 1})
+
+
+def test_replace_gives_a_table_its_columns_indexes_and_views_again(node, db, remote_tools, tmp_path):
+    db.a.insert_one({})
+    remote_tools.query(
+        """CREATE TABLE u (k int PRIMARY KEY, v int, w int); CREATE INDEX by_v ON u (v) USING 'sai';
+        CREATE MATERIALIZED VIEW m AS SELECT k, v FROM u WHERE v IS NOT NULL AND k IS NOT NULL PRIMARY KEY (v, k);
+        INSERT INTO u (k, v, w) VALUES (1, 2, 3)"""
+    )
+    described = remote_tools.shell("-e", f"DESCRIBE KEYSPACE {db.name}").stdout
+    admin(node, "backup", tmp_path / "b", db.name)
+    remote_tools.query("ALTER TABLE u ADD late int; DROP INDEX by_v; DELETE FROM u WHERE k = 1; INSERT INTO u (k, v) VALUES (5, 6)")
+    admin(node, "restore", tmp_path / "b", f"{db.name}.u", "--replace")
+    assert remote_tools.query("SELECT k, w FROM u WHERE v = 2") == [{"k": 1, "w": 3}]
+    wait_for(lambda: remote_tools.query("SELECT k, v FROM m") == [{"k": 1, "v": 2}], "the view")
+    assert remote_tools.shell("-e", f"DESCRIBE KEYSPACE {db.name}").stdout == described
+    remote_tools.query("DROP MATERIALIZED VIEW m; DROP TABLE u")
+
+
+def test_a_restore_ends_only_the_streams_of_what_it_changes(node, db, tmp_path):
+    db.a.insert_one({"_id": 1})
+    db.b.insert_one({"_id": 1})
+    admin(node, "backup", tmp_path / "b", db.name)
+    with db.b.watch() as other, db.watch() as whole:
+        admin(node, "restore", tmp_path / "b", f"{db.name}.a", "--as", f"{db.name}.old")
+        db.b.insert_one({"_id": 2})
+        assert [whole.next()["operationType"] for _ in range(2)] == ["restore", "insert"]
+        admin(node, "restore", tmp_path / "b", f"{db.name}.a", "--merge")
+        db.b.insert_one({"_id": 3})
+        assert [other.next()["documentKey"]["_id"] for _ in range(2)] == [2, 3]
+        with pytest.raises(OperationFailure, match="was restored"):
+            whole.next()
+
+
+def test_a_database_returns_as_it_was_before_writes_renames_and_drops(node, client, db):
+    for name in "abc":
+        db[name].insert_many({"_id": n, "v": name} for n in range(5))
+    time, expected = now(db), contents(db)
+    for value in range(2):
+        db.a.update_many({"_id": {"$gt": 2}}, {"$set": {"v": value}})
+    db.a.delete_one({"_id": 0})
+    db.a.insert_one({"_id": 9})
+    db.b.rename("c", dropTarget=True)
+    db.b.insert_one({"_id": "new"})
+    (line,) = admin(node, "listchanges", f"{db.name}.a", "--from", time, "--by", "minute")["changes"][-1:]
+    assert line["inserts"] == 1
+    # Writes go on while it reads.
+    with intercepting(node, "backuprows", lambda: db.c.update_many({}, {"$inc": {"n": 1}})) as port:
+        report = admin(types.SimpleNamespace(admin_port=port), "restore", "--at", time, db.name, "--as", "beside")
+    assert report["rows"] == 15 and contents(client.beside) == expected
+    client.drop_database("beside")
+    client.drop_database(db)
+    for _ in range(2):
+        admin(node, "restore", "--at", time, db.name, "--replace")
+        assert contents(db) == expected
+
+
+def test_more_changes_than_fit_into_memory_are_undone(node, db):
+    fill(db.a, 18)
+    time, expected = now(db), contents(db)
+    db.a.update_many({"_id": {"$lt": 9}}, {"$set": {"v": 1}})
+    db.a.delete_many({"_id": {"$mod": [9, 0], "$gt": 0}})
+    db.a.update_many({"_id": {"$gt": 3}}, {"$unset": {"bytes": 1}})
+    db.a.delete_many({"_id": {"$lt": 6}})
+    assert admin(node, "restore", "--at", time, db.name, "--replace")["rows"] == 18 * 8
+    assert contents(db) == expected
+
+
+def test_a_table_with_cdc_returns_with_its_timestamps(node, db, remote_tools):
+    db.a.insert_one({})
+    remote_tools.query(f"{TABLE}; {ROWS}; CREATE TABLE plain (k int PRIMARY KEY)")
+    time, expected = now(db), rows(remote_tools)
+    remote_tools.query(MISTAKES)
+    assert "plain has no history" in admin(node, "restore", "--at", time, f"{db.name}.plain", "--replace", code=1)
+    report = admin(node, "restore", "--at", time, db.name, "--replace")
+    assert "plain is not restored" in report["warnings"][0] and rows(remote_tools) == expected
+    time = now(db)
+    remote_tools.query("TRUNCATE t")
+    assert "was truncated at" in admin(node, "restore", "--at", time, db.name, "--replace", code=1)
+    remote_tools.query("DROP TABLE t; DROP TABLE plain")
+
+
+def test_a_table_with_cdc_is_saved_atomically(node, db, remote_tools, tmp_path):
+    db.a.insert_one({})
+    remote_tools.query(f"{TABLE}; {ROWS}")
+    # The second table that is read is `t`.
+    steps = iter(["", MISTAKES])
+
+    def write():
+        if statements := next(steps, ""):
+            remote_tools.query(statements)
+
+    with intercepting(node, "backuprows", write) as port:
+        report = admin(types.SimpleNamespace(admin_port=port), "backup", tmp_path / "b", db.name)
+    assert not [warning for warning in report["warnings"] if "atomic" in warning]
+    admin(node, "restore", tmp_path / "b", f"{db.name}.t", "--as", f"{db.name}.copy")
+    assert rows(remote_tools, "copy") == rows(remote_tools) != []
+    remote_tools.query("DROP TABLE t; DROP TABLE copy")
+
+
+def test_a_time_that_is_not_covered_or_not_clear_is_refused(node, db):
+    db.a.insert_one({})
+    assert "has no history" in admin(node, "restore", "--at", "2020-01-01T00:00Z", db.name, code=1)
+    now(db)
+    for time in "2020-01-01T00:00Z", "2999-01-01 00:00:00+01:00":
+        assert f"the history of {db.name} covers 2" in admin(node, "restore", "--at", time, db.name, "--replace", code=1)
+    for time in "2020-01-01T00:00:00", "2020-01-01", "14:01", "1700000000":
+        assert "a zone" in admin(node, "restore", "--at", time, db.name, code=2)
+    assert len(db.list_collection_names()) == 1
+
+
+def test_a_followed_backup_gives_each_time_and_names_its_damage(node, client, db, remote_tools, tmp_path):
+    folder = tmp_path / "b"
+    command = [BINARY, "admin", "--port", node.admin_port, "backup", "--follow", folder, db.name]
+    db.a.insert_many({"_id": n} for n in range(3))
+    db.create_collection("log", capped=True, size=10_000, max=3).insert_one({"_id": 9})
+    remote_tools.query(f"{TABLE}; {ROWS}; CREATE TABLE plain (k int PRIMARY KEY)")
+    states = {}
+
+    def note():
+        states[now(db)] = contents(db), list(db.log.find())
+
+    with following(command, folder) as wait_until_saved:
+        wait_until_saved(now(db))
+    db.a.update_many({}, {"$set": {"v": 1}})
+    db.log.insert_many({"_id": n} for n in (5, 7, 6))
+    db.log.update_one({"_id": 7}, {"$set": {"v": 1}})
+    db.new.insert_one({"_id": 1})
+    remote_tools.query(MISTAKES)
+    note()
+    db.new.rename("a", dropTarget=True)
+    remote_tools.query("TRUNCATE t; INSERT INTO t (p, c) VALUES (8, 8)")
+    note()
+    admin(node, "restore", "--at", min(states), f"{db.name}.a", "--replace")
+    during_gap = now(db)
+    with following(command, folder) as wait_until_saved:
+        wait_until_saved(during_gap)
+    db.a.delete_one({"_id": 0})
+    note()
+    with following(command, folder) as wait_until_saved:
+        wait_until_saved(max(states))
+    for time, expected in states.items():
+        report = admin(node, "restore", "--at", time, folder, db.name, "--as", "copy")
+        assert (contents(client.copy), list(client.copy.log.find())) == expected
+        assert [warning for warning in report["warnings"] if "plain has no history" in warning]
+        remote_tools.query("DROP KEYSPACE copy")
+    assert "is covered only before" in admin(node, "restore", "--at", during_gap, folder, "--replace", code=1)
+    assert " covers 2" in admin(node, "restore", "--at", "2020-01-01T00:00Z", folder, code=1)
+    assert admin(None, "listbackups", folder)["backups"][0]["latest"] == admin(None, "verifybackup", folder)["latest"]
+    segment = sorted(folder.glob("history/*.segment"))[1]
+    for damage in lambda: segment.write_bytes(segment.read_bytes()[:-1]), segment.unlink:
+        damage()
+        assert segment.name in admin(None, "verifybackup", folder, code=1)
+        assert segment.name in admin(node, "restore", "--at", max(states), folder, db.name, "--as", "copy", code=1)
+    assert "copy" not in client.list_database_names()
+    remote_tools.query("DROP TABLE t; DROP TABLE plain")
+
+
+def test_backups_of_format_4_are_restored(node, client, remote_tools, tmp_path):
+    folder = shutil.copytree(pathlib.Path(__file__).parent / "backup-4", tmp_path / "copy") / "incremental"
+    for arguments, balances, value in ([], [90, 10], 1), (["--at", admin(None, "verifybackup", folder)["latest"]], [70, 30], 2):
+        admin(node, "restore", folder, *arguments)
+        assert [each["balance"] for each in client.bank4.accounts.find().sort("_id")] == balances
+        assert client.bank4.t.find_one()["v"] == value
+        remote_tools.shell("-e", "DROP KEYSPACE bank4")
+
+
+def test_slow_writes_are_logged_with_their_kind_and_user(new_node):
+    node = new_node(document_slow_query_threshold="1ms", num_shards=1).start()
+    with node.connect() as client:
+        client.shop.orders.insert_many({"_id": n} for n in range(2000))
+        client.shop.orders.delete_many({"secret": {"$ne": 1234567}})
+    node.wait_for_output('Slow delete on "shop.orders"')
+    assert 'Slow insert on "shop.orders"' in node.read_log() and "user anonymous, client 127.0.0.1" in node.read_log()
+    assert "1234567" not in node.read_log()

@@ -1,0 +1,186 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Rules of object stores and sources of credentials that MinIO does not have, played by mocks on loopback."""
+
+import base64
+import contextlib
+import datetime
+import hashlib
+import http.server
+import itertools
+import json
+import os
+import subprocess
+import threading
+import urllib.parse
+
+import pytest
+from nodes import BINARY, wait_for
+from object_storage import fill
+from recovery import admin, contents, now
+
+KEYS = {"AWS_ACCESS_KEY_ID": "made-up", "AWS_SECRET_ACCESS_KEY": "made-up"}
+
+
+def refusal(status, code):
+    return status, f"<Error><Code>{code}</Code></Error>"
+
+
+class Request(http.server.BaseHTTPRequestHandler):
+    """One bucket in memory. The server's `rule(request)` may return (status, body) in place of the usual answer."""
+
+    protocol_version = "HTTP/1.1"
+    disable_nagle_algorithm = True
+
+    def log_message(self, *_):
+        pass
+
+    def answer(self):
+        path, _, query = self.path.partition("?")
+        self.key = urllib.parse.unquote(path[1:].partition("/")[2])
+        self.query = dict(urllib.parse.parse_qsl(query, keep_blank_values=True))
+        self.body = self.rfile.read(int(self.headers.get("content-length", 0)))
+        status, body = self.server.rule(self) or self.usual(self.server.objects, self.server.parts)
+        body = body.encode() if isinstance(body, str) else body
+        self.send_response(status)
+        self.send_header("content-length", len(body))
+        self.send_header("etag", "tag")
+        self.end_headers()
+        self.wfile.write(body)
+
+    do_GET = do_PUT = do_POST = do_DELETE = answer
+
+    def usual(self, objects, parts):
+        if (prefix := self.query.get("prefix")) is not None:
+            known = dict(objects)
+            names = {prefix + "".join(key[len(prefix) :].partition("/")[:2]) for key in known if key.startswith(prefix)}
+            rows = [
+                f"<Contents><Key>{name}</Key><Size>{len(known[name])}</Size><ETag>tag</ETag></Contents>"
+                if name in known
+                else f"<CommonPrefixes><Prefix>{name}</Prefix></CommonPrefixes>"
+                for name in sorted(names)
+            ]
+            return 200, f"<ListBucketResult>{''.join(rows)}</ListBucketResult>"
+        if "uploads" in self.query:
+            return 200, "<InitiateMultipartUploadResult><UploadId>u</UploadId></InitiateMultipartUploadResult>"
+        if "partNumber" in self.query:
+            parts.append(self.body)
+        elif self.command == "POST":
+            objects[self.key] = b"".join(parts)
+            return 200, "<CompleteMultipartUploadResult><ETag>tag</ETag></CompleteMultipartUploadResult>"
+        elif self.command == "PUT":
+            objects[self.key] = self.body
+        elif self.command == "DELETE":
+            objects.pop(self.key, None)
+        elif self.key in objects:
+            first, last = map(int, self.headers["range"].removeprefix("bytes=").split("-"))
+            return 206, objects[self.key][first : last + 1]
+        else:
+            return refusal(404, "NoSuchKey")
+        return 200, ""
+
+
+@pytest.fixture
+def mock(tmp_path):
+    """Starts servers. Nothing of the user's own settings is in their `environment`."""
+    with contextlib.ExitStack() as stack:
+
+        def start(rule=lambda _: None):
+            server = stack.enter_context(http.server.ThreadingHTTPServer(("127.0.0.1", 0), Request))
+            server.rule, server.objects, server.parts = rule, {}, []
+            server.url = f"http://127.0.0.1:{server.server_port}"
+            server.environment = {"PATH": os.environ["PATH"], "HOME": str(tmp_path), "AWS_ENDPOINT_URL": server.url}
+            threading.Thread(target=server.serve_forever, args=[0.01], daemon=True).start()
+            stack.callback(server.shutdown)
+            return server
+
+        yield start
+
+
+def test_a_bucket_with_locks_encryption_equal_parts_and_no_deletes(mock, node, db):
+    passing = [refusal(307, "TemporaryRedirect"), refusal(409, "OperationAborted")]
+
+    def rule(request):
+        digest = base64.b64encode(hashlib.md5(request.body).digest()).decode()
+        is_new = request.command == "PUT" and not request.query or "uploads" in request.query
+        if request.command == "PUT" and request.headers["content-md5"] != digest:
+            return refusal(400, "InvalidRequest")
+        if request.command == "DELETE" or is_new != (request.headers["x-amz-server-side-encryption"] == "AES256"):
+            return refusal(403, "AccessDenied")
+        return passing.pop() if passing else None
+
+    s3 = mock(rule)
+    environment = s3.environment | KEYS | {"THOLOS_S3_SSE": "AES256", "THOLOS_S3_PART_MIB": "5"}
+    fill(db.a, 11)
+    admin(node, "backup", "s3://bucket/first", db.name, environment=environment)
+    assert [len(part) for part in s3.parts[:-1]] == [5 << 20] * 2
+    assert admin(None, "verifybackup", "s3://bucket/first", environment=environment)["rows"] == 88
+    db.a.drop()
+    report = admin(node, "backup", "--keep", 1, "s3://bucket/second", db.name, environment=environment)
+    assert "cannot be deleted" in report["warnings"][-1]
+    assert [each["state"] for each in admin(None, "listbackups", "s3://bucket", environment=environment)["backups"]] == [
+        "complete"
+    ] * 2
+
+
+def test_a_series_is_pruned_and_followed_in_a_bucket(mock, node, db):
+    s3 = mock()
+    environment = s3.environment | KEYS
+    db.a.insert_one({"_id": 1})
+    for name in "ab":
+        admin(node, "backup", "--keep", 1, f"s3://bucket/x/{name}", db.name, environment=environment)
+    assert {key.split("/")[1] for key in s3.objects} == {"b"}
+    now(db)
+    assert admin(node, "backup", "--incremental", "s3://bucket/x/c", db.name, environment=environment)["base"] == "b"
+    db.a.insert_one({"_id": 2})
+    time, expected = now(db), contents(db)
+    db.a.drop()
+    command = [BINARY, "admin", "--port", str(node.admin_port), "backup", "--follow", "s3://bucket/x/c", db.name]
+    with subprocess.Popen(command, env=environment) as follower:
+        try:
+            wait_for(lambda: any(key.endswith(".segment") for key in list(s3.objects)), "a segment")
+        finally:
+            follower.kill()
+    admin(node, "restore", "--at", time, "s3://bucket/x/c", environment=environment)
+    assert contents(db) == expected
+
+
+@pytest.mark.parametrize("source", ["container", "web identity", "process"])
+def test_temporary_credentials_are_fetched_and_renewed(mock, tmp_path, source):
+    """The store calls the first ones expired."""
+    numbers = itertools.count(1)
+    expiry = (datetime.datetime.now(datetime.timezone.utc) + datetime.timedelta(hours=1)).isoformat()
+    (tmp_path / "token").write_text("a+token\n")
+
+    def keys(number):
+        return {"AccessKeyId": f"KEY{number}", "SecretAccessKey": "made-up", "SessionToken": "session", "Expiration": expiry}
+
+    def issue(request):
+        if request.headers["authorization"] == "a+token":
+            return 200, json.dumps(keys(next(numbers))).replace("SessionToken", "Token")
+        form = dict(urllib.parse.parse_qsl(request.body.decode()))
+        if (form.get("WebIdentityToken"), form.get("RoleArn")) != ("a+token", "arn:aws:iam::1:role/r"):
+            return 403, ""
+        fields = "".join(f"<{name}>{value}</{name}>" for name, value in keys(next(numbers)).items())
+        return 200, f"<R><AssumeRoleWithWebIdentityResult><Credentials>{fields}</Credentials></AssumeRoleWithWebIdentityResult></R>"
+
+    def rule(request):
+        is_current = "KEY2/" in request.headers["authorization"] and request.headers["x-amz-security-token"] == "session"
+        return None if is_current else refusal(400, "ExpiredToken")
+
+    issuer, s3 = mock(issue), mock(rule)
+    for number in 1, 2:
+        (tmp_path / f"keys{number}").write_text(json.dumps(keys(number) | {"Version": 1}))
+    (tmp_path / "config").write_text(f"[default]\ncredential_process = cd {tmp_path} && cat keys1 && cp keys2 keys1\n")
+    variables = {
+        "container": {
+            "AWS_CONTAINER_CREDENTIALS_FULL_URI": f"{issuer.url}/v1/credentials",
+            "AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE": str(tmp_path / "token"),
+        },
+        "web identity": {
+            "AWS_ENDPOINT_URL_STS": issuer.url,
+            "AWS_ROLE_ARN": "arn:aws:iam::1:role/r",
+            "AWS_WEB_IDENTITY_TOKEN_FILE": str(tmp_path / "token"),
+        },
+        "process": {"AWS_CONFIG_FILE": str(tmp_path / "config")},
+    }[source]
+    assert admin(None, "listbackups", "s3://bucket", environment=s3.environment | variables) == {"backups": []}
