@@ -30,9 +30,11 @@ extension Node {
         var next = schema
         for edit in edits { next.apply(edit, version: schema.version) }
         return next.changes(since: schema).old.compactMap { table in
-            let goes = next.table(storageID: table.storageID) == nil
+            // A dropped table with cdc stays under a hidden name for a while. Its snapshot is taken at the drop.
+            func isGone(_ table: TableSchema?) -> Bool { table?.name.hasPrefix("$") != false }
+            let goes = !isGone(table) && isGone(next.table(storageID: table.storageID))
             guard goes, table.view == nil, table.options.allowAutoSnapshot else { return nil }
-            return (table, next.table(id: table.id) == nil)
+            return (table, isGone(next.table(id: table.id)))
         }
     }
 

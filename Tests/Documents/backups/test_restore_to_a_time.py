@@ -122,6 +122,25 @@ def test_a_table_with_cdc_returns_with_its_timestamps(node, db, remote_tools):
     remote_tools.query("DROP TABLE t; DROP TABLE plain")
 
 
+def test_a_dropped_table_with_cdc_is_out_of_sight_and_returns(node, db, remote_tools):
+    db.a.insert_one({})
+    create = """CREATE TYPE point (x int); CREATE TABLE d (k int PRIMARY KEY, v int, at point) WITH cdc = true;
+        CREATE INDEX by_v ON d (v) USING 'sai'"""
+    remote_tools.query(f"{create}; INSERT INTO d (k, v, at) VALUES (1, 2, {{x: 3}})")
+    time = now(db)
+    remote_tools.query(f"DELETE v FROM d WHERE k = 1; DROP TABLE d; DROP TYPE point; {create}; DROP TABLE d; DROP TYPE point")
+    assert "dropped-" in node.admin("listsnapshots")
+    for table in "tables", "indexes":
+        found = remote_tools.query(f"SELECT table_name FROM system_schema.{table} WHERE keyspace_name = '{db.name}'")
+        assert {row["table_name"] for row in found} <= {"a"}
+    for _ in range(2):
+        admin(node, "restore", "--at", time, f"{db.name}.d", "--replace")
+        assert remote_tools.query("SELECT k, at FROM d WHERE v = 2") == [{"k": 1, "at": {"x": 3}}]
+    (row,) = remote_tools.query(f"SELECT id FROM system_schema.tables WHERE keyspace_name = '{db.name}' AND table_name = 'd'")
+    again = f"CREATE TABLE d (k int PRIMARY KEY) WITH id = {row['id']} AND cdc = true; INSERT INTO d (k) VALUES (5)"
+    assert remote_tools.query(f"DROP TABLE d; DROP TYPE point; {again}; SELECT * FROM d; DROP TABLE d") == [{"k": 5}]
+
+
 def test_a_table_with_cdc_is_saved_atomically(node, db, remote_tools, tmp_path):
     db.a.insert_one({})
     remote_tools.query(f"{TABLE}; {ROWS}")

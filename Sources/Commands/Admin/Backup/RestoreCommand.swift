@@ -21,7 +21,7 @@ struct RestoreCommand: ConnectedCommand {
             passwords and grants. Existing ones stay as they are.
 
             With --at and no backup, it reads the history in the cluster, which covers collections and tables with cdc, also dropped \
-            collections. With --at and a backup, it reads the history that backup --follow has added.
+            ones. With --at and a backup, it reads the history that backup --follow has added.
 
             EXAMPLES
               tholos admin restore /backups/friday

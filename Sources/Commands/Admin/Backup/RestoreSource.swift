@@ -56,7 +56,13 @@ extension Schema {
     func replacingTables(by tables: [TableSchema]) -> Schema {
         var keyspaces = keyspaces
         for name in keyspaceNames { keyspaces[name]?.tables = [:] }
-        for table in tables { keyspaces[table.keyspace]?.tables[table.name] = table }
+        for table in tables {
+            keyspaces[table.keyspace]?.tables[table.name] = table
+            // They may have been dropped after the table.
+            for type in table.userTypes where keyspaces[table.keyspace]?.types[type.name] == nil {
+                keyspaces[table.keyspace]?.types[type.name] = type
+            }
+        }
         return Schema(keyspaceNames.flatMap { keyspaces[$0]?.edits ?? [] })
     }
 
@@ -76,8 +82,8 @@ extension TableSchema {
     /// The table under the name in `KEYSPACE.TABLE`.
     func named(_ title: String) -> TableSchema {
         var options = options
-        // A dropped collection has the time of its drop there.
-        if collection != nil { options.extensions["dropped"] = nil }
+        // A dropped one has the time of its drop there.
+        if name.hasPrefix("$") { options.extensions["dropped"] = nil }
         return changing(name: RestoreSelection.split(title).table, options: options)
     }
 }

@@ -170,7 +170,9 @@ package struct RestorePlan {
     /// The name of a CQL index is unique in its keyspace.
     private func requireFreeName(of index: IndexSchema, in table: TableSchema) throws(RestoreError) {
         guard index.definition == nil,
-            let other = schema.keyspaces[table.keyspace]?.tables.values.first(where: { $0.index(index.name) != nil })
+            let other = schema.keyspaces[table.keyspace]?.tables.values.first(where: {
+                $0.index(index.name) != nil && !$0.name.hasPrefix("$")
+            })
         else { return }
         throw .refused(
             "the saved index \(index.name) of \(table.qualifiedName) has the name of an index of \(other.qualifiedName); drop that"

@@ -5,13 +5,13 @@ internal import Model
 
 /// How CQL sees the tables of the document layer: a collection is a read-only table `(id text PRIMARY KEY, doc text)`.
 extension TableSchema {
-    /// Whether it is one of the document layer's own tables, such as the claims of a unique index.
-    package var isHiddenFromCQL: Bool { collection != nil && name.utf8.first == UInt8(ascii: "$") }
+    /// Whether it is one of the document layer's own tables, such as the claims of a unique index, or a dropped table that it keeps.
+    package var isHiddenFromCQL: Bool { name.utf8.first == UInt8(ascii: "$") }
 
     /// The table as the schema tables list it; nil if it is hidden, or a view that CQL cannot read.
     var shownInCQL: TableSchema? {
-        guard collection != nil else { return self }
         guard !isHiddenFromCQL, !isDocumentView else { return nil }
+        guard collection != nil else { return self }
         let shown = columns.filter { $0.name == "id" || $0.name == "doc" }
         var options = options
         options.comment = "document collection, read-only in CQL"
@@ -33,6 +33,7 @@ extension TableSchema {
 
     /// Refuses to change a collection or its documents, which would bypass its validator, unique indexes and Paxos.
     func refuseIfCollection() throws(CQLError) {
+        if collection == nil, isHiddenFromCQL { throw .missing(table: name, of: keyspace) }
         guard collection != nil else { return }
         try refuseIfDocumentView()
         throw .invalid("\(keyspace).\(name) is a document collection: CQL can only SELECT from it; change it with a MongoDB client")

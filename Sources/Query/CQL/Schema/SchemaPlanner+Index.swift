@@ -68,7 +68,7 @@ extension SchemaPlanner {
 extension KeyspaceSchema {
     /// The table that has the index of a name; nil if there is none.
     func tableOfIndex(_ name: String) -> TableSchema? {
-        tables.values.first { $0.collection == nil && $0.index(name) != nil }
+        tables.values.first { $0.collection == nil && !$0.isHiddenFromCQL && $0.index(name) != nil }
     }
 
     /// The name of an index that isn't given one: `table_column_idx`, with a number if it is taken.

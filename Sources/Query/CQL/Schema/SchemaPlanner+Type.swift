@@ -57,7 +57,7 @@ extension SchemaPlanner {
             !other.hasName(of: type) && other.types.contains { $0.mentions(type) }
         }
         let tables = existing?.tables.values.filter { table in
-            table.view == nil && table.columns.contains { $0.type.mentions(type) }
+            table.view == nil && !table.isHiddenFromCQL && table.columns.contains { $0.type.mentions(type) }
         }
         for (users, names) in [("user types", types?.map(\.name)), ("tables", tables?.map(\.name))] {
             guard let names, !names.isEmpty else { continue }
@@ -100,7 +100,7 @@ extension SchemaPlanner {
         if field.type.mentions(type) { throw .invalid("\(what) it would create a circular reference") }
         // A value with the field would be another partition than the same one without it.
         let tables = schema.keyspaces[type.keyspace]?.tables.values.filter { table in
-            table.partitionKey.contains { $0.type.mentions(type) }
+            !table.isHiddenFromCQL && table.partitionKey.contains { $0.type.mentions(type) }
         }
         guard let tables, !tables.isEmpty else { return field }
         let names = tables.map { SchemaText.qualifiedName($0) }.sorted().joined(separator: ", ")
@@ -140,7 +140,7 @@ extension SchemaPlanner {
         }
         for type in changed { try Self.checkSize(of: type) }
         let tables = keyspace.tables.values.sorted { $0.name < $1.name }.filter { table in
-            table.columns.contains { $0.type.mentions(type) }
+            !table.isHiddenFromCQL && table.columns.contains { $0.type.mentions(type) }
         }.map { $0.replacing(changed) }
         for table in tables where table.columns.contains(where: \.type.hasTooManyValues) {
             throw .invalid("Values of table \(table.name) would have more than \(CQLType.valuesMax) elements, with those of the"

@@ -87,7 +87,9 @@ package struct SchemaPlanner {
         // The data has an id of its own then, so that a table made again under an old id starts empty.
         if definition.id != nil { table = table.changing(storageID: newID()) }
         table = try MaskPlanner(table, UserTypes(of: keyspace, in: schema)).adding(statement.columns, newID) ?? table
-        return .put(table, .created, warnings: table.options.warnings)
+        // A dropped table that is kept for the history gives way to one with its id.
+        let kept = schema.table(id: table.id).map { [SchemaEdit.dropTable(keyspace: $0.keyspace, name: $0.name)] }
+        return .put(table, .created, following: kept ?? [], warnings: table.options.warnings)
     }
 
     private func alter(_ statement: AlterTableStatement, newID: () -> UUID) throws(CQLError) -> SchemaPlan {
@@ -179,7 +181,7 @@ package struct SchemaPlanner {
 
     /// Refuses a table id that was asked for and is another table's.
     func checkFree(_ id: UUID) throws(CQLError) {
-        guard let other = schema.table(id: id) else { return }
+        guard let other = schema.table(id: id), !other.name.hasPrefix("$dropped.") else { return }
         throw .configuration("The table id \(id) is that of \(other.keyspace).\(other.name) already")
     }
 

@@ -156,7 +156,7 @@ struct SystemTables {
 
     /// As Cassandra has it, the column table_name has the keyspace's name.
     private func appendBuiltIndexes(_ schema: Schema, to rows: inout VirtualRows) {
-        for table in schema.tables where table.collection == nil {
+        for table in schema.tables where table.collection == nil && !table.isHiddenFromCQL {
             for index in table.indexes where progress(index, table).isBuilt {
                 rows.append([
                     "table_name": ValueCoding.text(table.keyspace),
@@ -168,7 +168,7 @@ struct SystemTables {
 
     /// All indexes, those that are being built too.
     private func appendIndexes(_ schema: Schema, to rows: inout VirtualRows) {
-        for table in schema.tables where table.collection == nil {
+        for table in schema.tables where table.collection == nil && !table.isHiddenFromCQL {
             for index in table.indexes {
                 let progress = progress(index, table)
                 let column = table.column(of: index)

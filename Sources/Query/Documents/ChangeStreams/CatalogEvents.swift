@@ -70,6 +70,7 @@ struct CatalogEvents: Sendable {
             let definitions: [Value] =
                 DefinitionEvents.of(edits, in: database, schema) + TableEvents.of(&edits, in: database, schema)
             var (events, tables): ([Value], [Value]) = hideDropped(of: database, in: &edits, schema)
+            tables += DroppedCollections.keepingTables(of: database, in: &edits, schema)
             events += definitions + (others[database] ?? [])
             if isDropped, schema.keyspaces[database]?.tables.values.allSatisfy(CollectionTables.isHidden) == false {
                 events.append(["operationType": "dropDatabase", "ns": ["db": .string(database)]])
@@ -90,7 +91,8 @@ struct CatalogEvents: Sendable {
         if schema.table(database, CollectionTables.receiptsName) == nil {
             edits.append(.putTable(CollectionTables.receipts(of: database, id: newID())))
         }
-        let new: Document = ["id": .string(newID().digits), "events": .array(events), "tables": []]
+        let tables = DroppedCollections.keepingTables(of: database, in: &edits, schema)
+        let new: Document = ["id": .string(newID().digits), "events": .array(events), "tables": .array(tables)]
         return edits + [listing(pending(in: database, schema) + [CatalogEvents(stored: new)], in: locks)]
     }
 

@@ -236,5 +236,5 @@ extension TableSchema {
     var isVisibleCollection: Bool { collection != nil && !isDocumentView && !CollectionTables.isHidden(self) }
 
     /// Whether its writes are tracked once its keyspace is.
-    var needsHistory: Bool { isVisibleCollection || options.isTracked }
+    var needsHistory: Bool { isVisibleCollection || options.isTracked && !isDroppedCollection }
 }

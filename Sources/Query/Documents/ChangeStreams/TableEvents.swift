@@ -13,9 +13,10 @@ enum TableEvents {
         for (index, edit) in edits.enumerated() {
             switch edit {
             case .dropTable(keyspace, let name):
-                if let table = schema.table(keyspace, name), table.options.cdc { events.append(event("drop", table)) }
+                guard let table = schema.table(keyspace, name), table.options.cdc, !table.isDroppedCollection else { continue }
+                events.append(event("drop", table))
             case .putTable(let table) where table.keyspace == keyspace && table.collection == nil:
-                guard let event = event(from: schema.table(id: table.id), to: table) else { continue }
+                guard let event = event(from: schema.liveTable(id: table.id), to: table) else { continue }
                 events.append(event)
                 edits[index] = .putTable(table.changing(nextIndexID: table.nextIndexID + 1))
             default: break

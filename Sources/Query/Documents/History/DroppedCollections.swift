@@ -1,10 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import BSON
 internal import Cluster
 package import Model
 internal import Node
 
 /// Keeps the rows of dropped collections as long as the history needs them: its records have no documents of their own.
+///
+/// Dropped tables with `cdc` are kept in the same way, for `restore --at`.
 enum DroppedCollections {
     static let prefix: String = "$dropped."
     /// The key in a table's `extensions` of a time after its drop, in microseconds.
@@ -28,6 +31,22 @@ enum DroppedCollections {
             }
     }
 
+    /// Adds the edits that keep the tables with `cdc` which some edits drop, and returns their hidden names.
+    static func keepingTables(of database: String, in edits: inout [SchemaEdit], _ schema: Schema) -> [Value] {
+        guard TrackedKeyspace(database, in: schema)?.history.keepsDeltas == true else { return [] }
+        let renamed: [UUID] = edits.compactMap { if case .putTable(let table) = $0 { table.id } else { nil } }
+        var names: [Value] = []
+        for case .dropTable(database, let name) in edits {
+            guard let table = schema.table(database, name), table.options.cdc, !table.isDroppedCollection,
+                !renamed.contains(table.id)
+            else { continue }
+            // A higher `nextIndexID` refuses the writes that were planned before.
+            edits.append(.putTable(table.changing(name: prefix + table.id.digits, nextIndexID: table.nextIndexID + 1)))
+            names.append(.string(prefix + table.id.digits))
+        }
+        return names
+    }
+
     /// Those of a database, the oldest first.
     static func kept(in database: String, _ schema: Schema) -> [TableSchema] {
         let tables = schema.keyspaces[database]?.tables.values.filter { $0.retirementTime != nil } ?? []
@@ -44,7 +63,7 @@ enum DroppedCollections {
 }
 
 extension TableSchema {
-    package var isDroppedCollection: Bool { collection != nil && name.utf8.starts(with: DroppedCollections.prefix.utf8) }
+    package var isDroppedCollection: Bool { name.utf8.starts(with: DroppedCollections.prefix.utf8) }
 
     /// For a dropped collection whose event is in the history, a time after that event.
     var retirementTime: Int64? { DroppedCollections.time(of: self) }

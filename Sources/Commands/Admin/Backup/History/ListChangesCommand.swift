@@ -78,7 +78,7 @@ struct ListChangesCommand: ConnectedCommand {
         guard let horizon = closed.horizon(of: database) else {
             throw AdminFailure(
                 .failed,
-                "\(database) has no history, which starts with backup --follow, a change stream or a transaction"
+                "\(database) has no history, which starts with enablehistory, backup --follow, a change stream or a transaction"
             )
         }
         let end = min(to ?? .max, closed.time)

@@ -32,7 +32,8 @@ final class PastCluster: RestoreSource {
         for database in present.keyspaceNames {
             let own = present.baseTables.filter { $0.keyspace == database }
             guard let horizon = closed.horizon(of: database) else {
-                let text = "has no history, which starts with backup --follow, a change stream or a transaction; restore a backup"
+                let text =
+                    "has no history, which starts with enablehistory, backup --follow, a change stream or a transaction; restore a backup"
                 guard keyspaces.isEmpty else { throw AdminFailure(.failed, "\(database) \(text)") }
                 problems += own.map { RestoreProblem(effect: .omission, title: $0.title, text: text) }
                 continue
@@ -100,6 +101,7 @@ final class PastCluster: RestoreSource {
     /// Nil unless the record keeps the history from undoing what came before it.
     private static func cause(of record: BackupRecord) -> String? {
         switch record.kind {
+        case .create: "was created again with its old id"
         case .truncate: "was truncated"
         case .alter: "had columns dropped or renamed"
         case .gap, .load: "was restored, had cdc switched, or got a write whose rows were not recorded"

@@ -147,7 +147,8 @@ enum CatalogCommands {
             else {
                 return []
             }
-            guard keyspace.types.isEmpty, keyspace.tables.values.allSatisfy({ $0.collection != nil }) else {
+            guard keyspace.types.isEmpty, keyspace.tables.values.allSatisfy({ $0.collection != nil || $0.isDroppedCollection })
+            else {
                 let advice = "drop its collections one by one, or use DROP KEYSPACE"
                 throw DocumentError(.commandNotSupportedOnView, "database '\(name)' has CQL tables or types; \(advice)")
             }
