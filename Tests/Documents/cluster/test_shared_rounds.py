@@ -65,7 +65,8 @@ def test_each_client_of_a_hot_document_gets_a_number_of_its_own(shop):
     shop.c.insert_one({"_id": 1, "left": 90})
 
     def buy(_):
-        bought = shop.c.find_one_and_update({"_id": 1, "left": {"$gt": 0}}, {"$inc": {"left": -1}}, return_document=ReturnDocument.AFTER)
+        available = {"_id": 1, "left": {"$gt": 0}}
+        bought = shop.c.find_one_and_update(available, {"$inc": {"left": -1}}, return_document=ReturnDocument.AFTER)
         return bought and bought["left"]
 
     with shop.c.watch() as stream, ThreadPoolExecutor(16) as pool:
