@@ -455,17 +455,14 @@ import Testing
         )
     }
 
-    /// The first replica promised just before it applied 50. The second was told only the name of that commit, and has no rows of it.
-    @Test func aCommitWithoutItsValueDoesNotVouchForTheReads() {
+    /// A replica that was told only its name would vouch for rows that it does not have.
+    @Test func aFinalCommitIsNotPassedOn() {
         var proposer = proposer(isRead: false)
         _ = proposer.start(at: moment)
         let first = proposer.currentBallot
         _ = proposer.receive(.promised(first, PaxosPromise(accepted: vote(50))), from: nodes[0], at: moment)
         let actions = proposer.receive(.promised(first, PaxosPromise(committed: vote(50, []))), from: nodes[1], at: moment)
-        #expect(actions == [.send(.commit(vote(50)), to: nodes)])
-        _ = proposer.receive(.committed(ballot(50)), from: nodes[0], at: moment)
-        let next = proposer.receive(.committed(ballot(50)), from: nodes[1], at: moment)
-        #expect(next == [.send(.prepare(proposer.currentBallot, isRead: false), to: nodes)])
+        #expect(actions == [.decide(nodes.prefix(2).map { PaxosRead(replica: $0, bytes: []) })])
     }
 
     /// A replica may get to a preparation after the proposal of the same attempt, and refuse it: it has accepted.

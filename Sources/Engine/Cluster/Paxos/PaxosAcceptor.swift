@@ -91,7 +91,7 @@ package enum PaxosAcceptor {
     /// missing here.
     ///
     /// - Parameter isFinal: whether the rest of a majority has applied the value. No proposer will have to bring it to a majority
-    ///   then, so the state names it without its bytes. Every majority's reads have it, whoever else is told only that name.
+    ///   then, so the state names it without its bytes.
     package static func commit(_ vote: PaxosVote, state: PaxosState, isFinal: Bool = false) -> PaxosTransition {
         let mutation = vote.value.isEmpty ? nil : vote.value.bytes
         let vote = isFinal ? PaxosVote(ballot: vote.ballot, value: PaxosValue(origin: vote.value.origin, bytes: [])) : vote

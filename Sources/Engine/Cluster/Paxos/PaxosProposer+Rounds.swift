@@ -115,7 +115,12 @@ extension PaxosProposer {
                 return
             }
         }
-        if let commit = unreadCommit {
+        if let commit = latestCommit, !isApplied(commit) {
+            // A majority has applied a final commit by now, so the next promises have it.
+            guard !commit.value.isEmpty else {
+                finalCommitSeen = commit.ballot
+                return prepare(moment)
+            }
             begin(.committing(commit, .finish), moment)
             actions.append(.send(.commit(commit), to: request.commitTargets))
             return
@@ -145,21 +150,17 @@ extension PaxosProposer {
         }
     }
 
-    /// The latest commit, if the reads may lack it.
-    private var unreadCommit: PaxosVote? {
-        guard let commit = latestCommit, !isOutdated(commit.value) else { return nil }
-        // One replica may know only the name of a final commit, and the other may have promised just before it applied the value.
-        for (_, promise) in promises where commit.value.isEmpty {
-            guard let vote = promise.accepted, vote.value.origin == commit.value.origin, vote.ballot <= commit.ballot else { continue }
-            return PaxosVote(ballot: commit.ballot, value: vote.value)
-        }
-        let isRead: Bool = promises.contains { $0.promise.committed?.ballot == commit.ballot && !request.pending.contains($0.replica) }
-        return isRead ? nil : commit
+    /// Whether the reads have what was committed.
+    private func isApplied(_ commit: PaxosVote) -> Bool {
+        isOutdated(commit.value) || commit.ballot == finalCommitSeen
+            || promises.contains { $0.promise.committed?.ballot == commit.ballot && !request.pending.contains($0.replica) }
     }
 
     /// Sees to it that the latest commit is at a majority before anything is proposed on top of it.
+    ///
+    /// A final commit, which has no bytes, is there already. It is never passed on, since a replica that shows a commit has applied it.
     private mutating func catchUp(_ moment: PaxosMoment) {
-        guard let commit = latestCommit, !isOutdated(commit.value) else {
+        guard let commit = latestCommit, !isOutdated(commit.value), !commit.value.isEmpty else {
             caughtUp(moment)
             return
         }

@@ -205,6 +205,8 @@ package struct PaxosProposer: Sendable {
     var latestSeen = Ballot(micros: 0, tag: 0)
     /// The latest ballot of a proposal that the promises of earlier attempts have shown.
     var latestVoteSeen: Ballot?
+    /// A final commit that only pending replicas have shown in an earlier attempt.
+    var finalCommitSeen: Ballot?
     /// The values of one's own that were proposed without a majority's answer, oldest first.
     var ambiguous: [PaxosValue] = []
     /// When the current attempt began, and how long the last prepare took to reach a majority.

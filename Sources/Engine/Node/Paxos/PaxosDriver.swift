@@ -278,14 +278,7 @@ final class PaxosDriver: @unchecked Sendable {  // Owner: the shard's executor.
     }
 
     private func send(_ request: PaxosRequest, to ids: [NodeID], concludes: Bool = false) {
-        let reliesOnOwnState: Bool =
-            switch request {
-            case .propose: true
-            // A commit without its value claims that a majority has applied it, which may count on the own replica.
-            case .commit(let vote): vote.value.isEmpty
-            case .prepare, .inquire: false
-            }
-        if rounds.hasVolatilePromise, reliesOnOwnState, ids.contains(where: { $0 != view.local }) {
+        if rounds.hasVolatilePromise, case .propose = request, ids.contains(where: { $0 != view.local }) {
             return afterPromiseIsDurable { [self] in send(request, to: ids) }
         }
         var message: PaxosMessage = message(request)

@@ -77,7 +77,8 @@ package struct UpdateOptions: Equatable, Sendable {
     package var queues = true
     /// Whether the updates of a tracked table get ascending timestamps: the first one's plus their index (`TimestampOrder`).
     ///
-    /// An update that would overtake an earlier one fails with `ProxyError.locked`. At most `StorageProxy.orderedCountMax`.
+    /// Those behind one that must wait fail with `ProxyError.locked`, but one that is refused later loses its place. A call has at most
+    /// `StorageProxy.orderedCountMax` updates.
     package var isOrdered: Bool = false
     /// On a lone node, reports a write before it is durable. Only for one that a start after a crash would make again.
     var isRedoable: Bool = false
