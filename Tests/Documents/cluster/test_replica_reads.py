@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Replicas count, skip, filter and aggregate by themselves. The answers are those of a lone node, also where the replicas differ."""
+"""Replicas count, skip, filter and aggregate by themselves, and give the answers of a lone node also where they differ."""
 
 import contextlib
 import random
