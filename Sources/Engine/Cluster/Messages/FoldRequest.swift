@@ -6,7 +6,7 @@ package import Model
 /// Asks a replica to run a program, such as a filter, over the live rows of a key range, and to send only its output.
 ///
 /// It is sent as a `read` with a flag that `ReadRequest` does not know. So a node of an earlier version refuses it at once,
-/// where it would ignore a new kind of message. Only nodes of 0.2.0 send it; later ones send a `FoldListRequest`.
+/// where it would ignore a new kind of message. A `FoldListRequest` replaces it once all nodes know that.
 ///
 ///     body = 32 (1) timeout (varint) now (zigzag varint) storage-id (16) lower upper program (length-prefixed) [ 1 (1) ]
 package struct FoldRequest: MessageBody {

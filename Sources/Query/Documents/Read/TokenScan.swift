@@ -57,7 +57,7 @@ final class TokenScan: DocumentStream {
         self.scan = scan
         self.fold = fold
         laneCount = 2 * node.shards.count
-        program = node.proxy.isAlone || !node.proxy.isEnabled(.replicaScans) ? [] : ReplicaProgram.of(scan, fold)
+        program = node.proxy.isAlone ? [] : ReplicaProgram.of(scan, fold)
         let all: [KeyBounds] = ranges?.map { KeyBounds($0) } ?? node.proxy.shardRanges
         waiting = (program.isEmpty ? all : all.flatMap { node.proxy.splitByReplicas($0, in: scan.table.keyspace) })[...]
     }

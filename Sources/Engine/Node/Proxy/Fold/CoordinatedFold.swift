@@ -43,9 +43,9 @@ extension StorageProxy {
     package func fold(_ ranges: [KeyBounds], _ query: FoldQuery, completion: @escaping @Sendable ([FoldedRange]?) -> Void) {
         let owner: Shard = node.shards.first { $0.executor.isCurrent } ?? node.shards[0]
         owner.run { shard in
-            guard let coordinator = coordinator(of: query.table.keyspace, on: shard), coordinator.refusal(shard) == nil,
-                isEnabled(.replicaScans)
-            else { return completion(nil) }
+            guard let coordinator = coordinator(of: query.table.keyspace, on: shard), coordinator.refusal(shard) == nil else {
+                return completion(nil)
+            }
             CoordinatedFold(ranges, query, self, coordinator, owner: shard, completion: completion).start()
         }
     }
@@ -84,6 +84,8 @@ private final class CoordinatedFold: @unchecked Sendable {  // Owner: the shard'
     private let view: ClusterView
     private let owner: Shard
     private let completion: @Sendable ([FoldedRange]?) -> Void
+    /// False while some node may be of 0.2.0, which takes one range in each request.
+    private let sendsLists: Bool
     private var results: [FoldedRange]
     /// For each range that is asked for, the replicas that send digests.
     private var secondaries: [ArraySlice<NodeID>] = []
@@ -106,6 +108,7 @@ private final class CoordinatedFold: @unchecked Sendable {  // Owner: the shard'
         self.owner = owner
         self.completion = completion
         view = coordinator.view
+        sendsLists = proxy.isEnabled(.replicaScans)
         results = Array(repeating: .notReached, count: ranges.count)
         digests = Array(repeating: 0, count: ranges.count)
     }
@@ -114,7 +117,8 @@ private final class CoordinatedFold: @unchecked Sendable {  // Owner: the shard'
         guard let placement = view.placement(of: query.table.keyspace) else { return completion(nil) }
         let rule: ConsistencyRule = ConsistencyRule(query.level, placement.factors, localDataCenter: view.localDataCenter)
         var questions: [NodeID: [Question]] = [:]
-        for (index, range) in ranges.prefix(FoldListRequest.rangesMax).enumerated() {
+        let count: Int = sendsLists ? FoldListRequest.rangesMax : 2 * proxy.node.shards.count
+        for (index, range) in ranges.prefix(count).enumerated() {
             let token: Token = range.lower.withView { Key.token(of: $0) }
             guard let ids = replicas(of: token, placement, rule) else { return completion(nil) }
             let bounds: KeyBounds = KeyBounds(lower: range.lower, upper: placement.map.cut(range, at: token) ?? range.upper)
@@ -171,17 +175,29 @@ private final class CoordinatedFold: @unchecked Sendable {  // Owner: the shard'
         request.timeout = timeout / 1000
         request.bytesMax = query.bytesMax / questions.count
         request.program = program
-        let countdown: Countdown<NodeID> = Countdown(questions.count) { [self] in $0 == nil ? next() : completion(nil) }
-        for (id, own) in questions.sorted(by: { $0.key < $1.key }) {
+        var lists: [(key: NodeID, value: [Question])] = questions.sorted { $0.key < $1.key }
+        if !sendsLists { lists = lists.flatMap { id, own in own.map { (id, [$0]) } } }
+        let countdown: Countdown<NodeID> = Countdown(lists.count) { [self] in $0 == nil ? next() : completion(nil) }
+        for (id, own) in lists {
             request.ranges = own.map(\.bounds)
-            let round: Round = Round(of: [id], view, coordinator, owner: owner) { replies in
-                guard let message = replies[id]?.message, message.kind == .readAnswer,
-                    let parts = try? FoldListAnswer(decoding: message.body).parts, parts.count == own.count,
-                    zip(parts, own).allSatisfy({ take($0, $1) })
+            let round: Round = Round(of: [id], view, coordinator, owner: owner) { [self] replies in
+                guard let message = replies[id]?.message, message.kind == .readAnswer, let parts = try? parts(of: message.body),
+                    parts.count == own.count, zip(parts, own).allSatisfy({ take($0, $1) })
                 else { return countdown.finish(id) }
                 countdown.finish()
             }
-            round.ask(.read, request.bytes, timeout: timeout)
+            round.ask(.read, body(of: request), timeout: timeout)
         }
+    }
+
+    private func body(of request: FoldListRequest) -> [UInt8] {
+        guard !sendsLists else { return request.bytes }
+        var single: FoldRequest = request.single(at: 0)
+        single.digestsVersions = single.digestsVersions && proxy.isEnabled(.readDigests)
+        return single.bytes
+    }
+
+    private func parts(of body: [UInt8]) throws(MalformedBytes) -> [FoldListAnswer.Part] {
+        sendsLists ? try FoldListAnswer(decoding: body).parts : [.page(try FoldAnswer(decoding: body))]
     }
 }

@@ -43,14 +43,7 @@ struct ReplicaFoldList: Sendable {
         guard request.program.isEmpty || (rowsLeft > 0 && bytesLeft > 0) else {
             return batch.finish(indices) { _ in .success(.notReached) }
         }
-        var single: FoldRequest = FoldRequest(
-            timeout: request.timeout,
-            now: request.now,
-            storageID: request.storageID,
-            bounds: request.ranges[index],
-            program: request.program
-        )
-        single.digestsVersions = !request.digestsRows
+        let single: FoldRequest = request.single(at: index)
         ReplicaFold(single, terms, service, digestsRows: request.digestsRows, outputMax: bytesLeft).start { result in
             switch result {
             case .failure(let failure): batch.finish(indices) { _ in .failure(failure) }
@@ -60,5 +53,14 @@ struct ReplicaFoldList: Sendable {
                 read(indices.dropFirst(), rowsLeft: rowsLeft - answer.rowCount, bytesLeft: bytesLeft - answer.output.count, batch)
             }
         }
+    }
+}
+
+extension FoldListRequest {
+    /// The request for one of the ranges.
+    func single(at index: Int) -> FoldRequest {
+        var single = FoldRequest(timeout: timeout, now: now, storageID: storageID, bounds: ranges[index], program: program)
+        single.digestsVersions = !digestsRows
+        return single
     }
 }

@@ -43,7 +43,7 @@ final class AggregateFold: ScanProgram, @unchecked Sendable {  // Owner: the sha
         let groupSlots: [Int] = request.grouping.compactMap(slot)
         guard plan.isAggregate || plan.isGrouped, !plan.isDistinct, !plan.isReversed, !plan.isMerged, !plan.decodesDecimals,
             request.filters.isEmpty, request.rowConditions.isEmpty, request.scanEndings == nil, request.perPartitionLimit == .max,
-            plan.table.statics.isEmpty, !request.pieces.contains(where: \.isRow),
+            plan.table.statics.isEmpty, plan.table.collection == nil, !request.pieces.contains(where: \.isRow),
             arguments.count == request.aggregates.count, groupSlots.count == request.grouping.count,
             max(plan.slots.count, arguments.count, groupSlots.count) <= countMax
         else { return nil }
