@@ -21,7 +21,7 @@ package final class WriteIntents: Sendable {
         fileprivate var keys: [UInt64] = []
         fileprivate var unannounced: [UInt64] = []
         fileprivate var isListed: Bool = false
-        fileprivate var waiters: [Once<Bool>] = []
+        fileprivate var waiters: ArraySlice<Once<Bool>> = []
 
         init(_ owner: IntentOwner, peer: NodeID? = nil, isInCluster: Bool = false) {
             self.owner = owner
@@ -117,7 +117,7 @@ package final class WriteIntents: Sendable {
 
     /// Ends the intents of a transaction of this node, and wakes those who wait for it.
     func release(_ holder: Holder) {
-        let waiters: [Once<Bool>] = change { state in
+        let waiters: ArraySlice<Once<Bool>> = change { state in
             guard state.own.removeValue(forKey: holder.owner) != nil else { return [] }
             for key in holder.keys where state.local[key] === holder { state.local[key] = nil }
             if state.local.isEmpty, state.local.capacity > 1024 { state.local = [:] }
@@ -134,8 +134,9 @@ package final class WriteIntents: Sendable {
     func whenEnded(_ owner: IntentOwner, timeout: UInt64, on executor: any Executor, _ done: Once<Bool>) {
         let isOpen: Bool = state.withLock { state in
             guard let holder = state.own[owner] else { return false }
-            holder.waiters.removeAll(where: \.isOver)
-            holder.waiters.append(done)
+            // Waits are short and end in about their order.
+            while holder.waiters.first?.isOver == true { holder.waiters.removeFirst() }
+            if timeout > 0 { holder.waiters.append(done) }
             return true
         }
         guard isOpen, timeout > 0 else { return done.call(!isOpen) }
