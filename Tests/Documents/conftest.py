@@ -53,6 +53,13 @@ def remote_tools(node, db, tmp_path):
     return Tools(tmp_path, db.name, node)
 
 
+@pytest.fixture
+def table_tools(remote_tools):
+    """The same, for a test whose database also gets CQL tables, which `dropDatabase` does not drop."""
+    yield remote_tools
+    remote_tools.shell("-e", f"DROP KEYSPACE IF EXISTS {remote_tools.database}")
+
+
 @pytest.fixture(params=["embedded", "remote"])
 def tools(request, tmp_path):
     """The shell and the import, on a folder and against the shared node."""

@@ -51,3 +51,12 @@ def test_a_configuration_that_is_not_there_is_told_from_one_that_is_no_file(tmp_
     line = [BINARY, "serve", "--config", str(tmp_path / name)]
     done = subprocess.run(line, capture_output=True, text=True, timeout=120)
     assert done.returncode == 2 and sentence in done.stderr
+
+
+def test_a_composite_key_may_have_colons(node, session):
+    session.execute("CREATE TABLE seen (mac text, day int, PRIMARY KEY ((mac, day)))")
+    for mac in "aa:b\\:cc", "ends\\":
+        session.execute("INSERT INTO seen (mac, day) VALUES (%s, 7)", [mac])
+    node.admin("flush", session.keyspace)
+    for key, is_stored in [(r"aa\:b\\\:cc:7", True), (r"ends\:7", True), (r"aa\:b\:cc:7", False)]:
+        assert (".sst" in node.admin("getsstables", session.keyspace, "seen", key)) == is_stored, key

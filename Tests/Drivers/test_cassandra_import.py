@@ -233,3 +233,28 @@ def test_cassandras_own_files_have_what_its_tests_expect(session, load, version)
             assert sorted(row.pk for row in found) == list("01234")
         for row in found:
             assert row.val == 1 if "counter" in name else len(row.val) == 128 if "clust" in name else row.val == "foo bar baz"
+
+
+def sstable(*arguments, code=0):
+    done = subprocess.run([BINARY, "sstable", *map(str, arguments)], capture_output=True, text=True, check=False)
+    assert done.returncode == code, done.stdout + done.stderr
+    return done.stdout + done.stderr
+
+
+def test_the_sstable_tool_reads_the_files(tmp_path):
+    entries = [json.loads(line) for line in sstable("dump", "--json", "--key", "3", FIXTURES / "deletions").splitlines()]
+    assert {entry["partition"]["key1"] for entry in entries} == {3}
+    bounds = [entry for entry in entries if entry["kind"] == "rangeMarker" and entry["clustering"] == {"clustering1": 2}]
+    assert [(entry["bound"], (entry["deletionAfter"] or entry["deletionBefore"])["timestamp"]) for entry in bounds] == [
+        ("before", 200),
+        ("after", 200),
+    ]
+    assert "partition k=" in sstable("dump", FIXTURES / "altered")
+    assert "clustering2 int DESC" in sstable("info", FIXTURES / "deletions/me-1-big-Data.db")
+    assert "--merged" in sstable("dump", "--merged", FIXTURES / "deletions", code=2)
+    folder = shutil.copytree(FIXTURES / "composed", tmp_path / "composed")
+    (folder / "schema.cql").write_text(";".join(definitions("composed")))
+    assert "p['x'] = " in sstable("dump", folder)
+    data = folder / "me-1-big-Data.db"
+    data.write_bytes(data.read_bytes()[:-9] + bytes(9))
+    assert "damaged" in sstable("info", data, code=1)

@@ -30,7 +30,7 @@ import TextFormat
         #expect(matches("USE ", "sh") == ["shop"])
         #expect(matches("DESCRIBE ", "TAB") == ["TABLE", "TABLES"])
         #expect(matches("CREATE MATERIALIZED ", "v") == ["view"])
-        #expect(matches("ALTER ", "") == ["KEYSPACE", "MATERIALIZED", "TABLE", "TYPE"])
+        #expect(matches("ALTER ", "") == ["KEYSPACE", "MATERIALIZED", "ROLE", "TABLE", "TYPE", "USER"])
         #expect(matches("DROP TYPE ", "ad") == ["address"])
         #expect(matches("DROP INDEX ", "or") == ["orders_by_city"])
         #expect(matches("DROP TABLE IF EXISTS ", "orders") == ["orders"])
@@ -64,6 +64,13 @@ import TextFormat
         ("CREATE INDEX ON orders (", ["city", "customer"]),
         ("ALTER TABLE orders ", ["ADD", "DROP", "RENAME", "WITH"]),
         ("COPY orders (city) ", ["FROM", "TO"]),
+        ("INSERT INTO orders ", ["(customer, city) VALUES"]),
+        ("GRANT SELECT, MODIFY ON KEYSPACE ", ["shop", "system"]),
+        ("REVOKE ALL ON ALL KEYSPACES ", ["FROM"]),
+        ("CREATE ROLE app WITH LOGIN = ", ["FALSE", "TRUE"]),
+        ("ALTER TABLE orders WITH cdc = ", ["false", "true"]),
+        ("ALTER TABLE orders WITH compaction = {'class': 'Ti", ["meWindowCompactionStrategy'"]),
+        ("CREATE KEYSPACE k WITH replication = {", ["'class'", "'replication_factor'"]),
     ])
     func offersOnlyWhatTheGrammarAllows(before: String, expected: [String]) {
         #expect(matches(before, "") == expected)

@@ -20,6 +20,9 @@ import Testing
         }
     }
 
+    @Test(arguments: ["alter role", "drop user", "revoke", "list permissions", "create function", "add identity"])
+    func statementsWithoutATopicOfTheirOwnAreExplained(name: String) { #expect(HelpTopics.text(of: name) != nil) }
+
     @Test func everyTopicIsListedAndExplained() {
         let overview = HelpTopics.overview(width: 80)
         for name in HelpTopics.names {

@@ -135,4 +135,11 @@ import Testing
         #expect(splitter.finishRest()?.text == "SELECT 2")
         #expect(splitter.finishRest() == nil)
     }
+
+    @Test(arguments: ["SELECT 'a long text, beyond the limit';", "db.c.find({a: 'beyond the limit'});", "SELECT 'not\nclosed in\ntime"])
+    func theLimitIsThatOfAStatementAndNotOfItsLine(text: String) {
+        var splitter = InputSplitter(sizeMax: 20)
+        let found = splitter.append(text: "SELECT 1 FROM a; SELECT 2 FROM b; " + text)
+        #expect(found.map(\.isTooLarge) == [false, false, true])
+    }
 }

@@ -217,7 +217,10 @@ extension AdminCommand {
         var table: String
 
         @Argument(
-            help: "The partition key. Separate a composite key's values with colons. Put -- before a negative number."
+            help: """
+                The partition key, or a document's _id. Separate a composite key's values with colons, and write a colon in a \
+                value as \\:. Put -- before a negative number.
+                """
         )
         var key: String
 

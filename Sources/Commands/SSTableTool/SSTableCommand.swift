@@ -13,7 +13,7 @@ package struct SSTableCommand: ParsableCommand {
         discussion: """
             Each PATH is an SSTable, or a folder that is searched for *.sst files: a table's folder, a keyspace's, or a \
             node's data folder. Files are only read, so the node may be running. The exception is 'recover', which \
-            repairs the data folder of a stopped node.
+            repairs the data folder of a stopped node. 'dump' and 'info' also read the SSTables of Cassandra.
 
             EXAMPLES
               tholos sstable ls ./data
@@ -73,6 +73,7 @@ package struct SSTableCommand: ParsableCommand {
         @OptionGroup var common: Common
 
         func run() throws {
+            if let report = try CassandraReport(common) { return try report.info() }
             try common.run { files, fileSystem, output in
                 InfoReport(fileSystem: fileSystem, output: output, isJSON: common.json).run(files)
             }

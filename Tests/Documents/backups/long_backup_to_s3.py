@@ -3,6 +3,7 @@
 
 import collections
 import json
+import os
 import pathlib
 import random
 import shutil
@@ -11,7 +12,7 @@ import subprocess
 import time
 
 import pytest
-from nodes import wait_for
+from nodes import BINARY, wait_for
 from object_storage import MinIO, check_restore, fill
 
 ADDRESS = "s3://backups/friday"
@@ -171,3 +172,12 @@ def test_speed_and_memory(minio, new_node, tmp_path):
     assert results["large", "backup to a folder"][0] / results["large", "backup to MinIO"][0] >= 2 / 3
     for what in "backup to MinIO", "restore from MinIO":
         assert results["large", what][1] <= 1.1 * results["small", what][1]
+
+
+def test_an_export_of_several_upload_parts_is_imported_in_ranges(minio, node, db, tmp_path):
+    db.large.insert_many({"_id": n, "text": os.urandom(1 << 19).hex()} for n in range(9))
+    for command, name in ("export", "large"), ("import", "again"):
+        place = ["--host", "127.0.0.1", "--document-port", str(node.port)]
+        arguments = [BINARY, command, *place, "--documents", f"{db.name}.{name}", "s3://backups/large.json"]
+        subprocess.run(arguments, cwd=tmp_path, env=minio.environment | minio.variables, check=True)
+    assert list(db.again.find().sort("_id")) == list(db.large.find().sort("_id"))

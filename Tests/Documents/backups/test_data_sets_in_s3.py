@@ -1,22 +1,22 @@
 # SPDX-License-Identifier: Apache-2.0
 """`tholos export` to `s3://` addresses, and `tholos import` from them."""
 
-import os
 import subprocess
 
 from nodes import BINARY
 from object_storage import MinIO
 
 
-def test_parts_and_large_objects_go_out_and_come_back(node, db, tmp_path):
-    with MinIO(tmp_path) as minio:
+def test_parts_go_out_and_come_back(node, db, table_tools):
+    folder = table_tools.folder
+    with MinIO(folder) as minio:
 
         def run(command, code=0):
             words = command.replace("@", db.name).split()
             port = ["--document-port", str(node.port)] if "--documents" in words else ["--port", str(node.cql_port)]
             done = subprocess.run(
                 [BINARY, *words, "--host", "127.0.0.1", *port],
-                cwd=tmp_path,
+                cwd=folder,
                 env=minio.environment | minio.variables,
                 capture_output=True,
                 text=True,
@@ -36,9 +36,3 @@ def test_parts_and_large_objects_go_out_and_come_back(node, db, tmp_path):
         run("import --documents @.c s3://backups/o*/part-*.gz")
         assert sorted((each["id"], each["day"]) for each in db.c.find()) == [(n, 1) for n in range(20)]
         assert "does not exist" in run("import @.t s3://backups/absent.csv", code=2)
-
-        # More than one part of an upload, and several blocks of a download.
-        db.large.insert_many({"_id": n, "text": os.urandom(1 << 19).hex()} for n in range(9))
-        run("export --documents --page-size 4 @.large s3://backups/large.json")
-        run("import --documents @.again s3://backups/large.json")
-        assert list(db.again.find().sort("_id")) == list(db.large.find().sort("_id"))

@@ -6,15 +6,15 @@ from nodes import BINARY
 
 
 @pytest.fixture
-def load(remote_tools, node):
+def load(table_tools, node):
     """Writes files, and imports into the table `t`."""
 
     def load(arguments, files=None, code=0):
         for name, text in (files or {}).items():
-            (remote_tools.folder / name).parent.mkdir(parents=True, exist_ok=True)
-            (remote_tools.folder / name).write_text(text)
-        place = remote_tools.import_place if "--documents" in arguments else ["--host", "127.0.0.1", "--port", str(node.cql_port)]
-        done = remote_tools.run([BINARY, "import", *place, f"{remote_tools.database}.t", *arguments.split()], code=code)
+            (table_tools.folder / name).parent.mkdir(parents=True, exist_ok=True)
+            (table_tools.folder / name).write_text(text)
+        place = table_tools.import_place if "--documents" in arguments else ["--host", "127.0.0.1", "--port", str(node.cql_port)]
+        done = table_tools.run([BINARY, "import", *place, f"{table_tools.database}.t", *arguments.split()], code=code)
         return done.stdout + done.stderr
 
     return load
@@ -24,15 +24,15 @@ def rows(tools, columns):
     return sorted(tuple(row.values()) for row in tools.query(f"SELECT {columns} FROM t"))
 
 
-def test_folders_give_fields_also_to_rejected_records(load, remote_tools):
+def test_folders_give_fields_also_to_rejected_records(load, table_tools):
     files = {
         "set/year=2024/city=a%2Cb/0.csv": "id,zip\n1,10115\n2\n",
         "set/year=2025/city=__HIVE_DEFAULT_PARTITION__/0.json": '{"id": 3, "zip": "01067", "new": true}\n{"id": 4, "year": 7}\n',
         "set/_temporary/0.csv": "id\n9\n",
     }
     assert "--pad-rows" in load("--create --key id set", files, code=1)
-    load(f"--pad-rows {remote_tools.database}.t.rejects.csv")
-    assert rows(remote_tools, "id, year, city, zip, new") == [
+    load(f"--pad-rows {table_tools.database}.t.rejects.csv")
+    assert rows(table_tools, "id, year, city, zip, new") == [
         (1, 2024, "a,b", "10115", None),
         (2, 2024, "a,b", None, None),
         (3, 2025, None, "01067", True),
@@ -43,7 +43,8 @@ def test_folders_give_fields_also_to_rejected_records(load, remote_tools):
 
 
 def test_a_column_of_documents_has_one_type_in_all_files(load, db):
-    load("--documents m=*/?.csv", {"m=01/a.csv": "_id,zip\n1,10115\n", "m=10/b.csv": "_id,zip\n2,01067\n", "m=10/cc.csv": "_id\n3\n"})
+    files = {"m=01/a.csv": "_id,zip\n1,10115\n", "m=10/b.csv": "_id,zip\n2,01067\n", "m=10/cc.csv": "_id\n3\n"}
+    load("--documents m=*/?.csv", files)
     assert list(db.t.find().sort("_id")) == [{"_id": 1, "m": "01", "zip": "10115"}, {"_id": 2, "m": "10", "zip": "01067"}]
 
 
@@ -60,10 +61,10 @@ def test_a_proposed_key_spreads_the_rows(load):
     assert "--key '(account, side)'" in load("--dry-run a.csv", {"a.csv": text})
 
 
-def test_unknown_fields_inside_a_type_can_be_ignored(load, remote_tools):
+def test_unknown_fields_inside_a_type_can_be_ignored(load, table_tools):
     load("--create --key id a.json", {"a.json": '{"id": 1}'})
-    remote_tools.query("CREATE TYPE place (city text); ALTER TABLE t ADD home frozen<place>")
+    table_tools.query("CREATE TYPE place (city text); ALTER TABLE t ADD home frozen<place>")
     files = {"a.json": '{"id": 1, "home": {"floor": [{"a": "}"}, 2], "city": "Oslo", "x": null}}'}
     assert "--ignore-unknown" in load("a.json", files, code=1)
     load("--ignore-unknown a.json")
-    assert rows(remote_tools, "home") == [({"city": "Oslo"},)]
+    assert rows(table_tools, "home") == [({"city": "Oslo"},)]

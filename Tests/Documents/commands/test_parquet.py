@@ -26,13 +26,13 @@ def duckdb(monkeypatch):
 
 
 @pytest.fixture
-def run(remote_tools, node):
+def run(table_tools, node):
     """Runs the import or the export against the shared node. `@` stands for the test's keyspace."""
 
     def run(command, *arguments, code=0):
-        words = [word.replace("@", remote_tools.database) for word in [*command.split(), *arguments]]
-        place = remote_tools.import_place if "--documents" in words else ["--host", "127.0.0.1", "--port", str(node.cql_port)]
-        done = remote_tools.run([BINARY, words[0], *place, *words[1:]], code=code)
+        words = [word.replace("@", table_tools.database) for word in [*command.split(), *arguments]]
+        place = table_tools.import_place if "--documents" in words else ["--host", "127.0.0.1", "--port", str(node.cql_port)]
+        done = table_tools.run([BINARY, words[0], *place, *words[1:]], code=code)
         return done.stdout + done.stderr
 
     return run
@@ -64,13 +64,14 @@ def test_a_file_of_pyarrow_comes_back_with_equal_values(run, tmp_path):
     expected = rows(tmp_path / "in.parquet")
     (tmp_path / "in.parquet").rename(tmp_path / name)
     said = run("import --create --key id @.t", name)
-    assert all(f" {column}," in said for column in ["id tinyint", "price decimal", "counts map<int, boolean>", "place frozen<t_place>"])
+    for column in ["id tinyint", "price decimal", "counts map<int, boolean>", "place frozen<t_place>"]:
+        assert f" {column}," in said
     run("export @.t out.parquet --compression zstd")
     assert rows(tmp_path / "out.parquet") == expected
 
 
-def test_a_table_keeps_its_types(run, remote_tools, tmp_path):
-    name = remote_tools.database
+def test_a_table_keeps_its_types(run, table_tools, tmp_path):
+    name = table_tools.database
     types = {
         "u": ("timeuuid", "5b6962dd-3f90-11ef-8c3b-133b761595a4"),
         "s": ("set<inet>", "{'::1', '10.0.0.1'}"),
@@ -81,7 +82,7 @@ def test_a_table_keeps_its_types(run, remote_tools, tmp_path):
         "big": ("decimal", "1e100"),
         "f0": ("date", "'2024-03-05'"),
     }
-    remote_tools.shell(
+    table_tools.shell(
         "-e",
         f"CREATE KEYSPACE {name} WITH replication = {{'class': 'SimpleStrategy', 'replication_factor': 1}}; USE {name};"
         f"CREATE TABLE t (id int PRIMARY KEY, {', '.join(f'{column} {kind}' for column, (kind, _) in types.items())});"
@@ -92,13 +93,14 @@ def test_a_table_keeps_its_types(run, remote_tools, tmp_path):
     assert pq.read_table(tmp_path / "t.parquet", columns=["m"])["m"][0].as_py() == [(str(ID), [Decimal("1.25"), Decimal("-0.01")])]
     run("import --create --key id @.again t.parquet")
     columns = f"SELECT column_name, type FROM system_schema.columns WHERE keyspace_name = '{name}' AND table_name ="
-    found = remote_tools.query(f"SELECT * FROM t; {columns} 't'; SELECT * FROM again; {columns} 'again'")
+    found = table_tools.query(f"SELECT * FROM t; {columns} 't'; SELECT * FROM again; {columns} 'again'")
     assert found[:11] == found[11:]
 
 
 def test_decimals_of_any_scale_keep_their_values(run, tmp_path):
     generator = random.Random(7)
-    values = [Decimal(generator.randint(-(10**12), 10**12)).scaleb(generator.randint(-15, 8)) for _ in range(100)] + [Decimal("0E+3")]
+    values = [Decimal(generator.randint(-(10**12), 10**12)).scaleb(generator.randint(-15, 8)) for _ in range(100)]
+    values.append(Decimal("0E+3"))
     (tmp_path / "in.csv").write_text("id,n\n" + "".join(f"{index},{value}\n" for index, value in enumerate(values)))
     run("import --create --key id --type n=decimal @.t in.csv")
     run("export @.t out.parquet")
@@ -120,7 +122,7 @@ def test_a_collection_comes_back(run, db, tmp_path):
     assert again == stored
 
 
-def test_the_parts_of_a_data_set_may_differ(run, remote_tools, db, tmp_path):
+def test_the_parts_of_a_data_set_may_differ(run, table_tools, db, tmp_path):
     parts = {
         "year=2024": {"id": pa.array([1], pa.int32()), "zip": pa.nulls(1), "u": pa.array([ID.bytes], pa.uuid())},
         "year=2025": {"id": [2**40, 3], "zip": ["10115", None], "tags": [[1], [None]]},
@@ -130,7 +132,7 @@ def test_the_parts_of_a_data_set_may_differ(run, remote_tools, db, tmp_path):
         pq.write_table(pa.table(columns), tmp_path / "set" / folder / "part-0.parquet")
     (tmp_path / "set/_SUCCESS").touch()
     assert "an element is null" in run("import --create --key id @.t set", code=1)
-    assert sorted(remote_tools.query("SELECT id, year, zip, u FROM t"), key=lambda row: row["id"]) == [
+    assert sorted(table_tools.query("SELECT id, year, zip, u FROM t"), key=lambda row: row["id"]) == [
         {"id": 1, "year": 2024, "zip": None, "u": str(ID)},
         {"id": 2**40, "year": 2025, "zip": "10115", "u": None},
     ]

@@ -70,7 +70,7 @@ def test_reports_speak_of_collections_indexes_and_ids(tmp_path):
     assert 'value="ada", 7' in sstable("top", data / "data/shop").stdout
 
     (tmp_path / "nb-1-big-Data.db").write_bytes(bytes(200))
-    assert "tholos import --format cassandra" in sstable("dump", tmp_path / "nb-1-big-Data.db", code=1).stderr
+    assert "tholos import --format cassandra" in sstable("verify", tmp_path / "nb-1-big-Data.db", code=1).stderr
 
     def damage(offset):
         copy.write_bytes(intact[:offset] + bytes([intact[offset] ^ 1]) + intact[offset + 1 :])

@@ -83,6 +83,7 @@ struct DumpCommand: ParsableCommand {
         options.isKeysOnly = keysOnly
         options.isTombstonesOnly = tombstones
         options.now = SystemClock().secondsSinceEpoch()
+        if let report = try CassandraReport(common) { return try report.dump(options) }
         if merged { return try TableRun.run(common.paths, isJSON: common.json) { try Self.dumpMerged($0, options) } }
         var hasUsageError: Bool = false
         try common.run { files, fileSystem, output in

@@ -43,7 +43,9 @@ package enum SSTableLocator {
     private struct ForeignFile: Error, CustomStringConvertible {
         let path: String
 
-        var description: String { "\(path) is a Cassandra SSTable; load it with `tholos import --format cassandra`" }
+        var description: String {
+            "\(path) is a Cassandra SSTable, which only dump and info read; load it with `tholos import --format cassandra`"
+        }
     }
 
     /// What the process ends with after an error of `files`: 2 for wrong arguments, 1 for what can't be read.

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import AdminProtocol
+internal import BSON
 import Bytes
 internal import Cluster
 internal import Environment
@@ -135,16 +136,40 @@ extension NodeCommand {
         let text = arguments.text("key") ?? ""
         let columns = table.partitionKey
         let parts = text.split(separator: ":", omittingEmptySubsequences: false).map { String($0) }
-        let values = columns.count == 1 ? [text] : parts
+        if table.collection != nil, !table.isHiddenFromCQL, !text.hasPrefix("0x") {
+            do {
+                return try table.partition(of: [OrderedKey.encode(try IDText.parse(text)).withView(CQLType.hex)])
+            } catch {
+                throw AdminFailure(.badRequest, "\(AdminService.quoted(text)) is not an _id in Extended JSON")
+            }
+        }
+        // A backslash is an escape only if there are too many colons otherwise, so that a value may end with one.
+        let values = columns.count == 1 ? [text] : parts.count == columns.count ? parts : unescapedValues(text)
         guard values.count == columns.count else {
             let names = columns.map(\.name).joined(separator: ":")
-            throw AdminFailure(.badRequest, "the partition key is \(names), not \(AdminService.quoted(text))")
+            let advice = values.count > columns.count ? "; write a colon in a value as \\:" : ""
+            throw AdminFailure(.badRequest, "the partition key is \(names), not \(AdminService.quoted(text))\(advice)")
         }
         do throws(ValueParseError) {
             return try table.partition(of: values)
         } catch {
             throw AdminFailure(.badRequest, error.description)
         }
+    }
+
+    /// Splits at colons, where `\:` is a colon and `\\` a backslash.
+    private static func unescapedValues(_ text: String) -> [String] {
+        var values = [""]
+        var rest = text.unicodeScalars[...]
+        while let scalar = rest.popFirst() {
+            if scalar == ":" {
+                values.append("")
+            } else {
+                let isEscape = scalar == "\\" && (rest.first == ":" || rest.first == "\\")
+                values[values.count - 1].unicodeScalars.append(isEscape ? rest.removeFirst() : scalar)
+            }
+        }
+        return values
     }
 
     /// The same of a key's serialized bytes, as hexadecimal digits.

@@ -12,6 +12,8 @@ package protocol Console: AnyObject {
     var isTerminal: Bool { get }
     /// The columns of a line of output.
     var width: Int { get }
+    /// The lines of the screen that a person reads; nil if there is none.
+    var height: Int? { get }
 
     /// Reads a line, without its newline; an entry that is recalled may have several.
     func readLine(prompt: String, completion: Completion) throws(InputError) -> ConsoleInput
@@ -42,6 +44,7 @@ package protocol Console: AnyObject {
 
 extension Console {
     package var isContinuationWaiting: Bool { false }
+    package var height: Int? { nil }
 }
 
 /// What came of reading a line.

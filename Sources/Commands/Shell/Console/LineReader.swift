@@ -49,13 +49,19 @@ package final class LineReader {
             if let end = buffer[searched...].firstIndex(of: UInt8(ascii: "\n")) {
                 let line = buffer[start..<end]
                 start = end + 1
+                if line.count > 1 << 20 {
+                    // The memory of a long line is given back before its statements are copied.
+                    buffer = Array(buffer[start...])
+                    start = 0
+                }
                 return try text(line)
             }
             searched = buffer.count
             if isAtEnd {
                 guard start < buffer.count else { return nil }
                 let line = buffer[start...]
-                start = buffer.count
+                buffer = []
+                start = 0
                 return try text(line)
             }
             let moved = start

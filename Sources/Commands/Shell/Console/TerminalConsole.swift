@@ -20,6 +20,11 @@ package final class TerminalConsole: Console {
 
     package var width: Int { TerminalConsole.outputWidth }
 
+    package var height: Int? {
+        var size = winsize()
+        return ioctl(1, UInt(TIOCGWINSZ), &size) == 0 && size.ws_row > 0 ? Int(size.ws_row) : nil
+    }
+
     /// The width of the terminal at standard output; 80 if there is none.
     static var outputWidth: Int {
         var size = winsize()

@@ -4,6 +4,7 @@ internal import BSON
 internal import Client
 internal import ClientOptions
 internal import Environment
+internal import Model
 internal import MongoProtocol
 import ShellLanguage
 internal import TextFormat
@@ -20,6 +21,8 @@ final class DocumentSession {
     var writes: [Value]?
     /// Top-level field names of the results shown so far, for completion.
     private(set) var fieldNames: Set<String> = []
+    /// The field names of sampled documents, by `database.collection`.
+    private(set) var sampledFields: [String: [String]] = [:]
 
     private unowned let shell: ShellSession
     private(set) lazy var constructors: Constructors = Constructors(clock: shell.clock, random: SystemRandom()) { [unowned self] in
@@ -37,6 +40,7 @@ final class DocumentSession {
 
     private static let pageSize = 20
     private static let fieldNamesMax = 1000
+    private static let sampledCollectionsMax = 50
 
     init(_ shell: ShellSession) { self.shell = shell }
 
@@ -253,6 +257,8 @@ final class DocumentSession {
     func show(_ value: Value) {
         let values = value.asArray ?? [value]
         note(values.compactMap(\.asDocument))
+        shell.beginResult()
+        defer { shell.endResult() }
         if isJSON { return shell.writeResult(values.map { ExtendedJSON.text($0) + "\n" }.joined()) }
         shell.writeResult((value.asString.map { ValueText.escaped($0) } ?? text.render(value)) + "\n")
     }
@@ -314,6 +320,38 @@ final class DocumentSession {
     func collections() async throws(ShellError) -> [Document] {
         let plain: OperationRunner = OperationRunner(send: send)
         return try await plain.collect(try await send(["listCollections": 1, "nameOnly": true], to: database))
+    }
+
+    /// Adds the fields of a few documents of each collection to what Tab offers. Each collection is read once it has some.
+    func sampleFields() async {
+        let space = shell.settings.keyspace ?? database
+        let collections = (shell.catalog.names.tables[space] ?? []).filter {
+            shell.backend.defersCQL || shell.catalog.names.columns["\(space).\($0)"] == ["id", "doc"]
+        }
+        for name in collections.prefix(Self.sampledCollectionsMax) where sampledFields["\(space).\(name)"] == nil {
+            var names: Set<String> = []
+            for document in await sample(name, in: space) { Self.addNames(in: document, to: &names) }
+            if !names.isEmpty { sampledFields["\(space).\(name)"] = Array(names) }
+        }
+    }
+
+    /// Uses the port that is connected already.
+    private func sample(_ collection: String, in space: String) async -> [Value] {
+        guard !shell.backend.defersCQL else {
+            let reply = try? await send(["find": .string(collection), "limit": 5, "singleBatch": true], to: space)
+            return reply.map { DocumentCursor($0).batch.map(Value.document) } ?? []
+        }
+        let query = "SELECT doc FROM \(CQLIdentifier.quoted(space)).\(CQLIdentifier.quoted(collection)) LIMIT 5"
+        guard case .rows(let found)? = try? await shell.backend.execute(query, options: StatementOptions()).body else { return [] }
+        return found.rows.compactMap { try? ExtendedJSON.parse($0.first.flatMap { $0 } ?? []) }
+    }
+
+    private static func addNames(in value: Value, to names: inout Set<String>) {
+        for element in value.asArray ?? [] { addNames(in: element, to: &names) }
+        for field in value.asDocument ?? Document() where names.count < fieldNamesMax && DocumentText.isName(field.name) {
+            names.insert(field.name)
+            addNames(in: field.value, to: &names)
+        }
     }
 
     private func showCollections() async throws(ShellError) {

@@ -11,17 +11,17 @@ package enum HelpTopics {
     }
 
     /// The topics about CQL.
-    package static var statements: [Topic] { StatementTopics.all }
+    package static var statements: [Topic] { (StatementTopics.all + AccessTopics.all).sorted { $0.name < $1.name } }
 
     /// The names of all topics.
-    package static var names: [String] { (ShellTopics.all + StatementTopics.all).map(\.name) }
+    package static var names: [String] { (ShellTopics.all + statements).map(\.name) }
 
     /// All topics with a line each.
     package static func overview(width: Int) -> String {
         var text = "\nShell commands (only COPY needs a semicolon):\n\n"
         text += list(ShellTopics.all)
         text += "\nCQL statements (they end with a semicolon):\n\n"
-        text += list(StatementTopics.all)
+        text += list(statements)
         text +=
             "\nFor details type, for example, HELP SELECT. Tab completes, Up recalls history,\n"
         text += "Ctrl-C discards the input or stops waiting, and Ctrl-D exits.\n\n"
@@ -42,10 +42,14 @@ package enum HelpTopics {
             "ALTER MATERIALIZED VIEW": "CREATE MATERIALIZED VIEW",
             "DROP MATERIALIZED VIEW": "CREATE MATERIALIZED VIEW",
             "TYPE": "CREATE TYPE", "ALTER TYPE": "CREATE TYPE", "DROP TYPE": "CREATE TYPE",
-            "DATA TYPES": "TYPES", "DB": "DOCUMENTS",
+            "DATA TYPES": "TYPES", "DB": "DOCUMENTS", "REVOKE": "GRANT", "PERMISSIONS": "GRANT",
         ]
-        let wanted = aliases[upper] ?? upper
-        let all = ShellTopics.all + StatementTopics.all
+        let subject = upper.split(separator: " ").last ?? ""
+        if ["FUNCTION", "AGGREGATE", "TRIGGER", "IDENTITY"].contains(subject) {
+            return "\nUser-defined functions and aggregates, triggers and identities are not supported.\n\n"
+        }
+        let wanted = upper.hasPrefix("LIST ") ? "LIST" : ["ROLE", "USER"].contains(subject) ? "CREATE ROLE" : aliases[upper] ?? upper
+        let all = ShellTopics.all + statements
         guard let topic = all.first(where: { $0.name == wanted }) else { return nil }
         let examples = topic.examples.isEmpty ? "" : indented(topic.examples) + "\n"
         return "\n\(topic.name): \(topic.summary)\n\n" + indented(topic.text) + "\n" + examples

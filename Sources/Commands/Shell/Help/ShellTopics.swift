@@ -42,7 +42,7 @@ enum ShellTopics {
                   FROM   ESCAPE = '\\', ENCODING, SKIPROWS, SKIPCOLS, MAXROWS, TTL, INGESTRATE,
                          DATETIMEFORMAT, DECIMALSEP, THOUSANDSSEP, BOOLSTYLE, MAXPARSEERRORS, ERRFILE
                   TO     BEGINTOKEN, ENDTOKEN, PAGESIZE, MAXREQUESTS; SPREADSHEET = TRUE keeps text
-                         that begins with =, +, - or @ from being evaluated
+                         from being taken for a formula, a number or a date
 
                 After STDIN the rows follow, up to a line with only \\. on it. COPY TO replaces the file.
                 For other formats see `tholos import` and `tholos export`.
@@ -66,6 +66,15 @@ enum ShellTopics {
         ),
         DocumentSession.helpTopic,
         .init(
+            name: "EDIT",
+            summary: "change the last input in an editor, and run it",
+            text: """
+                EDIT    opens the last input in $VISUAL or $EDITOR, by default vi
+
+                The text is run when the editor ends, unless it is unchanged.
+                """
+        ),
+        .init(
             name: "EXIT",
             summary: "exit the shell",
             text: """
@@ -79,8 +88,11 @@ enum ShellTopics {
             summary: "show rows vertically, one column per line",
             text: """
                 EXPAND ON | OFF    always or never
-                EXPAND AUTO        when rows are wider than the terminal; the default
+                EXPAND AUTO        the default
                 EXPAND             show the current setting
+
+                With AUTO, a few wide rows are vertical. Many wide rows are shortened
+                to the terminal's width, and a note says what is left out.
                 """
         ),
         .init(
@@ -119,11 +131,20 @@ enum ShellTopics {
                 """
         ),
         .init(
+            name: "PAGER",
+            summary: "show large results in a pager",
+            text: """
+                PAGER ON | OFF    whether a result that does not fit the screen goes,
+                                  whole, to $PAGER, by default less -RS
+                PAGER             show the current setting
+                """
+        ),
+        .init(
             name: "PAGING",
             summary: "pause after each page of rows",
             text: """
                 PAGING ON | OFF    whether to pause
-                PAGING n           pause after n rows; the default is 100
+                PAGING n           pause after n whole rows, instead of each screenful
                 PAGING             show the current setting
 
                 At ---MORE---, q ends the listing and any other key continues.

@@ -16,6 +16,8 @@ package struct Completion: Sendable {
         package var types: [String: [String]] = [:]
         /// The indexes of each keyspace.
         package var indexes: [String: [String]] = [:]
+        /// The fields of some documents of each collection, by `database.collection`.
+        package var fields: [String: [String]] = [:]
 
         package init() {}
     }
@@ -54,12 +56,24 @@ package struct Completion: Sendable {
     /// The words that `word` may become between `before` and `following` in its line: names first, with the quotes that they need.
     package func matches(of word: String, after before: String, following: String = "") -> [String] {
         let (before, quotes) = Completion.divide(earlier + "\n" + before)
+        let words = Completion.lastStatement(StatementWord.split(before))
+        if let literals = OptionValues.following(words) {
+            let opening = quotes.map { String($0.mark) + $0.text } ?? ""
+            let typed = (opening + word).lowercased()
+            return literals.filter { $0.lowercased().hasPrefix(typed) || (opening.isEmpty && $0.lowercased().hasPrefix("'" + typed)) }
+                .map { String($0.dropFirst(opening.count)) }
+        }
         // A string has no names in it.
         if quotes?.mark == "'" { return [] }
         let typed = Typed(word: word, quoted: quotes?.text)
-        let words = Completion.lastStatement(StatementWord.split(before))
         let rest = StatementWord.split(following).prefix { !$0.matches(";") }
         var expected = Grammar(words).expectations[words.count]
+        // Behind INSERT INTO t, the whole list of its columns.
+        if word.isEmpty, rest.isEmpty, expected == [.keyword("JSON", isRare: false)], words.contains(where: { $0.matches("INSERT") }),
+            case let all = columns(at: words.count, in: words), !all.isEmpty
+        {
+            return ["(" + all.map(CQLIdentifier.quotedIfNeeded).joined(separator: ", ") + ") VALUES"]
+        }
         // The grammar leaves out some rare forms.
         if expected.isEmpty, !word.isEmpty { expected = [.slot(.column)] }
         let found = candidates(expected, at: words.count, in: words + rest, includesRare: !word.isEmpty)
@@ -124,8 +138,12 @@ package struct Completion: Sendable {
         _ = splitter.append(text: earlier + "\n" + before)
         if splitter.pending == .nothing, word == "db" { return (["db"], UInt8(ascii: ".")) }
         guard splitter.pending == .bracket else { return nil }
-        return DocumentCompletion(collections: names.tables[keyspace ?? OperationRunner.defaultDatabase] ?? [], fields: fields)
-            .offers(for: word, after: splitter.unfinished)
+        let database = keyspace ?? OperationRunner.defaultDatabase
+        let collections = names.tables[database] ?? []
+        let statement = splitter.unfinished
+        let named = collections.filter { name in ["db.\(name).", "('\(name)')", "(\"\(name)\")"].contains { statement.contains($0) } }
+        let sampled = named.flatMap { names.fields["\(database).\($0)"] ?? [] }
+        return DocumentCompletion(collections: collections, fields: fields + sampled).offers(for: word, after: statement)
     }
 
     /// Whether the only match is a keyspace where a table is wanted, so that a dot comes next.

@@ -8,12 +8,13 @@ package enum Directive: Equatable, Sendable {
     case help([String])
     case exit
     case clear
+    case edit
     /// `CONSISTENCY [level]`; without one it asks for the present level.
     case consistency(Consistency?)
     case serialConsistency(Consistency?)
     case paging(PagingChange?)
     case expandAutomatically
-    /// `EXPAND`, `TRACING`, `TIMING`: on, off, or the question how it stands.
+    /// `EXPAND`, `TRACING`, `TIMING`, `PAGER`: on, off, or the question how it stands.
     case flag(Flag, Bool?)
     case format(OutputFormat?)
     case source(String)
@@ -31,6 +32,7 @@ package enum Directive: Equatable, Sendable {
         case expand = "EXPAND"
         case tracing = "TRACING"
         case timing = "TIMING"
+        case pager = "PAGER"
     }
 
     package enum PagingChange: Equatable, Sendable {
@@ -53,8 +55,8 @@ package enum Directive: Equatable, Sendable {
     /// The first words, in capitals, of input that ends with its line even without a semicolon.
     /// `DESCRIBE` is among them, although the database carries it out.
     package static let lineWords: Set<String> = [
-        "?", "CAPTURE", "CLEAR", "CLS", "CONSISTENCY", "DESC", "DESCRIBE", "ELAPSED", "EXIT",
-        "EXPAND", "FORMAT", "HELP", "HISTORY", "LOGIN", "PAGING", "QUIT", "SERIAL", "SHOW",
+        "?", "CAPTURE", "CLEAR", "CLS", "CONSISTENCY", "DESC", "DESCRIBE", "EDIT", "ELAPSED", "EXIT",
+        "EXPAND", "FORMAT", "HELP", "HISTORY", "LOGIN", "PAGER", "PAGING", "QUIT", "SERIAL", "SHOW",
         "SOURCE",
         "TIMING", "TRACING",
     ]
@@ -71,6 +73,8 @@ package enum Directive: Equatable, Sendable {
         case "CLEAR", "CLS": return rest.isEmpty ? .clear : unexpected(rest[0], after: name)
         case "CONSISTENCY": return consistency(rest)
         case "SERIAL": return serialConsistency(rest)
+        case "EDIT": return rest.isEmpty ? .edit : unexpected(rest[0], after: name)
+        case "PAGER": return flag(.pager, rest)
         case "PAGING": return paging(rest)
         case "EXPAND" where rest.map { $0.text.uppercased() } == ["AUTO"]: return .expandAutomatically
         case "EXPAND": return flag(.expand, rest)

@@ -35,7 +35,16 @@ struct Grammar: Sendable {
     /// `[…]` is optional, `{…}` repeats, `<…>` is a slot, `$…` a rule, `'…` a sign, and `~…` a rare keyword.
     private static let text: String = """
         statement: $select | $write | $batch | $transaction | $create | $alter | $drop | TRUNCATE [~TABLE] $table | USE <keyspace> | $command \
-        | EXPLAIN [ANALYZE] ($select | $write | $batch)
+        | EXPLAIN [ANALYZE] ($select | $write | $batch) | GRANT $granted TO $role | REVOKE $granted FROM $role | $list
+        role: <name> | <value>
+        granted: $permissions ON $resource | $role
+        permissions: ALL [PERMISSIONS] | $permission {', $permission}
+        permission: (CREATE | ALTER | DROP | SELECT | MODIFY | AUTHORIZE | DESCRIBE | UNMASK | SELECT_MASKED) [~PERMISSION]
+        resource: ALL (KEYSPACES | ROLES | MBEANS | TABLES IN KEYSPACE <keyspace>) | KEYSPACE <keyspace> | [TABLE] $table | ROLE $role
+        list: LIST (USERS | (ROLES | $permissions [ON $resource]) [OF $role] [NORECURSIVE])
+        roleOptions: WITH $roleOption {AND $roleOption}
+        roleOption: (LOGIN | SUPERUSER) '= (TRUE | FALSE) | ([HASHED] PASSWORD | OPTIONS) '= <value>
+        account: ROLE [IF [NOT] EXISTS] $role [$roleOptions] | USER [IF [NOT] EXISTS] $role [WITH PASSWORD <value>] [SUPERUSER | NOSUPERUSER]
         table: <table> | <keyspace> '. <table>
         index: <index> | <keyspace> '. <index>
         udt: <type> | <keyspace> '. <type>
@@ -64,7 +73,7 @@ struct Grammar: Sendable {
         transaction: BEGIN TRANSACTION {LET <name> '= '( $select ') ';} [($select | SELECT $term {', $term}) ';] $writes COMMIT TRANSACTION
         writes: {$write ';} | IF $test {AND $test} THEN {$write ';} END IF
         test: $term ($operator $term | IS [NOT] NULL)
-        create: CREATE (KEYSPACE $new $keyspaceOptions | TABLE $new $definitions [$options] | TYPE $new $definitions | $newIndex | $newView)
+        create: CREATE (KEYSPACE $new $keyspaceOptions | TABLE $new $definitions [$options] | TYPE $new $definitions | $newIndex | $newView | $account)
         definitions: '( $definition {', $definition} ')
         definition: <name> $type [STATIC] [PRIMARY KEY] | PRIMARY KEY <value>
         type: $native | $udt | (LIST | SET | MAP | TUPLE | FROZEN | VECTOR) '< $type {', ($type | <value>)} '>
@@ -73,22 +82,23 @@ struct Grammar: Sendable {
         keyspaceOptions: WITH (REPLICATION | DURABLE_WRITES) '= $term [AND (REPLICATION | DURABLE_WRITES) '= $term]
         options: WITH $option {AND $option}
         option: CLUSTERING ORDER BY '( $order ') | (BLOOM_FILTER_FP_CHANCE | CACHING | COMMENT | COMPACTION | COMPRESSION \
-        | DEFAULT_TIME_TO_LIVE | GC_GRACE_SECONDS | SPECULATIVE_RETRY | <name>) '= $term
+        | DEFAULT_TIME_TO_LIVE | GC_GRACE_SECONDS | SPECULATIVE_RETRY | CDC | TOMBSTONE_GC | TRANSACTIONAL_MODE | <name>) '= $term
         newIndex: [~CUSTOM] INDEX [IF NOT EXISTS] [<name>] ON $table '( $target ') [USING <value> [WITH OPTIONS '= <value>]]
         target: <column> | (~KEYS | ~VALUES | ~ENTRIES | ~FULL) '( <column> ')
         newView: MATERIALIZED VIEW $new AS SELECT $selection FROM $table $where PRIMARY KEY <value> [$options]
         alter: ALTER (KEYSPACE $exists <keyspace> $keyspaceOptions | TABLE $exists $table $change | MATERIALIZED VIEW $exists $table $options \
-        | TYPE $exists $udt (ADD <name> $type | RENAME <name> TO <name>))
+        | TYPE $exists $udt (ADD <name> $type | RENAME <name> TO <name>) | $account)
         change: ADD [~IF NOT EXISTS] $definition {', $definition} | DROP $exists ($columns | '( $columns ')) | RENAME <column> TO <name> | $options
-        drop: DROP (KEYSPACE $exists <keyspace> | (TABLE | MATERIALIZED VIEW) $exists $table | TYPE $exists $udt | INDEX $exists $index)
+        drop: DROP (KEYSPACE $exists <keyspace> | (TABLE | MATERIALIZED VIEW) $exists $table | TYPE $exists $udt | INDEX $exists $index \
+        | (ROLE | USER) $exists $role)
         describe: CLUSTER | [FULL] SCHEMA | KEYSPACES | TABLES | TYPES | KEYSPACE <keyspace> | [TABLE | MATERIALIZED VIEW] $table \
         | TYPE $udt | INDEX $index
         copy: COPY $table ['( $columns ')] (FROM (STDIN | <value>) [WITH $from {AND $from}] | TO (STDOUT | <value>) [WITH $to {AND $to}])
         from: (\(CopyOptions.importNames.joined(separator: " | ")) | <name>) '= $term
         to: (\(CopyOptions.exportNames.joined(separator: " | ")) | <name>) '= $term
         command: (DESCRIBE | ~DESC) $describe | $copy | CONSISTENCY (\(Consistency.allCases.map(\.description).joined(separator: " | "))) \
-        | SERIAL CONSISTENCY (SERIAL | LOCAL_SERIAL) | (PAGING | TRACING | TIMING) (ON | OFF) | EXPAND (ON | OFF | AUTO) | CAPTURE OFF \
-        | SHOW (VERSION | HOST | SESSION | DBS | COLLECTIONS) | FORMAT (TABLE | JSON | CSV) | CLEAR | EXIT | QUIT | HISTORY | SOURCE \
+        | SERIAL CONSISTENCY (SERIAL | LOCAL_SERIAL) | (PAGER | PAGING | TRACING | TIMING) (ON | OFF) | EXPAND (ON | OFF | AUTO) | CAPTURE OFF \
+        | SHOW (VERSION | HOST | SESSION | DBS | COLLECTIONS) | FORMAT (TABLE | JSON | CSV) | CLEAR | EDIT | EXIT | QUIT | HISTORY | SOURCE \
         | HELP (\(HelpTopics.names.joined(separator: " | ")))
         """
 

@@ -16,6 +16,8 @@ package struct InputSplitter {
         /// The line of its first character, from 1.
         package let line: Int
         var isJavaScript: Bool = false
+        /// Whether it has passed the limit of its size. It then has no text, and the rest of its line is dropped.
+        package var isTooLarge: Bool = false
     }
 
     /// What an incomplete statement waits for.
@@ -61,7 +63,11 @@ package struct InputSplitter {
     /// The names that the JavaScript statements so far have defined.
     private var names: Set<String> = []
 
-    package init() {}
+    /// Twice the hexadecimal digits of the largest write.
+    package static let statementSizeMax: Int = 64 << 20
+    private let sizeMax: Int
+
+    package init(sizeMax: Int = statementSizeMax) { self.sizeMax = sizeMax }
 
     /// What the text that was not yet returned waits for.
     package var pending: Pending {
@@ -86,7 +92,10 @@ package struct InputSplitter {
     ///
     /// A carriage return ends a line too. Inside of quotes it is kept as it is.
     package mutating func append(line: String) -> [Statement] {
-        var pieces = Array(line.utf8).split(separator: 0x0D, omittingEmptySubsequences: false).map(Array.init)
+        let bytes = Array(line.utf8)
+        // A line may be huge, and is not copied again.
+        guard bytes.contains(0x0D) else { return append(bytes: bytes, followsReturn: false) }
+        var pieces = bytes.split(separator: 0x0D, omittingEmptySubsequences: false).map(Array.init)
         // That of CR LF stays with its line.
         if pieces.count > 1, pieces.last?.isEmpty == true {
             pieces.removeLast()
@@ -109,12 +118,18 @@ package struct InputSplitter {
                 scanner = StatementScanner(startingWith: bytes[index...])
             }
             index += scanner == nil ? take(bytes, index, &found) : scan(bytes, index, &found)
+            guard statement.count <= sizeMax else { return found + [refuse()] }
         }
         if mode == .lineComment { mode = .plain }
         words.finishWord()
         let endsWithLine: Bool = language == .misspelt || words.endsWithLine
         if language == .neither || (mode == .plain && !statement.isEmpty && endsWithLine) { finish(&found) }
         return found
+    }
+
+    private mutating func refuse() -> Statement {
+        cancel()
+        return Statement(text: "", line: startLine, isTooLarge: true)
     }
 
     /// Takes a text of any number of lines and returns the statements that it completes.
@@ -155,8 +170,8 @@ package struct InputSplitter {
     /// Takes the bytes of a statement in MongoDB's syntax from `index` on, and returns how many.
     private mutating func scan(_ bytes: [UInt8], _ index: Int, _ found: inout [Statement]) -> Int {
         let end = scanner?.scan(bytes, from: index)
-        statement += bytes[index..<(end ?? bytes.count)]
-        guard let end else { return bytes.count - index }
+        statement += bytes[index..<(end ?? bytes.count)].prefix(sizeMax + 1)
+        guard let end, statement.count <= sizeMax else { return bytes.count - index }
         finish(&found)
         return end - index
     }

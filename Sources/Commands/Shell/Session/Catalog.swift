@@ -43,7 +43,10 @@ extension ShellSession {
         }
         let columns =
             "SELECT keyspace_name, table_name, column_name, kind FROM system_schema.columns"
-        for row in await schemaRows(columns, 4) {
+        let rows = await schemaRows(columns, 4)
+        let keys = ["partition_key", "clustering"]
+        // A list of columns begins with the key.
+        for row in keys.flatMap({ kind in rows.filter { $0[3] == kind } }) + rows.filter({ !keys.contains($0[3]) }) {
             let table = row[0] + "." + row[1]
             catalog.names.columns[table, default: []].append(row[2])
             catalog.styles[table, default: [:]][row[2]] = Catalog.style(kind: row[3])

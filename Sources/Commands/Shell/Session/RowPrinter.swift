@@ -17,6 +17,9 @@ struct RowPrinter {
     private let colour: Bool
     /// Whether each page has the header, since a person saw the one before scroll away.
     private let repeatsHeader: Bool
+    private let header: [TextCell]
+    /// The lines of a screen on which wide rows are shortened; nil shows them whole.
+    private let heightMax: Int?
     private var layout: TableLayout
     private(set) var rowCount = 0
     /// Whether the columns have been named.
@@ -30,7 +33,8 @@ struct RowPrinter {
         settings: ShellSettings,
         colour: Bool,
         repeatsHeader: Bool,
-        terminalWidth: Int?
+        terminalWidth: Int?,
+        terminalHeight: Int?
     ) {
         self.columns = columns
         self.jsonNames = settings.format == .json ? columns.map { JSONString.plain.quoted($0.name) + ": " } : []
@@ -39,7 +43,8 @@ struct RowPrinter {
         self.widthMax = settings.isExpanded == nil && columns.count > 1 ? terminalWidth : nil
         self.colour = colour
         self.repeatsHeader = repeatsHeader
-        let header = columns.map {
+        heightMax = terminalHeight
+        header = columns.map {
             TextCell(ValueText.escaped($0.name), styles[$0.name] ?? .column)
         }
         self.layout = TableLayout(header: header, colour: colour)
@@ -72,7 +77,13 @@ struct RowPrinter {
         let cells = rows.map { row in
             zip(columns, row).map { ValueText.cell($1, $0.type, colour: colour) }
         }
-        if let widthMax, !rows.isEmpty, layout.width(with: cells) > widthMax { isExpanded = true }
+        if let widthMax, !rows.isEmpty, layout.width(with: cells) > widthMax {
+            // The vertical layout hides nothing, so it is chosen if the whole result fits the screen that way.
+            if let heightMax, hasHeader || !isLast || (rows.count > 1 && rows.count * (columns.count + 3) + 3 > heightMax) {
+                return FittedPage(header: header, rows: cells, width: widthMax).text(colour: colour) + "\n"
+            }
+            isExpanded = true
+        }
         if isExpanded, !rows.isEmpty { return layout.expanded(cells, widthMax: widthMax) }
         let text = layout.page(cells, withHeader: !hasHeader || repeatsHeader)
         return repeatsHeader && !rows.isEmpty ? text + "\n" : text

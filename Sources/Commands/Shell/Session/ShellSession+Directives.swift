@@ -17,6 +17,7 @@ extension ShellSession {
         case .help(let topics): return help(topics)
         case .exit: isLeaving = true
         case .clear: console.clear()
+        case .edit: return edit(prefix: prefix)
         case .consistency(let level): setConsistency(level)
         case .serialConsistency(let level): setSerialConsistency(level)
         case .paging(let change): setPaging(change)
@@ -79,7 +80,9 @@ extension ShellSession {
             settings.pageSize = size
         case nil: break
         }
-        if settings.isPaging {
+        if settings.isPaging, screenHeight != nil {
+            answer("Paging is ON, a screenful per page")
+        } else if settings.isPaging {
             answer("Paging is ON, \(settings.pageSize) rows per page")
         } else {
             answer("Paging is OFF: all rows, without a pause")
@@ -87,12 +90,19 @@ extension ShellSession {
     }
 
     private func set(_ flag: Directive.Flag, _ value: Bool?) {
-        let before: Bool? = flag == .expand ? settings.isExpanded : flag == .tracing ? settings.isTraced : settings.isTimed
+        let before: Bool? =
+            switch flag {
+            case .expand: settings.isExpanded
+            case .tracing: settings.isTraced
+            case .timing: settings.isTimed
+            case .pager: settings.usesPager
+            }
         guard let value else { return answer("\(flag.rawValue) is \(before.map { $0 ? "ON" : "OFF" } ?? "AUTO")") }
         switch flag {
         case .expand: settings.isExpanded = value
         case .tracing: settings.isTraced = value
         case .timing: settings.isTimed = value
+        case .pager: settings.usesPager = value
         }
         if flag == .tracing { hasExplainedTracing = false }
         let verb = value == before ? "is already" : "set to"
@@ -127,16 +137,36 @@ extension ShellSession {
         return true
     }
 
+    private func edit(prefix: String) -> Bool {
+        guard console.isInteractive, sources.isEmpty else { return fail(prefix + "EDIT needs a person at a terminal") }
+        console.flush()
+        do {
+            let text = try UserProgram.edit(previousEntry)
+            // Leaving the editor without saving must not repeat a write.
+            if text == previousEntry {
+                answer("The text is unchanged, and was not run.")
+            } else {
+                answer(text)
+                edited = text
+            }
+            return true
+        } catch {
+            return fail("EDIT: \(error)")
+        }
+    }
+
     private func help(_ topics: [String]) -> Bool {
+        beginResult()
+        defer { endResult() }
         guard !topics.isEmpty else {
-            console.write(HelpTopics.overview(width: console.width))
+            writePaged(HelpTopics.overview(width: console.width))
             return true
         }
         guard let text = HelpTopics.text(of: topics.joined(separator: " ")) else {
             let hint = Spelling.nearest(to: topics.joined(separator: " "), among: HelpTopics.names).map { "\nDid you mean \($0)?" }
             return fail("no help on '\(topics.joined(separator: " "))'; HELP lists the topics" + (hint ?? ""))
         }
-        console.write(text)
+        writePaged(text)
         return true
     }
 

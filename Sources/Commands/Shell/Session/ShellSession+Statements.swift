@@ -113,6 +113,8 @@ extension ShellSession {
     }
 
     private var pageSize: Int {
+        // Beside the rows, a screen has the statement, the header, a note on what is left out, and the question.
+        if let screenHeight, !settings.usesPager { return max(screenHeight - 7, 1) }
         if pausesBetweenPages { return settings.pageSize }
         // A page that a person has chosen stays; otherwise fewer round trips.
         let isChosen = settings.pageSize != ShellSettings.pageSizeOnScreen
@@ -126,6 +128,8 @@ extension ShellSession {
         kind: StatementKind,
         options: inout StatementOptions
     ) async throws(ShellError) {
+        beginResult()
+        defer { endResult() }
         if kind == .describe {
             var all = first.rows
             var state = first.pagingState
@@ -146,16 +150,19 @@ extension ShellSession {
             styles: paints ? await columnStyles(first.columns) : [:],
             settings: settings,
             colour: paints,
-            repeatsHeader: pausesBetweenPages,
-            terminalWidth: writesToTerminal ? console.width : nil
+            repeatsHeader: pausesBetweenPages && screen?.usesPager != true,
+            terminalWidth: writesToTerminal && screen?.usesPager != true ? console.width : nil,
+            terminalHeight: screenHeight
         )
         var page = first
         writeRows(printer.opening())
+        var isPageCut = false
         while true {
             writeRows(printer.page(page.rows, isLast: page.pagingState == nil))
+            isPageCut = screen?.isStopped == true
             guard let state = page.pagingState else { break }
             let pauses = pausesBetweenPages && !page.rows.isEmpty
-            if takeInterrupt() || (pauses && !console.askForMore()) {
+            if takeInterrupt() || screen?.isStopped == true || (pauses && !(screen?.askForMore() ?? console.askForMore())) {
                 printer.isCutShort = true
                 break
             }
@@ -165,7 +172,9 @@ extension ShellSession {
             guard case .rows(let rows) = next.body else { break }
             page = rows
         }
-        writeResult(printer.closing())
+        // No pause comes before the count. That of a page that was left half way would include rows that nobody saw.
+        if screen?.usesPager == false { endResult() }
+        writeResult(isPageCut ? "(the rest was not shown)\n" : printer.closing())
         // JSON and CSV have no place to say it, and a part of the rows must not pass for all of them.
         if printer.isCutShort, let capture {
             note("interrupted; '\(capture.path)' has only a part of the rows")

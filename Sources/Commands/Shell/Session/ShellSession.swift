@@ -54,6 +54,12 @@ package final class ShellSession {
     var chosenExitCode: Int32?
     /// Whether no later statement can succeed.
     var hasLostConnection = false
+    /// Shows the result that is being written to a person.
+    private(set) var screen: Screen?
+    /// The text that `EDIT` has left to be run.
+    var edited: String?
+    /// What the person entered before the current input.
+    private(set) var previousEntry: String = ""
     /// Whether the person knows that the server records no traces.
     var hasExplainedTracing = false
 
@@ -73,8 +79,13 @@ package final class ShellSession {
     package func runInteractive(isQuiet: Bool = false) async -> Int32 {
         if !isQuiet { await showBanner() }
         var splitter = InputSplitter()
+        var sampledSpace: String?
         while !isLeaving {
+            let isSampleDue = catalog.isStale || sampledSpace != settings.keyspace
             await refreshCatalog()
+            if isSampleDue, !hasLostConnection { await documents.sampleFields() }
+            sampledSpace = settings.keyspace
+            catalog.names.fields = documents.sampledFields
             let completion = Completion(
                 names: catalog.names,
                 keyspace: settings.keyspace,
@@ -94,6 +105,7 @@ package final class ShellSession {
             case .interrupted: splitter.cancel()
             case .line(let text): await enter(text, &splitter)
             }
+            while let text = edited.take() { await enter(text, &splitter) }
         }
         return ExitCode.success
     }
@@ -102,7 +114,11 @@ package final class ShellSession {
 
     /// Takes a line from a person, or all lines of an entry that was recalled, and runs what they complete.
     private func enter(_ text: String, _ splitter: inout InputSplitter) async {
-        if splitter.pending == .nothing { entered = [] }
+        if splitter.pending == .nothing {
+            let last = entered.joined(separator: "\n")
+            if !last.allSatisfy(\.isWhitespace), Directive.parse(last) != .edit { previousEntry = last }
+            entered = []
+        }
         entered.append(text)
         isInterrupted = false
         let statements = splitter.append(text: text) + (console.isContinuationWaiting ? [] : splitter.release())
@@ -211,6 +227,8 @@ package final class ShellSession {
                         return fail(place.prefix() + "interrupted; the rest of the file was not run")
                     }
                     let succeeded = await run(statement, place: place, echoes: sources.isEmpty)
+                    // Where its rest ends is not known.
+                    if statement.isTooLarge { return false }
                     isRunThrough = isRunThrough && succeeded
                     if !goesOn(after: succeeded) { return isRunThrough }
                 }
@@ -257,6 +275,10 @@ package final class ShellSession {
 
     /// Runs one statement or command; whether it succeeded.
     private func run(_ statement: InputSplitter.Statement, place: ScriptPlace?, echoes: Bool = true) async -> Bool {
+        if statement.isTooLarge {
+            let limit = "\(InputSplitter.statementSizeMax >> 20) MiB"
+            return fail((place?.prefix() ?? "") + "the statement is longer than \(limit); split it, or look for an unclosed quote")
+        }
         if let succeeded = await documents.run(statement, place: place, echoes: echoes) { return succeeded }
         if let directive = Directive.parse(statement.text) {
             return await carryOut(directive, statement: statement.text, place: place)
@@ -283,7 +305,26 @@ package final class ShellSession {
 
     /// Writes a result: to the capture file, or else to the console.
     func writeResult(_ text: String) {
-        if let capture { capture.stream.write(text) } else { console.write(text) }
+        if let capture { capture.stream.write(text) } else { writePaged(text) }
+    }
+
+    func writePaged(_ text: String) { if let screen { screen.write(text) } else { console.write(text) } }
+
+    /// The lines of the screen that results are fitted to; nil if they are written as they are.
+    var screenHeight: Int? {
+        let hasChosenPages = settings.pageSize != ShellSettings.pageSizeOnScreen && !settings.usesPager
+        guard console.isInteractive, writesToTerminal, sources.isEmpty, !hasChosenPages else { return nil }
+        return settings.isPaging || settings.usesPager ? console.height : nil
+    }
+
+    /// Fits what is written from now on to the screen, up to `endResult`.
+    func beginResult() {
+        let pager = settings.usesPager ? ShellCommand.variable("PAGER") ?? "less -RS" : nil
+        screen = screenHeight.map { Screen(console, height: $0, pagerCommand: pager) }
+    }
+
+    func endResult() {
+        do { try screen.take()?.finish() } catch { _ = fail("PAGER: \(error)") }
     }
 
     /// Whether results are coloured now.

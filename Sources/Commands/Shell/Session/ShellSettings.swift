@@ -11,9 +11,11 @@ package struct ShellSettings: Sendable {
     package var serialConsistency: Consistency = .serial
     /// Whether a person is asked before each further page.
     package var isPaging = true
-    /// The rows of a page when paging.
+    /// Whether a result that does not fit the screen goes to `PAGER`.
+    var usesPager = false
+    /// The rows of a page when paging. At its default, a page on a terminal is a screenful.
     package var pageSize = ShellSettings.pageSizeOnScreen
-    /// Whether each column gets a line of its own; nil does that for rows that are wider than the terminal.
+    /// Whether each column gets a line of its own; nil chooses by what fits the terminal.
     package var isExpanded: Bool?
     package var isTraced = false
     /// How long a trace is waited for, in nanoseconds.

@@ -1,0 +1,74 @@
+# SPDX-License-Identifier: Apache-2.0
+"""`tholos shell` with a person at a terminal of 80 columns and 24 lines."""
+
+import fcntl
+import os
+import pty
+import select
+import struct
+import subprocess
+import termios
+
+import pytest
+from nodes import BINARY
+
+PROMPT, MORE = "> ", "---MORE---"
+
+
+class Terminal:
+    def __init__(self, command, folder):
+        self.screen, side = pty.openpty()
+        fcntl.ioctl(side, termios.TIOCSWINSZ, struct.pack("4H", 24, 80, 0, 0))
+        variables = {"TERM": "xterm", "THOLOS_HISTORY": "", "PAGER": "cat >paged", "EDITOR": "sed -i s/c01/c02/", "VISUAL": ""}
+        self.process = subprocess.Popen(command, cwd=folder, stdin=side, stdout=side, stderr=side, env=os.environ | variables)
+        os.close(side)
+        self.type("")
+
+    def type(self, keys, until=PROMPT):
+        """Returns the lines that appear up to the next prompt or question."""
+        os.write(self.screen, keys.encode())
+        shown = b""
+        while not shown.endswith(until.encode()):
+            assert select.select([self.screen], [], [], 60)[0], shown
+            shown += os.read(self.screen, 65536)
+        return shown.decode().split("\r\n")
+
+
+@pytest.fixture
+def terminal(node, session, tmp_path):
+    names = [f"c{number:02}" for number in range(20)]
+    session.execute(f"CREATE TABLE t (p int, id int, a text, {', '.join(f'{name} bigint' for name in names)}, PRIMARY KEY (p, id))")
+    for number in range(40):
+        session.execute(f"INSERT INTO t (p, id, a, c01, c02, c19) VALUES (0, {number}, '{'é' * 50}', 1111, 2222, {10**15})")
+    command = [BINARY, "shell", "--no-color", "--quiet", "--keyspace", session.keyspace, "127.0.0.1", str(node.port)]
+    started = Terminal(command, tmp_path)
+    yield started
+    started.process.kill()
+    started.process.wait()
+    os.close(started.screen)
+
+
+def test_results_fit_the_screen_and_say_what_is_left_out(terminal):
+    lines = terminal.type("SELECT * FROM t;\n", MORE)
+    assert len(lines) <= 24 and max(map(len, lines)) <= 80
+    assert "é…" in lines[4] and "of 23 columns not shown" in lines[-3]
+    assert "(17 rows so far)" in "".join(terminal.type("q"))
+    terminal.type("EXPAND ON\n")
+    lines = terminal.type("SELECT * FROM t;\n", MORE)
+    assert len(lines) <= 25 and lines[5].endswith("0") and lines[6].endswith("é" * 50)
+    assert "(the rest was not shown)" in "".join(terminal.type("q"))
+
+
+def test_a_pager_gets_a_large_result_whole(terminal, tmp_path):
+    terminal.type("PAGER ON\n")
+    assert "(1 rows)" in terminal.type("SELECT id FROM t LIMIT 1;\n")
+    assert not (tmp_path / "paged").exists()
+    terminal.type("SELECT * FROM t;\n")
+    paged = (tmp_path / "paged").read_text()
+    assert paged.count("é" * 50) == paged.count(str(10**15)) == 40 and paged.endswith("(40 rows)\n")
+
+
+def test_an_edited_statement_is_run_only_if_it_has_changed(terminal):
+    terminal.type("SELECT c01 FROM t LIMIT 1;\n")
+    assert " 2222" in terminal.type("EDIT\n")
+    assert "The text is unchanged, and was not run." in terminal.type("EDIT\n")
