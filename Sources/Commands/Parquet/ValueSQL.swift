@@ -44,11 +44,11 @@ struct ValueSQL {
             ? #"'{"$date":"' || replace(\#(clock)::VARCHAR, ' ', 'T') || 'Z"}'"# : "\(clock)::VARCHAR" + (isUTC ? " || 'Z'" : "")
         // Infinity has no number, and must be rejected instead of becoming null.
         let infinite = isForDocuments ? #"'{"$date":"infinity"}'"# : "'infinity'"
-        return """
-            CASE WHEN NOT isfinite(\(value)) THEN \(infinite)
-            WHEN epoch_us(\(value)) BETWEEN -62135596800000000 AND 253402300799999999 THEN \(iso)
+        let finite = """
+            CASE WHEN epoch_us(\(value)) BETWEEN -62135596800000000 AND 253402300799999999 THEN \(iso)
             ELSE '{"$date":{"$numberLong":"' || (epoch_us(\(value)) // 1000) || '"}}' END
             """
+        return "coalesce(\(hasNanoseconds ? iso : finite), CASE WHEN \(value) IS NOT NULL THEN \(infinite) END)"
     }
 
     private func json(_ value: String, _ type: ParquetType) -> String {

@@ -140,6 +140,14 @@ def test_the_parts_of_a_data_set_may_differ(run, table_tools, db, tmp_path):
     assert db.c.find_one({"id": 3}, {"_id": 0}) == {"year": 2025, "id": 3, "zip": None, "tags": [None]}
 
 
+def test_dropped_nanoseconds_get_a_warning_and_infinity_is_rejected(run, table_tools, tmp_path):
+    times = pa.array([10**18 + 1, 2**63 - 1], pa.timestamp("ns", "UTC"))
+    pq.write_table(pa.table({"id": [1, 2], "at": times}), tmp_path / "in.parquet")
+    said = run("import --create --key id @.t in.parquet", code=1)
+    assert "further digits are dropped" in said and '"infinity" is not a timestamp' in said
+    assert table_tools.query("SELECT * FROM t") == [{"id": 1, "at": "2001-09-09T01:46:40.000Z"}]
+
+
 def test_damage_and_unsupported_types_are_named_before_anything_is_written(run, db, tmp_path, monkeypatch):
     pq.write_table(pa.table({"id": range(1000)}), tmp_path / "good.parquet")
     pq.write_table(pa.table({"id": [1], "n": pa.array([Decimal("1.5")], pa.decimal256(50, 1))}), tmp_path / "wide.parquet")
