@@ -30,6 +30,9 @@ package final class DuckDB {
 
         """
 
+    /// Linux's F_SETPIPE_SZ, which Glibc's module lacks.
+    private static let setPipeSize: Int32 = 1031
+
     private let errors: OpenFile
     /// The files that the process reads through their descriptors.
     private let files: [OpenFile]
@@ -50,6 +53,8 @@ package final class DuckDB {
         guard pipe(&inward) == 0, pipe(&outward) == 0 else { throw .system("cannot create a pipe") }
         for descriptor in inward + outward { _ = fcntl(descriptor, F_SETFD, FD_CLOEXEC) }
         _ = fcntl(inward[1], F_SETFL, O_NONBLOCK)
+        // With larger pipes, the two processes wait less for each other.
+        for descriptor in [inward[1], outward[0]] { _ = fcntl(descriptor, Self.setPipeSize, 1 << 20) }
         input = inward[1]
         output = outward[0]
         defer { for descriptor in [inward[0], outward[1]] { close(descriptor) } }

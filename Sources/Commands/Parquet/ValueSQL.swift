@@ -19,11 +19,7 @@ struct ValueSQL {
         case .scalar(.blob): "'0x' || hex(\(value))"
         case .scalar(.timeInUTC): "\(value)::TIME"
         case .scalar(.date):
-            // Outside the years 1 to 9999 it is CQL's day number.
-            """
-            CASE WHEN \(value) BETWEEN DATE '0001-01-01' AND DATE '9999-12-31' OR NOT isfinite(\(value)) THEN \(value)::VARCHAR
-            ELSE (\(value) - DATE '1970-01-01' + 2147483648)::VARCHAR END
-            """
+            "CASE WHEN \(value) BETWEEN DATE '0001-01-01' AND DATE '9999-12-31' THEN \(value)::VARCHAR ELSE \(midnight(value)) END"
         case .scalar(.interval):
             """
             (year(\(value)) * 12 + month(\(value))) || 'mo' || day(\(value)) || 'd' || hour(\(value)) || 'h' || minute(\(value)) || 'm'
@@ -49,6 +45,14 @@ struct ValueSQL {
             ELSE '{"$date":{"$numberLong":"' || (epoch_us(\(value)) // 1000) || '"}}' END
             """
         return "coalesce(\(hasNanoseconds ? iso : finite), CASE WHEN \(value) IS NOT NULL THEN \(infinite) END)"
+    }
+
+    /// A date as the milliseconds of its start, which any year has.
+    private func midnight(_ value: String) -> String {
+        """
+        CASE WHEN NOT isfinite(\(value)) THEN '{"$date":"infinity"}'
+        ELSE '{"$date":{"$numberLong":"' || (\(value) - DATE '1970-01-01')::BIGINT * 86400000 || '"}}' END
+        """
     }
 
     private func json(_ value: String, _ type: ParquetType) -> String {
@@ -113,7 +117,7 @@ struct ValueSQL {
         case .objectID: return #"'{"$oid":' || \#(quoted(value)) || '}'"#
         // Parsing it keeps a changed value from ending its document.
         case .extendedJSON: return "json(\(value))::VARCHAR"
-        case .date: return timestamp("\(value)::TIMESTAMP", .localTimestamp)
+        case .date: return midnight(value)
         default: return scalar.isTimestamp ? timestamp(value, scalar) : plainJSON(value, type)
         }
     }

@@ -80,7 +80,7 @@ def test_a_table_keeps_its_types(run, table_tools, tmp_path):
         "v": ("vector<float, 2>", "[0.5, 1]"),
         "far": ("timestamp", "-99999999999999"),
         "big": ("decimal", "1e100"),
-        "f0": ("date", "'2024-03-05'"),
+        "f0": ("date", "'-0221-09-04'"),
     }
     table_tools.shell(
         "-e",
