@@ -13,7 +13,7 @@ public final class TholosSession: Sendable {
     package let ownWrites: OwnWrites = OwnWrites()
     package let documentPort: Int
     package let statements: StatementCache
-    private let state: Mutex<(documents: (any SessionExtension)?, isClosed: Bool)> = Mutex((nil, false))
+    private let state: Mutex<(documents: (any SessionExtension)?, closing: Task<Void, Never>?)> = Mutex((nil, nil))
 
     package init(_ backend: any SessionBackend, documentPort: Int = 0) {
         self.backend = backend
@@ -61,18 +61,24 @@ public final class TholosSession: Sendable {
     ///
     /// Requests in flight to a cluster fail. A folder finishes its requests first, and is free for others when this returns.
     public func close() async {
-        let documents = state.withLock { state in
-            state.isClosed = true
-            return state.documents
+        // Once only, also for a task that is cancelled. Every caller waits for the end.
+        let closing = state.withLock { state in
+            let closing =
+                state.closing
+                ?? Task { [documents = state.documents] in
+                    await documents?.close()
+                    await backend.close()
+                }
+            state.closing = closing
+            return closing
         }
-        await documents?.close()
-        await backend.close()
+        await closing.value
     }
 
     /// The part for documents, which the first call makes.
     package func documents<Part: SessionExtension>(_ make: () -> Part) throws(TholosError) -> Part {
         try state.withLock { (state) throws(TholosError) in
-            guard !state.isClosed else { throw .closed }
+            guard state.closing == nil else { throw .closed }
             let part = state.documents as? Part ?? make()
             state.documents = part
             return part

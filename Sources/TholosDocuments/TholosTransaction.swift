@@ -134,6 +134,7 @@ public final class TholosTransaction: Sendable {
             } catch {
                 if error.labels.contains(Self.transientLabel) {
                     state.withLock { $0.failure = error }
+                    session.giveBack(lease)
                     throw error
                 }
                 failureCount += 1
@@ -156,6 +157,8 @@ public final class TholosTransaction: Sendable {
             try? await session.send(.init(body: ["abortTransaction": 1], database: "admin"), adding: fields([:]), to: node)
         }
         // A node that has not answered may take a whole timeout again.
-        if failure?.kind != .connection, failure?.kind != .timeout, !Task.isCancelled { _ = await request.value }
+        guard failure?.kind != .connection, failure?.kind != .timeout, !Task.isCancelled else { return }
+        _ = await request.value
+        session.giveBack(lease)
     }
 }

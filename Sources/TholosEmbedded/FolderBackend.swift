@@ -16,13 +16,13 @@ final class FolderBackend: SessionBackend, DocumentTransport {
     private struct State {
         var keyspace: String?
         var requestCount: Int = 0
-        var closing: Task<Void, Never>?
+        var isClosed: Bool = false
     }
 
     private let embedded: EmbeddedDatabase
     private let log: @Sendable (String) -> Void
     private let state: Mutex<State> = Mutex(State())
-    /// Completed when it is closing and has no more requests.
+    /// Completed when it is closed and has no more requests.
     private let drained: Promise<Void> = Promise()
 
     init(_ embedded: EmbeddedDatabase, log: @escaping @Sendable (String) -> Void) {
@@ -89,7 +89,7 @@ final class FolderBackend: SessionBackend, DocumentTransport {
     ) async throws(ClientError) -> Output {
         guard !Task.isCancelled else { throw .cancelled }
         try state.withLock { (state) throws(ClientError) in
-            guard state.closing == nil else { throw ClientError(.closed, TholosError.closed.description) }
+            guard !state.isClosed else { throw ClientError(.closed, TholosError.closed.description) }
             state.requestCount += 1
         }
         let output = Promise<Output>()
@@ -97,24 +97,20 @@ final class FolderBackend: SessionBackend, DocumentTransport {
             output.complete(.success(result))
             state.withLock { state in
                 state.requestCount -= 1
-                if state.requestCount == 0, state.closing != nil { drained.complete(.success(())) }
+                if state.requestCount == 0, state.isClosed { drained.complete(.success(())) }
             }
         }
         do { return try await output.value() } catch { throw .cancelled }
     }
 
-    /// Refuses further requests, and closes the folder after the last one. Every caller waits for that.
+    /// Refuses further requests, and closes the folder after the last one. The session calls it for documents and again for CQL.
     func close() async {
-        let closing = state.withLock { state in
+        let isFirst = state.withLock { state in
             if state.requestCount == 0 { drained.complete(.success(())) }
-            let closing = state.closing ?? Task { await closeWhenDrained() }
-            state.closing = closing
-            return closing
+            defer { state.isClosed = true }
+            return !state.isClosed
         }
-        await closing.value
-    }
-
-    private func closeWhenDrained() async {
+        guard isFirst else { return }
         try? await drained.value()
         // The commit log has all acknowledged writes, so the next start only takes longer.
         do { try await embedded.close() } catch { log(error.description) }

@@ -48,12 +48,19 @@ import TholosEmbedded
         try await withFolder { folder in
             let before = handlers()
             try await TholosSession.open(folder: folder).close()
-            chmod(folder, 0o755)
+            let shard = try #require(FileManager.default.contentsOfDirectory(atPath: "\(folder)/commitlog").first)
+            try Data().write(to: URL(fileURLWithPath: "\(folder)/commitlog/\(shard)/old.orphan"))
             let lines = Mutex<[String]>([])
-            let session = try await TholosSession.open(folder: folder, memory: 128 << 20) { line in
-                lines.withLock { $0.append(line) }
-            }
-            #expect(lines.withLock { $0.count } == 1)
+            let output = Pipe()
+            let standardError = dup(2)
+            dup2(output.fileHandleForWriting.fileDescriptor, 2)
+            let opened = try? await TholosSession.open(folder: folder) { line in lines.withLock { $0.append(line) } }
+            dup2(standardError, 2)
+            close(standardError)
+            try output.fileHandleForWriting.close()
+            #expect(try output.fileHandleForReading.readToEnd() == nil)
+            #expect(lines.withLock { $0.contains { $0.contains("old.orphan") } })
+            let session = try #require(opened)
             let visits = session.collection("visits", in: "shop", of: [String: Date].self)
             try await visits.createIndex(["at": 1], options: ["expireAfterSeconds": 1])
             try await visits.insert(["at": Date(timeIntervalSince1970: 0)])
@@ -64,17 +71,16 @@ import TholosEmbedded
         }
     }
 
+    /// The same pipeline succeeds with 4 GiB, but takes seconds.
     @Test func aFolderRefusesWhatExceedsItsMemory() async throws {
         try await withFolder { folder in
-            let array: TholosBSON = ["$size": ["$range": [0, 1_000_000]]]
-            for (memory, fits) in [(128 << 20, false), (4 << 30, true)] {
-                let session = try await TholosSession.open(folder: folder, memory: memory)
-                let numbers = session.collection("numbers", in: "shop", of: TholosBSON.self)
-                try await numbers.insert([:])
-                let result = try? await numbers.aggregate([["$limit": 1], ["$project": ["n": array]]], as: TholosBSON.self).all()
-                #expect((result != nil) == fits)
-                await session.close()
-            }
+            let session = try await TholosSession.open(folder: folder, memory: 128 << 20)
+            let numbers = session.collection("numbers", in: "shop", of: TholosBSON.self)
+            try await numbers.insert([:])
+            let pipeline: [TholosBSON] = [["$project": ["n": ["$size": ["$range": [0, 1_000_000]]]]]]
+            let error = await failure { try await numbers.aggregate(pipeline, as: TholosBSON.self).all() }
+            #expect(error?.description.contains("memory") == true, "\(String(describing: error))")
+            await session.close()
         }
     }
 

@@ -119,9 +119,10 @@ extension SessionTests {
             let waiting = Task { [changes = try await items.watch([["$match": ["operationType": "none"]]])] in
                 for try await _ in changes {}
             }
-            try await items.drop()
+            #expect(try await items.count() == 0)
             waiting.cancel()
             #expect(await failure { try await waiting.value }?.kind == .cancelled)
+            try await items.drop()
 
             let events = try await changes.reduce(into: []) { $0.append($1) }
             #expect(events.map(\.operation) == ["insert", "update", "delete", "drop", "invalidate"])

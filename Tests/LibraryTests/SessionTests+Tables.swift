@@ -6,6 +6,8 @@ import Foundation
 import Testing
 import TholosEmbedded
 
+@testable import TholosClient
+
 private let quorum = TholosOptions(consistency: .quorum)
 
 extension SessionTests {
@@ -74,6 +76,7 @@ extension SessionTests {
             var batch = TholosBatch()
             for id in 1...3 { batch.add(insert, arguments: [id, "a", "b"]) }
             try await session.execute(batch, options: quorum)
+            try await session.execute(TholosBatch())
             try await session.execute(insert, arguments: ["id": 1, "a": String?.none], options: quorum)
             let page = try await session.execute("SELECT a, b FROM notes WHERE id = 1", options: quorum)
             #expect(page.rows.map(\.values) == [[.null, .string("b")]])
@@ -101,6 +104,20 @@ extension SessionTests {
             #expect(
                 await failure { try await session.execute("CREATE TABLE notes (id int PRIMARY KEY)") }?.reason == .alreadyExists
             )
+        }
+    }
+
+    @Test func aStatementIsPreparedOnceForEachExactTextAndKeyspace() async throws {
+        try await withSession(on: .folder) { session in
+            func prepared(_ literal: String) async throws -> PreparedStatement {
+                try await session.statements.current(session.prepare("SELECT * FROM system.local WHERE key = '\(literal)'"))
+            }
+            let first = try await prepared("\u{e9}")
+            let again = try await prepared("\u{e9}")
+            let decomposed = try await prepared("e\u{301}")
+            try await session.execute("USE system")
+            let elsewhere = try await prepared("\u{e9}")
+            #expect([again, decomposed, elsewhere].map { $0 === first } == [true, false, false])
         }
     }
 

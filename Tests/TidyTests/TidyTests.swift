@@ -48,6 +48,15 @@ import Testing
         #expect(Manifest.current.closure(of: "TholosDocuments").isDisjoint(with: ["Cluster", "Storage", "DocumentQuery"]))
     }
 
+    @Test func publicDeclarationsHaveDocComments() {
+        for file in Repository.files where file.target?.hasPrefix("Tholos") == true {
+            for (index, line) in file.code.enumerated() where line.trimmed.hasPrefix("public ") && !line.contains(" import ") {
+                let above = file.lines[..<index].last { !$0.trimmed.hasPrefix("@") }
+                #expect(above?.trimmed.hasPrefix("///") == true, "\(file.path):\(index + 1): has no doc comment")
+            }
+        }
+    }
+
     @Test func wordsStandWhereTheyMay() {
         report(
             Repository.files.flatMap { file in

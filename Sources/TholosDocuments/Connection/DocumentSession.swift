@@ -121,7 +121,7 @@ final class DocumentSession: SessionExtension {
         return lease
     }
 
-    /// Only a lease whose last command has certainly ended may be used again.
+    /// A lease whose write may still be applied must not be used again.
     func giveBack(_ lease: Lease) { leases.withLock { $0.append(lease) } }
 
     private func newSessionID() -> Value {
