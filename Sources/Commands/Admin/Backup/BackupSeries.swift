@@ -2,6 +2,7 @@
 
 import Environment
 import Model
+internal import S3
 
 /// The complete backups in one folder that were taken of the same keyspaces: the bases of incremental backups, and what `--keep` counts.
 struct BackupSeries {
@@ -20,7 +21,7 @@ struct BackupSeries {
     /// Why some backups cannot be read.
     private let problems: [String]
 
-    /// Those beside a backup.
+    /// Reads the manifests of the backups beside one.
     init(beside store: any BackupStore, of keyspaces: [String]) throws {
         var all: [Member] = []
         var problems: [String] = []
@@ -29,11 +30,13 @@ struct BackupSeries {
                 let names = try folder.names()
                 guard BackupFolder.isBackup(names), !names.contains(BackupFolder.incomplete) else { continue }
                 all.append(Member(folder: folder, manifest: try folder.open().manifest))
-            } catch BackupError.damaged(let path, let text) {
-                problems.append("\(path) is damaged: \(text)")
             } catch let error as FileError where error.operation == .list {
                 // A folder such as lost+found is not ours to read.
                 continue
+            } catch let error as S3Error {
+                throw error
+            } catch {
+                problems.append(AdminError(error, state: nil).description)
             }
         }
         all.sort { $0.order > $1.order }
@@ -58,7 +61,7 @@ struct BackupSeries {
     /// `deleted` gets the paths, also if a later deletion fails.
     func prune(keeping count: Int, deleted: inout [String]) throws {
         guard members.count > count else { return }
-        guard problems.isEmpty else { throw BackupError.wrongFolder("\(problems[0]), and may need the others; delete or mend it") }
+        guard problems.isEmpty else { throw BackupError.wrongFolder("one that cannot be read may need them: \(problems[0])") }
         let oldestKept = members[count - 1].manifest.times?.end ?? .min
         var kept = Array(members.prefix(count)) + others
         for member in members.dropFirst(count) {

@@ -181,6 +181,12 @@ final class BackupFollower {
         guard mayRemove, recent.reduce(0, { $0 + $1.size }) <= Self.joinedSizeMax else { return }
         var writer = BlockFile.Writer(try log.store.createAtomically(HistoryLog.Segment(start: first.start, end: last.end).name))
         try log.read(recent.map(\.segment)) { block in
+            var block = block
+            // A follower resumes only from the last round.
+            if case .seal(var seal) = block, seal.end < last.end {
+                seal.tables = [:]
+                block = .seal(seal)
+            }
             try writer.append(block.encoded())
             try writer.file.flushIfFull { nil }
             return true

@@ -31,7 +31,7 @@ struct HistoryLog {
         let start: Int64
         let end: Int64
         /// By id, for the follower that resumes here.
-        let tables: [String: Table]
+        var tables: [String: Table]
     }
 
     enum Block {
