@@ -103,8 +103,7 @@ class Writes:
             change = {self.pick("$set", "$max"): {"rows.$[r].v": self.random.randrange(3)}}
             return {"q": query, "u": change, "arrayFilters": [{"r.k": {"$gte": self.random.randrange(4)}}]}
         if kind == 8:
-            # Two of these in one millisecond would change nothing but for the count.
-            return {"q": query, "u": {"$currentDate": {"at": self.pick(True, {"$type": "timestamp"})}, "$inc": {"dated": 1}}}
+            return {"q": query, "u": {"$currentDate": {"at": self.pick(True, {"$type": "timestamp"})}}}
         operators: Command = {}
         for name, path, operand in (self.operator() for _ in range(self.pick(1, 1, 2, 3))):
             operators.setdefault(name, {})[path] = operand
@@ -160,6 +159,9 @@ def without_times(value: Any) -> Any:
 
 def comparable(event: Command) -> dict[str, str]:
     """Each field of an event as text that keeps types and order, but no times, tokens and generated ids."""
+    # MongoDB reports this for a pipeline that leaves `_id` out, though the document keeps it.
+    if "_id" in (removed := event.get("updateDescription", {}).get("removedFields", [])):
+        removed.remove("_id")
     generated = {"_id", "lsid", "txnNumber", "collectionUUID"}
     exact = json_util.CANONICAL_JSON_OPTIONS
     return {

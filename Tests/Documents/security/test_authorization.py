@@ -570,9 +570,9 @@ def test_an_administrator_of_all_users_manages_custom_roles_but_gains_no_root(db
     assert code(manager, "dropRole", "clerk") == 0
 
 
-def test_a_reader_watches_a_missing_database_without_creating_it(node, client, db, user):
+def test_a_reader_watches_a_missing_database_without_creating_it(cql, db, user):
     with user("read").c.watch(max_await_time_ms=50) as stream:
         assert stream.try_next() is None
-        assert db.name not in [each["name"] for each in json.loads(node.admin("--json", "historystats"))["databases"]]
+        assert db.name not in [row.keyspace_name for row in cql.execute("SELECT keyspace_name FROM system_schema.keyspaces")]
         db.c.insert_one({"_id": 1})
         assert wait_for(stream.try_next, "the first write")["fullDocument"] == {"_id": 1}

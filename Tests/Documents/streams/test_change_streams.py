@@ -127,7 +127,7 @@ def test_a_large_event_is_split_and_resumes_after_any_fragment(db):
         db.c.insert_one({"_id": 2})
         first, second, small = take(stream, 3)
     assert [each.get("splitEvent") for each in (first, second, small)] == [{"fragment": 1, "of": 2}, {"fragment": 2, "of": 2}, None]
-    assert (first["operationType"], "n" in first["fullDocumentBeforeChange"], second["fullDocument"]["n"]) == ("update", False, 1)
+    assert (first["operationType"], first["fullDocument"]["n"], "n" in second["fullDocumentBeforeChange"]) == ("update", 1, False)
     for after, expected in [(first, second), (second, small)]:
         with db.c.watch(split, resume_after=after["_id"], **images) as stream:
             assert take(stream, 1)[0]["_id"] == expected["_id"]

@@ -61,8 +61,12 @@ package struct Update: Sendable {
         case .operators(let operators): return try operators.difference(from: old, to: new, matchedBy: filter)
         case .replacement: return nil
         case .pipeline(let pipeline):
-            // A result without `_id` is a replacement, and only running the stages again tells.
-            if mayDropID, try pipeline.apply(to: old).field("_id") == nil { return nil }
+            // MongoDB chooses a replacement by the size of the result before that gets its `_id` back.
+            if mayDropID, case let result = try pipeline.apply(to: old), result.field("_id") == nil,
+                try UpdateDifference.between(old, result) == nil
+            {
+                return nil
+            }
             return try UpdateDifference.between(old, new)
         }
     }

@@ -162,8 +162,11 @@ package enum UpdateDifference {
 }
 
 extension UpdateNode {
+    /// The whole document before the update, and the update's `arrayFilters`.
+    typealias Context = (original: Document, filters: ArrayFilters)
+
     /// What the operations below this node have made of a document.
-    func difference(from old: Document, to new: Document, _ filters: ArrayFilters) throws(DocumentError) -> Document? {
+    func difference(from old: Document, to new: Document, _ update: Context) throws(DocumentError) -> Document? {
         try charge((old.size + new.size) / 16)
         // Searching the documents for each of many names would take quadratic time.
         let before = children.count <= 8 ? nil : try DocumentEditor.fields(of: old, namedIn: self)
@@ -174,7 +177,7 @@ extension UpdateNode {
             let former = if let before { before[Array(name.utf8)] } else { old.field(name) }
             let field = if let after { after[Array(name.utf8)] } else { new.field(name) }
             if let former, let field {
-                difference.add(try child.change(former, field, filters), to: field)
+                difference.add(try child.change(former, field, update), to: field)
             } else if let field {
                 difference.added.append(field)
             } else if let former {
@@ -184,11 +187,11 @@ extension UpdateNode {
         return difference.finish()
     }
 
-    private func change(_ old: Field, _ new: Field, _ filters: ArrayFilters) throws(DocumentError) -> UpdateDifference.Change? {
+    private func change(_ old: Field, _ new: Field, _ update: Context) throws(DocumentError) -> UpdateDifference.Change? {
         try charge(16 + new.bytes.count / 64)
-        guard !children.isEmpty else { return try changeOfLeaf(old, new) }
+        guard !children.isEmpty else { return try changeOfLeaf(old, new, update) }
         guard let from = old.container, let to = new.container else { return nil }
-        guard old.type == .array else { return try difference(from: from, to: to, filters).map { .within($0) } }
+        guard old.type == .array else { return try difference(from: from, to: to, update).map { .within($0) } }
         var byIndex: [Int: [UpdateNode]] = [:]
         for child in children { if let index = child.component.index { byIndex[index, default: []].append(child) } }
         var changes: [(index: Int, element: Field, change: UpdateDifference.Change)] = []
@@ -203,9 +206,9 @@ extension UpdateNode {
             }
             let held = Work.held
             defer { Work.hold(held) }
-            let matching = try filters.children(of: self, matching: former)
+            let matching = try update.filters.children(of: self, matching: former)
             if !matching.isEmpty { matchCount += 1 }
-            guard let change = try Self.merging(matching + (byIndex[index] ?? []))?.change(former, element, filters) else {
+            guard let change = try Self.merging(matching + (byIndex[index] ?? []))?.change(former, element, update) else {
                 continue
             }
             changes.append((index, element, change))
@@ -217,10 +220,11 @@ extension UpdateNode {
         return difference.finish().map { .within($0) }
     }
 
-    private func changeOfLeaf(_ old: Field, _ new: Field) throws(DocumentError) -> UpdateDifference.Change? {
+    private func changeOfLeaf(_ old: Field, _ new: Field, _ update: Context) throws(DocumentError) -> UpdateDifference.Change? {
         let isEqual = old.bytes.equals(new.bytes)
         switch operations[0].modifier {
         case .unset, .currentDate: return .whole
+        case .rename(let source): return isEqual && source.find(in: update.original).target.field == nil ? nil : .whole
         case .array(.push(let push)) where isEqual: return push.addsOrSorts ? .whole : nil
         case .array(.push(let push)):
             guard let from = old.container, let to = new.container else { return .whole }

@@ -86,7 +86,8 @@ enum RoleCommands {
     ) throws(DocumentError) -> [SchemaEdit] {
         var changed: Schema = schema
         changed.apply(edit, version: schema.version)
-        guard let principal = invocation.permissions?.privileges.principal, !Privileges(principal, in: changed).isSuperuser else {
+        guard let own = invocation.permissions?.privileges, own.isSuperuser, !Privileges(own.principal, in: changed).isSuperuser
+        else {
             return [edit]
         }
         throw DocumentError(.illegalOperation, "a user cannot give up the role root; log in as another administrator")

@@ -73,7 +73,8 @@ final class WriteStatement: Sendable {
         }
         let (new, isModified) = try update.apply(to: current, matchedBy: query.filter)
         let shown = try image.map { (image) throws(DocumentError) in try project(image == .before ? current : new) }
-        return (new == current ? .keep : .put(new), WriteResult(count: 1, modified: isModified ? 1 : 0, image: shown))
+        // Whatever counts as a modification is written, so that it has its event.
+        return (isModified ? .put(new) : .keep, WriteResult(count: 1, modified: isModified ? 1 : 0, image: shown))
     }
 
     private func project(_ document: Document) throws(DocumentError) -> Document { try projection?.apply(to: document) ?? document }
