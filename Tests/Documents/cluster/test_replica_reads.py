@@ -14,12 +14,15 @@ from pymongo import DeleteOne, InsertOne, UpdateOne
 SIZE = 48
 INDEX = [("part", 1), ("k", 1), ("n", 1)]
 ORDER = [("k", 1), ("n", 1)]
+# Replicas leave it to the coordinator.
+COSTLY = {"$eq": [{"$size": {"$map": {"input": {"$range": [0, {"$add": ["$k", 600]}]}, "in": "$$this"}}}, 604]}
 QUERIES = {
     "count": lambda c, part: c.count_documents({"part": part}),
     "count by keys": lambda c, part: c.count_documents({"part": part, "n": {"$gte": 500}}),
     "count by filter": lambda c, part: c.count_documents({"part": part, "tag": 1}),
     "skip": lambda c, part: list(c.find({"part": part}).sort(ORDER).skip(33).limit(5)),
     "filter": lambda c, part: list(c.find({"part": part, "tag": {"$ne": 1}}).sort(ORDER).limit(3)),
+    "costly filter": lambda c, part: list(c.find({"part": part, "$expr": COSTLY}).sort(ORDER).limit(2)),
     "or": lambda c, part: list(c.find({"part": part, "$or": [{"k": 3}, {"n": {"$lt": 200}}]}).sort(ORDER).hint(INDEX)),
     "distinct": lambda c, part: c.distinct("k", {"part": part}),
     "first": lambda c, part: list(

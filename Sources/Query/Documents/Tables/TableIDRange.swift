@@ -10,6 +10,7 @@ internal import Model
 final class TableIDRange: @unchecked Sendable {  // Owner: the shard that reads the scan's current page.
     private let table: TableSchema
     private let isPlain: Bool
+    private let firstKeyType: CQLType
     private var lower: Value?
     private var upper: Value?
     private var partitionKey: ByteWriter = ByteWriter(capacity: 64)
@@ -20,6 +21,7 @@ final class TableIDRange: @unchecked Sendable {  // Owner: the shard that reads 
         guard table.statics.isEmpty else { return nil }
         self.table = table
         isPlain = RowDocuments.hasPlainID(table) && table.decimalKeyColumns.isEmpty
+        firstKeyType = table.partitionKey[0].type
         collect(filter)
         if lower == nil, upper == nil { return nil }
     }
@@ -52,6 +54,6 @@ final class TableIDRange: @unchecked Sendable {  // Owner: the shard that reads 
         partitionKey.removeAll()
         var reader: ByteReader = ByteReader(key)
         _ = try Key.readPartitionKey(from: &reader, into: &partitionKey)
-        return try table.columns[0].type.bson(partitionKey.view)
+        return try firstKeyType.bson(partitionKey.view)
     }
 }

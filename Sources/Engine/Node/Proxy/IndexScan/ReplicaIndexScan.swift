@@ -88,6 +88,12 @@ final class ReplicaIndexScan: FanOutQuery {
         ReplicaIndexScan(scan, of: table, at: level, proxy, fanOut.coordinator, owner: fanOut.owner, completion: completion).start()
     }
 
+    private func restartWithoutProgram() {
+        var plain: OrderedScan = scan
+        plain.program = nil
+        restart(with: plain)
+    }
+
     /// Call it on the owner's executor.
     func start() { fanOut.start(self) }
 
@@ -101,10 +107,8 @@ final class ReplicaIndexScan: FanOutQuery {
     private func request(for place: Int, of cover: ReplicaCover) -> OrderedReadRequest {
         scan.seen?.rewind(to: scan, closes: true)
         var whole = scan
-        // A replica also lets rows pass that take long to test, which a later page suggests.
         let dropsRows: Bool =
-            scan.predicate != nil && (program?.tests.predicate == nil || scan.after != nil)
-            || scan.termTest != nil && program?.tests.termTest == nil
+            scan.predicate != nil && program?.tests.predicate == nil || scan.termTest != nil && program?.tests.termTest == nil
         if dropsRows { whole.rowsMax = max(scan.rowsMax, Self.filteredRowsMin) }
         if scan.grouping != nil, program == nil { whole.rowsMax = min(scan.rowsMax, Self.groupedRowsMax) }
         let tokens: [TokenRange] = cover.nodes[place].tokens
@@ -153,14 +157,33 @@ final class ReplicaIndexScan: FanOutQuery {
 
     func take(_ pages: [IndexPage], replicaCount: Int) {
         guard !scan.isCount else { return takeCounts(pages, replicaCount: replicaCount) }
+        if let predicate = scan.predicate, program?.tests.predicate != nil, scan.rowsMax < Self.filteredRowsMin {
+            return takeFiltered(pages, predicate, replicaCount: replicaCount)
+        }
         let merge: ReplicaPageMerge = ReplicaPageMerge(scan: scan, table: table, level: level, now: now, proxy: proxy)
         guard let grouping = program?.tests.grouping else {
             return merge.settle(pages, replicaCount: replicaCount, completion: completion)
         }
         if let page = merge.firstOfGroups(pages, grouping, replicaCount: replicaCount) { return completion(.success(page)) }
-        var plain: OrderedScan = scan
-        plain.program = nil
-        restart(with: plain)
+        restartWithoutProgram()
+    }
+
+    /// Replicas let rows pass that take long to test. If those have emptied a short page, a long one saves many round trips.
+    private func takeFiltered(_ pages: [IndexPage], _ predicate: @escaping OrderedScan.Predicate, replicaCount: Int) {
+        let rejectedCount: Collected<Int> = Collected(0)
+        var counting: OrderedScan = scan
+        counting.predicate = { key, fragment in
+            if predicate(key, fragment) { return true }
+            rejectedCount.change { $0 += 1 }
+            return false
+        }
+        let merge: ReplicaPageMerge = ReplicaPageMerge(scan: counting, table: table, level: level, now: now, proxy: proxy)
+        merge.settle(pages, replicaCount: replicaCount) { [self] result in
+            guard case .success(.page(let page)) = result, page.next != nil, rejectedCount.value > page.rows.count else {
+                return completion(result)
+            }
+            fanOut.owner.run { [self] _ in restartWithoutProgram() }
+        }
     }
 
     /// The replicas agree if the secondary ones together have counted each term of the first ones once each, and no other.
