@@ -3,8 +3,11 @@
 
 import json
 import os
+import pathlib
 import random
+import re
 import subprocess
+import time
 
 from nodes import BINARY
 from recovery import now
@@ -15,11 +18,16 @@ DOCUMENTS = int(os.environ.get("DRILL_DOCUMENTS", "1000000"))
 def measured(node, *arguments):
     """The command's JSON, and its peak of resident memory in MiB."""
     command = [BINARY, "admin", "--port", str(node.admin_port), "--json", *map(str, arguments)]
+    peak = 0
     with subprocess.Popen(command, stdout=subprocess.PIPE) as process:
+        # The peak that `wait4` reports would include this process's own, from before the `exec`.
+        while process.poll() is None:
+            found = re.search(r"VmHWM:\s+(\d+)", pathlib.Path(f"/proc/{process.pid}/status").read_text())
+            peak = int(found[1]) >> 10 if found else peak
+            time.sleep(0.02)
         output = process.stdout.read()
-        _, status, usage = os.wait4(process.pid, 0)
-    assert status == 0, output
-    return json.loads(output), usage.ru_maxrss >> 10
+    assert process.returncode == 0, output
+    return json.loads(output), peak
 
 
 def test_backups_cost_what_has_changed_and_memory_is_bounded(new_node, tmp_path):
@@ -32,9 +40,9 @@ def test_backups_cost_what_has_changed_and_memory_is_bounded(new_node, tmp_path)
             full, _ = measured(node, "backup", folder / "full", db.name)
             db.c.update_many({"_id": {"$in": generator.sample(range(count), count // 100)}}, {"$set": {"changed": True}})
             incremental, backup_peak = measured(node, "backup", "--incremental", folder / "next", db.name)
-            time = now(db)
+            before = now(db)
             db.c.delete_many({})
-            restored, restore_peak = measured(node, "restore", "--at", time, db.name, "--replace")
+            restored, restore_peak = measured(node, "restore", "--at", before, db.name, "--replace")
             assert restored["rows"] == db.c.count_documents({}) == count
             assert db.c.count_documents({"changed": True}) == count // 100
         share = incremental["bytes"] / full["bytes"]

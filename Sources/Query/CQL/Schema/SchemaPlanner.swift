@@ -87,9 +87,10 @@ package struct SchemaPlanner {
         // The data has an id of its own then, so that a table made again under an old id starts empty.
         if definition.id != nil { table = table.changing(storageID: newID()) }
         table = try MaskPlanner(table, UserTypes(of: keyspace, in: schema)).adding(statement.columns, newID) ?? table
+        let plan = SchemaPlan.put(table, .created, warnings: table.options.warnings)
         // A dropped table that is kept for the history gives way to one with its id.
-        let kept = schema.table(id: table.id).map { [SchemaEdit.dropTable(keyspace: $0.keyspace, name: $0.name)] }
-        return .put(table, .created, following: kept ?? [], warnings: table.options.warnings)
+        guard let kept = schema.table(id: table.id) else { return plan }
+        return SchemaPlan(edits: SchemaPlan.drop(kept).edits + plan.edits, change: plan.change, warnings: plan.warnings)
     }
 
     private func alter(_ statement: AlterTableStatement, newID: () -> UUID) throws(CQLError) -> SchemaPlan {

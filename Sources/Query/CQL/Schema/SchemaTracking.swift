@@ -29,7 +29,7 @@ struct SchemaTracking: Sendable {
         defer { findings.change { $0 = found } }
         guard let recorder = node.changeRecorder else { return edits }
         for case .putTable(let table) in edits where table.options.isTracked {
-            let old: TableSchema? = schema.table(id: table.id)
+            let old: TableSchema? = schema.table(id: table.id).flatMap { $0.isHiddenFromCQL ? nil : $0 }
             guard old?.options.isTracked != true else { continue }
             guard recorder.hasHistory(table.keyspace, in: schema) else {
                 found.keyspaceWithoutHistory = table.keyspace

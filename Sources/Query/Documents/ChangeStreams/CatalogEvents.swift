@@ -85,7 +85,7 @@ struct CatalogEvents: Sendable {
     /// The same for a statement of CQL, whose `DROP KEYSPACE` deletes the history.
     static func addingTableEvents(to edits: [SchemaEdit], in schema: Schema, newID: () -> UUID) -> [SchemaEdit] {
         var edits: [SchemaEdit] = edits
-        guard let database = edits.lazy.compactMap(\.tableKeyspace).first, let locks = TrackedKeyspace(database, in: schema)?.locks,
+        guard let database = edits.compactMap(\.tableKeyspace).last, let locks = TrackedKeyspace(database, in: schema)?.locks,
             case let events = TableEvents.of(&edits, in: database, schema), !events.isEmpty
         else { return edits }
         if schema.table(database, CollectionTables.receiptsName) == nil {
