@@ -26,6 +26,7 @@ package final class Shard: @unchecked Sendable {  // Owner: its executor.
     var paxosQueues = PaxosQueues()
     var paxosStatistics: ThriftyRounds.Statistics = ThriftyRounds.Statistics()
     var recentProposals: RecentProposals = RecentProposals()
+    let hotRows: HotRows = HotRows()
     let openWrites: OpenWriteTracker = OpenWriteTracker()
     let openPromises: OpenPromises = OpenPromises()
     /// As of the schema that the store is ready for.

@@ -51,10 +51,12 @@ package final class ShardLoops: Sendable {
     /// - Parameter patience: how long a thread waits for others with what could be done at once, but is better done together with
     ///   what they have to say.
     package init(count: Int, patience: TimeAmount = .microseconds(500)) {
-        group = MultiThreadedEventLoopGroup(numberOfThreads: count)
+        let observer: TimeSlicer.TickObserver = TimeSlicer.TickObserver()
+        group = MultiThreadedEventLoopGroup(numberOfThreads: count, metricsDelegate: observer)
         executors = group.makeIterator().map { EventLoopExecutor($0) }
         for (shard, executor) in executors.enumerated() {
             Outbox.install(on: executor.eventLoop, ofShard: shard, patience: patience)
+            observer.observe(executor.slicer)
         }
     }
 

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import NIOCore
+internal import NIOPosix
 
 /// Keeps a chain of jobs from starving the sockets of an event loop.
 ///
@@ -28,6 +29,8 @@ final class TimeSlicer: @unchecked Sendable {  // Owner: the event loop.
 
     private let eventLoop: any EventLoop
     private var lastPoll: NIODeadline = .now()
+    /// When the slice began; nil if the loop has polled since, and no job has asked yet.
+    private var sliceStart: NIODeadline?
     private var held: [CircularBuffer<Job>] = Queue.allCases.map { _ in CircularBuffer() }
     /// `tasks` and `steps` take turns, since one job of either may fill a slice.
     private var longQueues: (first: Queue, second: Queue) = (.tasks, .steps)
@@ -36,10 +39,21 @@ final class TimeSlicer: @unchecked Sendable {  // Owner: the event loop.
     init(_ eventLoop: any EventLoop) { self.eventLoop = eventLoop }
 
     /// Call it on an event of a socket, so that the request that came is not held.
-    func notePoll() { lastPoll = .now() }
+    func notePoll() {
+        lastPoll = .now()
+        sliceStart = lastPoll
+    }
 
-    /// Whether the last known poll is at least `slice` ago.
-    func isOver(_ slice: TimeAmount = slice) -> Bool { NIODeadline.now() - lastPoll >= slice }
+    /// Whether jobs have run for a whole slice since the loop's last poll.
+    func isOver() -> Bool {
+        let now: NIODeadline = .now()
+        let start: NIODeadline = sliceStart ?? now
+        sliceStart = start
+        return now - start >= Self.slice
+    }
+
+    /// Whether the last known poll of a client's socket is at least `time` ago.
+    func isOver(_ time: TimeAmount) -> Bool { NIODeadline.now() - lastPoll >= time }
 
     /// Runs a job after the loop's next poll.
     func hold(in queue: Queue, _ job: @escaping @Sendable () -> Void) {
@@ -98,5 +112,16 @@ final class TimeSlicer: @unchecked Sendable {  // Owner: the event loop.
             job()
         }
         return count > 0
+    }
+}
+
+extension TimeSlicer {
+    /// Ends the slice whenever a loop runs out of jobs and polls. Otherwise a job that wakes an idle loop would be held for a timer.
+    struct TickObserver: NIOEventLoopMetricsDelegate {
+        private let slicer: ThreadSpecificVariable<TimeSlicer> = ThreadSpecificVariable()
+
+        func observe(_ observed: TimeSlicer) { observed.eventLoop.execute { slicer.currentValue = observed } }
+
+        func processedTick(info: NIOEventLoopTickInfo) { slicer.currentValue?.sliceStart = nil }
     }
 }

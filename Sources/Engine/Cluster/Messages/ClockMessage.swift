@@ -16,6 +16,12 @@ package enum ClockMessage: MessageBody, Hashable {
     case release(TablePartition, ClosedRange<Ballot>)
     /// Asks for a `ClockAnswer` that has the wall clock in place of the hybrid one. It needs `ClusterFeature.clockOffsets`.
     case readWallClock
+    /// Asks for a turn at a contended partition, or ends it. It needs `ClusterFeature.turns`.
+    ///
+    ///     body = 05 storage-id (16) partition (length-prefixed) turn (8) is-end (1)
+    ///
+    /// The answer to a request is one byte, which tells whether it had to wait. An end has no answer.
+    case turn(TablePartition, UInt64, isEnd: Bool)
     /// Asks for a `WriteTimesAnswer`. It needs `ClusterFeature.historyDeltas`.
     case writeTimes([UInt32])
     /// Asks for one with two times: of the last change in a keyspace, and the present if a change stream is open on it, or else 0.
@@ -26,6 +32,11 @@ package enum ClockMessage: MessageBody, Hashable {
         switch self {
         case .read: writer.append(1)
         case .readWallClock: writer.append(4)
+        case .turn(let partition, let turn, let isEnd):
+            writer.append(5)
+            partition.append(to: &writer)
+            writer.appendBigEndian(turn)
+            writer.append(isEnd ? 1 : 0)
         case .activity(let keyspace):
             writer.append(0x11)
             writer.append(utf8: keyspace)
@@ -48,6 +59,7 @@ package enum ClockMessage: MessageBody, Hashable {
         switch try reader.readByte() {
         case 1: self = .read
         case 4: self = .readWallClock
+        case 5: self = .turn(try TablePartition(from: &reader), try reader.readBigEndian(), isEnd: try reader.readByte() != 0)
         case 0x11: self = .activity(String(decoding: try reader.readView(reader.remaining).buffer, as: UTF8.self))
         case 0x10:
             var keys: [UInt32] = []

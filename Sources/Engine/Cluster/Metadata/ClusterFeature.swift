@@ -32,6 +32,7 @@ package enum ClusterFeature: String, Sendable {
     case collections = "document collections"
     case chainedRounds = "chained rounds of Paxos"
     case mixedBatches = "batched rounds of Paxos for transactions, and commits without a copy"
+    case turns = "taking turns at contended rows"
     case roles = "roles and users"
     case documentRoles = "SCRAM-SHA-1, custom roles and the roles clusterMonitor, clusterAdmin, backup and restore"
     case columnMasks = "column masks"
@@ -59,7 +60,7 @@ package enum ClusterFeature: String, Sendable {
     package var level: FeatureLevel {
         switch self {
         case .historyDeltas: .majorities
-        case .paxosSurveys, .mixedBatches: .majorities
+        case .paxosSurveys, .mixedBatches, .turns: .majorities
         case .chainedRounds, .readDigests: .replicationChanges
         case .keyLists, .replicaScans: .majorities
         case .clockOffsets, .restoreEvents: .majorities

@@ -4,7 +4,9 @@ internal import Cluster
 internal import Environment
 internal import Model
 
-/// Sends a request to all replicas of some ranges, and ends when those that have answered meet every majority of Paxos.
+/// Asks the replicas of some ranges, and ends when those that have answered meet every majority of Paxos.
+///
+/// It first asks only as many as that takes, and the others when one fails or is slow.
 final class MajorityRound: @unchecked Sendable {  // Owner: the shard's executor.
     enum Outcome: Sendable {
         case answered([NodeID: Round.Answer])
@@ -13,6 +15,9 @@ final class MajorityRound: @unchecked Sendable {  // Owner: the shard's executor
         case failed(ReplicaOutcome)
     }
 
+    /// After so many nanoseconds the spares are asked.
+    private static let patience: UInt64 = 10_000_000
+
     private let groups: Set<[NodeID]>
     private let view: ClusterView
     private let coordinator: Coordinator
@@ -20,6 +25,8 @@ final class MajorityRound: @unchecked Sendable {  // Owner: the shard's executor
     private var done: (@Sendable (Outcome) -> Void)?
     private var waiting: Set<NodeID> = []
     private var answers: [NodeID: Round.Answer] = [:]
+    /// Set until the spares are asked: what does that, and its number in `PendingRequests`.
+    private var spares: (ask: @Sendable () -> Void, number: UInt64)?
 
     init(_ sets: [ReplicaSet], _ view: ClusterView, _ coordinator: Coordinator) {
         groups = Set(sets.flatMap(\.groups))
@@ -35,12 +42,38 @@ final class MajorityRound: @unchecked Sendable {  // Owner: the shard's executor
                 done = { continuation.resume(returning: $0) }
                 waiting = Set(groups.joined()).filter(coordinator.isReachable)
                 if let lack = lack(among: waiting) { return end(.failed(.unavailable(required: lack.required, alive: lack.found))) }
-                for id in waiting.sorted() {
-                    Round(of: [id], view, coordinator, owner: owner) { [self] in take($0[id], from: id) }
-                        .ask(kind, body, timeout: timeout)
+                let ask: @Sendable (Set<NodeID>) -> Void = { [self] ids in
+                    for id in ids.sorted() {
+                        Round(of: [id], view, coordinator, owner: owner) { [self] in take($0[id], from: id) }
+                            .ask(kind, body, timeout: timeout)
+                    }
                 }
+                let first: Set<NodeID> = timeout > 2 * Self.patience ? smallestMajority() : waiting
+                if case let others = waiting.subtracting(first), !others.isEmpty {
+                    let number: UInt64 = coordinator.pending[owner.index].add(timeout: timeout, slow: Self.patience) { [self] _ in
+                        takeSpares()?()
+                    }
+                    spares = ({ ask(others) }, number)
+                }
+                ask(first)
             }
         }
+    }
+
+    /// Leaves out what it can of the silent nodes, and then of the other nodes. Each node begins with another, to spread the load.
+    private func smallestMajority() -> Set<NodeID> {
+        let (silent, sorted): ([NodeID], [NodeID]) = (coordinator.silentNodes, waiting.sorted())
+        var chosen: Set<NodeID> = waiting
+        for id in silent + sorted.filter({ $0 > view.local }) + sorted.filter({ $0 < view.local }) where chosen.remove(id) != nil {
+            if lack(among: chosen) != nil { chosen.insert(id) }
+        }
+        return chosen
+    }
+
+    private func takeSpares() -> (@Sendable () -> Void)? {
+        guard let (ask, number) = spares.take() else { return nil }
+        coordinator.pending[owner.index].remove(number)
+        return ask
     }
 
     private func take(_ answer: Round.Answer?, from id: NodeID) {
@@ -49,7 +82,10 @@ final class MajorityRound: @unchecked Sendable {  // Owner: the shard's executor
         if let answer, answer.message.kind != .failure {
             answers[id] = answer
         } else if let answer, RequestFailure(answer: answer.message).reason == .staleEpoch, let done = done.take() {
+            _ = takeSpares()
             return coordinator.retry(answer.message, from: answer.address, owner: owner) { done(.moved) }
+        } else {
+            takeSpares()?()
         }
         guard let lack = lack(among: Set(answers.keys)) else { return end(.answered(answers)) }
         guard self.lack(among: waiting.union(answers.keys)) != nil else { return }
@@ -62,7 +98,10 @@ final class MajorityRound: @unchecked Sendable {  // Owner: the shard's executor
         return needs.filter { $0.found < $0.required }.min { $0 < $1 }
     }
 
-    private func end(_ outcome: Outcome) { done.take()?(outcome) }
+    private func end(_ outcome: Outcome) {
+        _ = takeSpares()
+        done.take()?(outcome)
+    }
 }
 
 extension StorageProxy {

@@ -221,7 +221,9 @@ final class PaxosDriver: @unchecked Sendable {  // Owner: the shard's executor.
         case .committed(let ballot):
             if conclusion?.ballot == ballot, conclusion?.partner == id { conclusion?.isApplied = true }
             settle(ballot, at: id)
-        case .rejected, .declined: askSpares()
+        case .rejected, .declined:
+            owner.hotRows.noteContention(in: TablePartition(operation.table.storageID, operation.partition), coordinator.node)
+            askSpares()
         default: break
         }
         guard !isOver else { return }

@@ -44,7 +44,9 @@ final class PaxosUpdate<Update: PartitionUpdate>: QueuedUpdate, @unchecked Senda
     private var isQueued: Bool = false
     private var queueDeadline: UInt64 = .max
     /// Whether it must pass the partition on to the next update when it ends. A shared round leaves that to its first member.
-    private var hasTurn: Bool = true
+    private var isFirstInQueue: Bool = true
+    /// Set while it has a turn of `HotRows`.
+    private var endTurn: (@Sendable () -> Void)?
     /// The time of the latest proposal that the current attempt's promises show.
     private var previous: Int64 = 0
     /// Set before `start` if the update is one of an ordered call: the order, and its place in it.
@@ -73,7 +75,7 @@ final class PaxosUpdate<Update: PartitionUpdate>: QueuedUpdate, @unchecked Senda
 
     func start() {
         guard !isPostponed else { return complete(.failure(update.failure(.locked))) }
-        guard !shard.paxosQueues.enter(partition, self) else { return perform() }
+        guard !shard.paxosQueues.enter(partition, self) else { return begin() }
         if let (order, index) = ordered { order.skip(index) }
         isQueued = true
         let timeout: UInt64 = options.queues ? Self.queueTimeout : coordinator.options.casTimeout
@@ -94,7 +96,25 @@ final class PaxosUpdate<Update: PartitionUpdate>: QueuedUpdate, @unchecked Senda
                 .failure(update.failure(.overloaded("too many writes to one key are waiting; nothing was written, try again")))
             )
         }
-        if !performWithOthers() { perform() }
+        begin()
+    }
+
+    /// Runs the update, which is the first of its partition on this node.
+    private func begin() {
+        // A group has locks that others wait for, and an ordered call has other updates that do.
+        guard !update.managesLocks, ordered == nil, shard.hotRows.isContended(partition, proxy.node) else {
+            if !performWithOthers() { perform() }
+            return
+        }
+        shard.hotRows.withTurn(at: partition, of: update.table.keyspace, timeout: proxy.limit(.max), coordinator, shard) { [self] in
+            endTurn = $0
+            if !performWithOthers() { perform() }
+        }
+    }
+
+    private func passOn() {
+        endTurn.take()?()
+        shard.leaveQueue(of: partition)
     }
 
     /// The outcome if the deadline passes before the first round.
@@ -299,7 +319,7 @@ final class PaxosUpdate<Update: PartitionUpdate>: QueuedUpdate, @unchecked Senda
     }
 
     private func finish(_ outcome: Update.Outcome) {
-        if hasTurn { shard.leaveQueue(of: partition) }
+        if isFirstInQueue { passOn() }
         complete(outcome)
     }
 
@@ -331,7 +351,7 @@ extension PaxosUpdate {
 
     /// Returns false if no other update can join.
     private func performWithOthers() -> Bool {
-        guard let rows = rowsToShare else { return false }
+        guard shard.paxosQueues.hasWaiting(in: partition), let rows = rowsToShare else { return false }
         func joining(_ next: any QueuedUpdate) -> (PaxosUpdate, [RowKey])? {
             guard let other = next as? PaxosUpdate, other.isQueued, other.options == options, other.update.table === update.table,
                 other.update.isDeletion == update.isDeletion, other.update.expiryTime == update.expiryTime
@@ -353,7 +373,7 @@ extension PaxosUpdate {
         {
             [self, members] in distribute($0, to: members)
         }
-        round.hasTurn = false
+        round.isFirstInQueue = false
         round.perform()
         return true
     }
@@ -373,7 +393,7 @@ extension PaxosUpdate {
         let rest: [PaxosUpdate] = Array(members.dropFirst((try? outcome.get())?.value.count ?? members.count))
         for member in rest { member.isQueued = true }
         shard.paxosQueues.putBack(rest, of: partition)
-        shard.leaveQueue(of: partition)
+        passOn()
         switch outcome {
         case .success(let shared): for result in shared.value { result.value(shared.unconfirmed) }
         case .failure(let error): for member in members { member.complete(.failure(member.update.failure(error))) }

@@ -94,7 +94,10 @@ package struct StorageProxy: Sendable {
         }
     }
 
-    /// The most updates of a call that `UpdateOptions.isOrdered`: in a cluster, all their first rounds must run at once.
+    /// The most bytes before the last update, and the most updates, of a call that `UpdateOptions.isOrdered`.
+    ///
+    /// In a cluster, all their first rounds must run at once.
+    package static let orderedSizeMax: Int = 1 << 20
     package var orderedCountMax: Int { isAlone ? 1024 : ShardedBatch<Void>.concurrencyMax }
 }
 

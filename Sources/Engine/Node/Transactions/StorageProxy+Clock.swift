@@ -220,6 +220,11 @@ extension ReplicaService {
                 deadline: node.environment.clock.monotonicNanoseconds() + StorageProxy.closeTimeout,
                 done: reply
             )
+        case .turn(let partition, let turn, let isEnd):
+            node.shard(of: partition.key.withView { Key.token(of: $0) }).run { shard in
+                guard !isEnd else { return shard.hotRows.end(turn, at: partition, shard) }
+                shard.hotRows.begin(turn, at: partition, shard) { answer(.clockAnswer, [$0 ? 1 : 0]) }
+            }
         case .release(let partition, let ballots):
             node.shard(of: partition.key.withView { Key.token(of: $0) }).run { [node] in
                 $0.openWrites.release(partition, ballots, $0, node)

@@ -156,6 +156,7 @@ final class DocumentWriter {
         if collection.capped != nil { return try await applyCapped(changes, isOrdered: isOrdered) }
         var options: UpdateOptions = operation.updateOptions
         options.isOrdered = isOrdered && collection.history != nil
+        let sizeMax: Int = options.isOrdered ? StorageProxy.orderedSizeMax : Self.batchSizeMax
         var updates = batch(of: options.isOrdered ? changes.prefix(operation.proxy.orderedCountMax) : changes)
         updates[0].needsPlan = exchange(&self.needsPlan, with: false)
         let (isUnique, isInsert) = (!collection.uniqueIndexes.isEmpty, changes[changes.startIndex].isInsert)
@@ -165,7 +166,7 @@ final class DocumentWriter {
         let mayGuess: Bool = needsPlan && updates.count == 1 && operation.proxy.isEnabled(.guessedInserts)
         let guess: PlannedChange? = mayGuess && !updates[0].needsPlan ? updates[0].planAsNew() : nil
         if needsPlan && guess == nil || planted.contains(.skipDocumentCondition) {
-            try await plan(&updates, isOrdered: isOrdered)
+            try await plan(&updates, isOrdered: isOrdered, sizeMax: sizeMax)
         }
         var outcomes = [Outcome?](repeating: nil, count: updates.count)
         var rounds = 0
@@ -187,7 +188,7 @@ final class DocumentWriter {
                 }
                 updates = updates.map { ChangeUpdate($0.change, in: collection, operation, isRepeat: $0.isRepeat) }
                 guard updates.count > 1, outcomes.allSatisfy({ $0 == nil }) else { continue }
-                try await plan(&updates, isOrdered: isOrdered)
+                try await plan(&updates, isOrdered: isOrdered, sizeMax: sizeMax)
                 outcomes.removeLast(outcomes.count - updates.count)
             }
         }
@@ -273,7 +274,7 @@ final class DocumentWriter {
     private func plan(
         _ updates: inout [ChangeUpdate],
         isOrdered: Bool,
-        sizeMax: Int = batchSizeMax,
+        sizeMax: Int,
         noteRow: ([UInt8]?) -> Void = { _ in }
     ) async throws(DocumentError) {
         var terms: Set<Claim> = []

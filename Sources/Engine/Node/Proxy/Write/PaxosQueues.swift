@@ -30,6 +30,8 @@ struct PaxosQueues {
         return true
     }
 
+    func hasWaiting(in partition: TablePartition) -> Bool { waiting[partition]?.isEmpty == false }
+
     /// Removes the next update if `convert` takes it, for the running one to take along.
     mutating func takeNext<Update>(of partition: TablePartition, _ convert: (any QueuedUpdate) -> Update?) -> Update? {
         guard let next = waiting[partition]?.first.flatMap(convert) else { return nil }
