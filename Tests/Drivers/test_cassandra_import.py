@@ -248,13 +248,16 @@ def test_the_sstable_tool_reads_the_files(tmp_path):
     assert [(entry["bound"], (entry["deletionAfter"] or entry["deletionBefore"])["timestamp"]) for entry in bounds] == [
         ("before", 200),
         ("after", 200),
+        ("before", 150),
+        ("after", 150),
     ]
     assert "partition k=" in sstable("dump", FIXTURES / "altered")
     assert "clustering2 int DESC" in sstable("info", FIXTURES / "deletions/me-1-big-Data.db")
     assert "--merged" in sstable("dump", "--merged", FIXTURES / "deletions", code=2)
     folder = shutil.copytree(FIXTURES / "composed", tmp_path / "composed")
+    guessed = sstable("dump", folder)
     (folder / "schema.cql").write_text(";".join(definitions("composed")))
-    assert "p['x'] = " in sstable("dump", folder)
+    assert "p['x'] = " in guessed and sstable("dump", folder) == guessed.replace("key1=", "k=")
     data = folder / "me-1-big-Data.db"
     data.write_bytes(data.read_bytes()[:-9] + bytes(9))
     assert "damaged" in sstable("info", data, code=1)

@@ -31,7 +31,9 @@ class Terminal:
         while not shown.endswith(until.encode()):
             assert select.select([self.screen], [], [], 60)[0], shown
             shown += os.read(self.screen, 65536)
-        return shown.decode().split("\r\n")
+        lines = shown.decode().split("\r\n")
+        # The terminal echoes the keys too if they come before the shell has taken it over.
+        return lines[1:] if lines[1:2] == lines[:1] else lines
 
 
 @pytest.fixture
@@ -55,7 +57,7 @@ def test_results_fit_the_screen_and_say_what_is_left_out(terminal):
     assert "(17 rows so far)" in "".join(terminal.type("q"))
     terminal.type("EXPAND ON\n")
     lines = terminal.type("SELECT * FROM t;\n", MORE)
-    assert len(lines) <= 25 and lines[5].endswith("0") and lines[6].endswith("é" * 50)
+    assert len(lines) == 25 and lines[2] == "@ Row 1" and lines[6].endswith("é" * 50)
     assert "(the rest was not shown)" in "".join(terminal.type("q"))
 
 

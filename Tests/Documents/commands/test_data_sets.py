@@ -56,6 +56,11 @@ def test_records_that_overwrite_each_other_are_counted(load):
     assert "2 records would be rejected" in load("--documents --dry-run --map id=_id a.csv b.csv")
 
 
+def test_a_missing_key_in_a_later_file_rejects_only_its_record(load):
+    files = {"a.csv": "id,v\n1,a\n", "b.csv": "id,v\n,b\n3,c\n"}
+    assert "written 2 + rejected 1" in load("--create --key id a.csv b.csv", files, code=1)
+
+
 def test_a_proposed_key_spreads_the_rows(load):
     text = "side,account\n" + "".join(f"{side},{n}\n" for n in range(100) for side in "ab")
     assert "--key '(account, side)'" in load("--dry-run a.csv", {"a.csv": text})

@@ -100,6 +100,7 @@ enum ParquetRows {
     {
         var reader = try reader(value, type)
         let types = partTypes(type)
+        guard !types.isEmpty else { throw ExportError.outgrownSchema }
         func appendRecord(_ targets: [ParquetType], to out: inout ByteWriter) throws {
             for (index, (type, target)) in zip(types, targets).enumerated() {
                 out.append(utf8: key(index))

@@ -37,6 +37,8 @@ struct Sample {
     /// The columns by their names, and by the names that `--create` would give them.
     private var byName: [String: Int] = [:]
     private var byPlainName: [String: Int] = [:]
+    /// The nulls of each column of the first file, if it is text and if it is not.
+    private var firstFileNulls: [(asText: Int, asOther: Int)]?
     /// The bytes of the records.
     private var size: Int = 0
 
@@ -52,6 +54,7 @@ struct Sample {
         for file in files {
             if job.interruption.isRequested { throw .interrupted("stopped") }
             try add(file, job: job, fileCount: files.count)
+            if firstFileNulls == nil { firstFileNulls = columns.indices.map { (nullCount($0, as: .text), nullCount($0, as: .int)) } }
         }
     }
 
@@ -68,7 +71,8 @@ struct Sample {
         for (place, field) in zip(places.dropFirst(firstOwn), file.parquetFields ?? []) {
             columns[place].declared = columns[place].declared?.holding(field) ?? field
         }
-        let reader = try file.records(job.environment, again: true, at: ImportPosition(read: recordCount))
+        // Each earlier record, also a malformed one, had at least one byte, so no row number repeats.
+        let reader = try file.records(job.environment, again: true, at: ImportPosition(read: size))
         var offset = reader.offset
         while recordCount < countMax, size <= sizeMax, recordCount * columns.count < cellCountMax {
             let outcome = try reader.next()
@@ -133,6 +137,12 @@ struct Sample {
         let isText = type == .text || type == .ascii
         return recordCount - columns[column].inference.valueCount - columns[column].declaredCount
             - (isText ? columns[column].textCount : 0)
+    }
+
+    /// Whether a record of the first file has no value for a column of a type.
+    func hasNullInFirstFile(_ column: Int, as type: CQLType) -> Bool {
+        guard let nulls = firstFileNulls?.dropFirst(column).first else { return true }
+        return (type == .text || type == .ascii ? nulls.asText : nulls.asOther) > 0
     }
 
     /// How many records share their values of `columns` with an earlier one.

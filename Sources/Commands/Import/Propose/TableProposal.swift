@@ -70,7 +70,8 @@ struct TableProposal {
 
     private func checkKey(_ column: Column) throws(ImportError) {
         let nulls = sample.nullCount(column.field, as: column.type)
-        guard nulls > 0 else { return }
+        // In later files, such records are only rejected.
+        guard nulls > 0, sample.hasNullInFirstFile(column.field, as: column.type) else { return }
         throw .usage(
             "--key names \(column.name), which has no value in \(nulls.grouped) of \(sample.recordCount.grouped) sampled records; "
                 + "a key column always has one. If the table is created by hand first, those records alone are rejected"

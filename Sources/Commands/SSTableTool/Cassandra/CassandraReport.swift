@@ -109,8 +109,7 @@ struct CassandraReport {
         var isSound = true
         for sstable in sstables {
             do {
-                let contents = try SSTableContents(sstable, declared: declaration(in: sstable.folder), fileSystem: fileSystem)
-                if try !body(sstable.dataPath, contents) { isSound = false }
+                if try !body(sstable.dataPath, try open(sstable)) { isSound = false }
             } catch {
                 isSound = false
                 let details = JSON.object([("kind", .text("damage")), ("message", .text("\(error)"))])
@@ -122,6 +121,25 @@ struct CassandraReport {
         }
         output.flush()
         if !isSound { throw ExitCode(1) }
+    }
+
+    /// Without a schema.cql, it tries which user-defined types must be frozen for the first entries to decode.
+    private func open(_ sstable: SSTableDescriptor) throws -> SSTableContents {
+        var declared = declaration(in: sstable.folder)
+        let contents = try SSTableContents(sstable, declared: declared, fileSystem: fileSystem)
+        let doubtful = contents.table.columns.filter { !$0.isInKey && $0.type.isUserDefined && !$0.type.isMultiCell }.prefix(6)
+        guard declared.partitionKey.isEmpty, !doubtful.isEmpty else { return contents }
+        for choice in 0..<1 << doubtful.count {
+            declared.unfrozenColumns = Set(doubtful.enumerated().filter { choice >> $0.offset & 1 == 1 }.map(\.element.name))
+            let probe = try SSTableContents(sstable, declared: declared, fileSystem: fileSystem)
+            do {
+                while probe.counts.rows < 1000, try probe.next() != nil {}
+            } catch {
+                continue
+            }
+            return try SSTableContents(sstable, declared: declared, fileSystem: fileSystem)
+        }
+        return contents
     }
 
     /// What the `CREATE TABLE` in a snapshot's schema.cql says, if there is one.

@@ -330,19 +330,23 @@ final class DocumentSession {
         }
         for name in collections.prefix(Self.sampledCollectionsMax) where sampledFields["\(space).\(name)"] == nil {
             var names: Set<String> = []
-            for document in await sample(name, in: space) { Self.addNames(in: document, to: &names) }
-            if !names.isEmpty { sampledFields["\(space).\(name)"] = Array(names) }
+            let documents = await sample(name, in: space)
+            for document in documents ?? [] { Self.addNames(in: document, to: &names) }
+            if documents?.isEmpty != true { sampledFields["\(space).\(name)"] = Array(names) }
         }
     }
 
-    /// Uses the port that is connected already.
-    private func sample(_ collection: String, in space: String) async -> [Value] {
+    /// Uses the port that is connected already. Nil if the read fails or is slow, since the prompt waits for it.
+    private func sample(_ collection: String, in space: String) async -> [Value]? {
         guard !shell.backend.defersCQL else {
-            let reply = try? await send(["find": .string(collection), "limit": 5, "singleBatch": true], to: space)
-            return reply.map { DocumentCursor($0).batch.map(Value.document) } ?? []
+            let find: Document = ["find": .string(collection), "limit": 5, "singleBatch": true, "maxTimeMS": 250]
+            guard let reply = try? await exchange(find, with: space, retries: false), ServerFailure(reply) == nil else {
+                return nil
+            }
+            return DocumentCursor(reply).batch.map(Value.document)
         }
-        let query = "SELECT doc FROM \(CQLIdentifier.quoted(space)).\(CQLIdentifier.quoted(collection)) LIMIT 5"
-        guard case .rows(let found)? = try? await shell.backend.execute(query, options: StatementOptions()).body else { return [] }
+        let query = "SELECT doc FROM \(CQLIdentifier.quoted(space)).\(CQLIdentifier.quoted(collection)) LIMIT 5 USING TIMEOUT 250ms"
+        guard case .rows(let found)? = try? await shell.backend.execute(query, options: StatementOptions()).body else { return nil }
         return found.rows.compactMap { try? ExtendedJSON.parse($0.first.flatMap { $0 } ?? []) }
     }
 

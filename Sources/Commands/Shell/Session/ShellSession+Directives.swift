@@ -173,7 +173,7 @@ extension ShellSession {
     /// Greets a person: where the shell is connected, and what with.
     func showBanner() async {
         console.write(await connection() + "\n" + versions() + "\n")
-        console.write("Type HELP for help. CQL statements end with a semicolon; db.NAME.find() needs none.\n")
+        console.write("Type HELP for help. CQL ends with a semicolon; db.NAME.find() needs none.\n")
         console.flush()
     }
 
