@@ -9,11 +9,9 @@ import Testing
         "Execute/Prepared/", "Execute/Batch/", "Execute/QueryProcessor+Schema.swift", "Describe/", "Explain/", "System/",
     ].map { "Sources/Query/CQL/" + $0 }
 
-    /// These ask whether the node is alone, to take a cheaper route, poll less or keep fewer receipts. Try `StorageProxy` first.
+    /// These ask whether the node is alone, to take a cheaper route or keep fewer receipts. Try `StorageProxy` first.
     private static let mayAskIfAlone = [
-        "Capped/CappedCommitter", "Capped/TailScan", "Catalog/Catalog+DroppedDatabases", "ChangeStreams/ChangeFeed",
-        "DocumentService", "Indexes/CollationRebuild", "Read/TokenScan",
-        "Write/BulkInsert", "Write/DocumentWriter", "Write/QueueHead", "Write/Receipt", "Write/RowUpdate",
+        "DocumentService", "Read/TokenScan", "Write/BulkInsert", "Write/DocumentWriter",
     ].map { "Sources/Query/Documents/\($0).swift" }
 
     private static func violations(in file: SourceFile) -> [Violation] {

@@ -131,7 +131,7 @@ package final class DocumentService: Sendable {
             if !node.proxy.isAlone { try await started.catchUpIfCollectionIsMissing() }
             let isPlain: Bool = started.step == nil && started.operation.snapshot == nil
             let result: Document =
-                if isPlain, let retry = started.operation.retry, node.proxy.isAlone {
+                if isPlain, let retry = started.operation.retry, !needsReceipts {
                     try await recentWrites.run(started, as: retry)
                 } else {
                     isPlain ? try await admission.run(started) : try await started.runIsolated()
@@ -250,4 +250,11 @@ extension DocumentError {
 
     /// Whether the cluster failed and not the request, so that the same request may succeed later.
     var isTransient: Bool { [.hostUnreachable, .exceededTimeLimit, .temporarilyUnavailable, .shutdownInProgress].contains(code) }
+}
+
+extension DocumentService {
+    /// Whether only stored receipts can keep a write from being applied twice. A lone node leaves no outcome open, and has `RecentWrites`.
+    static func needsReceipts(on node: Node) -> Bool { !node.proxy.isAlone }
+
+    var needsReceipts: Bool { Self.needsReceipts(on: node) }
 }

@@ -8,6 +8,9 @@ extension StorageProxy {
     /// Whether no other node owns any rows, or is about to.
     package var isAlone: Bool { node.coordinator?.view.isAlone ?? true }
 
+    /// The nanoseconds after which a reader that waits for writes must look for them; nil if they all pass through this node.
+    package func pollInterval(wanted: UInt64) -> UInt64? { isAlone ? nil : wanted }
+
     /// All nodes that the cluster has had, by id; empty outside a cluster.
     package var members: [NodeRecord] { node.coordinator?.view.nodes ?? [] }
 

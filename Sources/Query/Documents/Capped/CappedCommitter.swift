@@ -72,13 +72,13 @@ struct CappedCommitter {
     /// The head, once it is this node's turn and all earlier groups are applied.
     private mutating func awaitTurn(_ operation: Operation) async throws(DocumentError) -> CappedHead {
         var (progress, polls): ((version: Int64, since: UInt64), Int) = ((-1, 0), 0)
-        let keys: [[UInt8]] = [CappedHead.key] + (service.node.proxy.isAlone ? [] : [CappedHead.ticketKey])
+        let keys: [[UInt8]] = [CappedHead.key, CappedHead.ticketKey]
         while true {
             let rows: [[UInt8]?] = try await DocumentError.translating { [headTable] () throws(ProxyError) in
                 try await operation.proxy.read(keys, of: headTable, at: .quorum)
             }
             guard let head = try CappedHead(rows[0]) else { return try await countDocuments(operation) }
-            if ticket == nil, rows.count > 1, try Self.issued(in: DocumentRow(rows[1])) > head.served || lossCount > 0 {
+            if ticket == nil, try Self.issued(in: DocumentRow(rows[1])) > head.served || lossCount > 0 {
                 ticket = try await takeTicket(after: head.served, operation)
                 continue
             }

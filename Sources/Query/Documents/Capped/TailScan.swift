@@ -90,15 +90,15 @@ final class TailScan: DocumentStream {
     func awaitMore() async throws(DocumentError) -> Bool {
         guard let (getMore, cursor, end) = wait else { return false }
         operation.releaseMemory()
-        let isAlone: Bool = service.node.proxy.isAlone
+        let poll: UInt64? = service.node.proxy.pollInterval(wanted: Self.pollInterval)
         while case let start = now, start < end {
-            let timeout: UInt64 = min(end - start, isAlone ? Self.checkInterval : Self.pollInterval)
+            let timeout: UInt64 = min(end - start, poll ?? Self.checkInterval)
             await queue.wait(after: headVersion, timeout: timeout, on: service.node.shards[0].executor)
             getMore.connection.noteWait(now - start)
             try operation.checkDeadline()
             try ChangeStream.checkStillWanted(getMore, cursor: cursor)
             try checkCollection()
-            guard queue.appliedVersion > headVersion || !isAlone && queue.claimPoll(now: now, interval: Self.pollInterval) else {
+            guard queue.appliedVersion > headVersion || poll.map({ queue.claimPoll(now: now, interval: $0) }) == true else {
                 continue
             }
             isCaughtUp = false

@@ -25,7 +25,7 @@ extension Catalog {
     /// In a cluster its receipts stay as long as they live, unless a new database of that name would get other replicas.
     /// `CatalogEvents` keeps those of a tracked database.
     func dropping(database keyspace: KeyspaceSchema, in schema: Schema) -> [SchemaEdit] {
-        guard !node.proxy.isAlone, isDefault(keyspace), TrackedKeyspace(keyspace.name, in: schema) == nil,
+        guard DocumentService.needsReceipts(on: node), isDefault(keyspace), TrackedKeyspace(keyspace.name, in: schema) == nil,
             let receipts = keyspace.tables[CollectionTables.receiptsName]
         else { return [.dropKeyspace(name: keyspace.name)] }
         let edits: [SchemaEdit] = CatalogEvents.emptying(keyspace.name, in: schema)

@@ -188,15 +188,17 @@ final class ChangeFeed: Sendable {
         }
     }
 
+    private var pollInterval: UInt64? { service.node.proxy.pollInterval(wanted: 20_000_000) }
+
     /// Sets the timer for the next round, if a stream waits.
     private func schedule(_ state: inout State) {
         guard !state.isRunning, !state.waiters.isEmpty else { return }
         // A lone node hears of each write, and a member polls for those of others. Rounds without writes only advance the tokens.
-        let isAlone = service.node.proxy.isAlone
-        if !isAlone { service.changeFeeds.startPolling(service) }
+        let poll: UInt64? = pollInterval
+        if poll != nil { service.changeFeeds.startPolling(service) }
         // A round costs as much as several writes, so under load more of them share one.
-        let pause: UInt64 = isAlone ? 1_000_000 + UInt64(min(state.lastCount, 16)) * 100_000 : 20_000_000
-        let idle: UInt64 = state.failure != nil && !isAlone ? 80_000_000 : isAlone ? 1_000_000_000 : 5_000_000_000
+        let pause: UInt64 = poll ?? 1_000_000 + UInt64(min(state.lastCount, 16)) * 100_000
+        let idle: UInt64 = poll.map { state.failure == nil ? 5_000_000_000 : 4 * $0 } ?? 1_000_000_000
         let time: UInt64 = state.lastRound.end + (state.isDue && state.failure == nil ? pause : idle)
         guard time < state.timer ?? .max else { return }
         state.timer = time
@@ -228,7 +230,7 @@ final class ChangeFeed: Sendable {
             state.failure = failure.map { ($0, state.failure?.since ?? start) }
             (state.isRunning, state.lastRound, state.lastCount) = (false, (start, now), page?.entries.count ?? 0)
             // Where other nodes have just written, they are likely to write again.
-            if page?.entries.isEmpty == false, !service.node.proxy.isAlone { state.isDue = true }
+            if page?.entries.isEmpty == false, pollInterval != nil { state.isDue = true }
             if let page, page.end == state.end, !state.hasNewCollection {
                 state.recent += page.entries
                 state.recentSize += page.entries.reduce(0) { $0 + $1.size }

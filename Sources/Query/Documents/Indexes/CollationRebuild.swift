@@ -220,7 +220,7 @@ extension Operation {
     /// A cluster member soon gives up, since another node may be able to take the write.
     func waitForRebuild(of index: Collection.Index, in collection: Collection) async throws(DocumentError) {
         let (node, maintenance): (Node, CatalogMaintenance) = (service.node, service.indexMaintenance.catalog)
-        let limit: UInt64 = node.proxy.isAlone ? .max : service.clock.monotonicNanoseconds() + 1_000_000_000
+        let limit: UInt64 = node.proxy.otherOwners.isEmpty ? .max : service.clock.monotonicNanoseconds() + 1_000_000_000
         while true {
             guard let claims = index.claims.flatMap({ node.schema.table(id: $0.id) }) else {
                 throw DocumentError(.queryPlanKilled, "an index of \(collection.namespace) was replaced during the write")

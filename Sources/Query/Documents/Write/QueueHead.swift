@@ -96,7 +96,7 @@ final class QueueHead {
     }
 
     private func randomOffset(in queue: Queue) -> Int {
-        guard !operation.service.node.proxy.isAlone else { return 0 }
+        guard queue.spread > 0 || lostCount > 0, !operation.proxy.otherOwners.isEmpty else { return 0 }
         let shared: Int = min(queue.spread, 2 * Self.spreadStep * queue.reserved.count)
         let spread: Int = min(max(shared, Self.spreadStep * lostCount), Self.spreadMax)
         return Int(operation.service.random.next() % UInt64(spread + 1))

@@ -79,7 +79,7 @@ extension ProxyError {
 extension Operation {
     /// An id for writes that only this node repeats; nil on a lone node, where no outcome stays open.
     func newInternalRetry() -> RetryID? {
-        guard !service.node.proxy.isAlone else { return nil }
+        guard service.needsReceipts else { return nil }
         return RetryID(session: UUID(random: service.random.next(), service.random.next()), number: Attempt.internalNumber)
     }
 
