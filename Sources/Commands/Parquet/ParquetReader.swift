@@ -30,6 +30,8 @@ package struct ParquetReader {
     package private(set) var columns: [Column] = []
     package let rowCount: Int
     private let interruption: Interruption
+    /// DuckDB 2.0 would queue its output in memory while the import is busy. Earlier versions lack that setting.
+    private let settings: String
 
     /// Decodes the whole file once, so that damage is found before any row is used.
     package init(_ file: OpenFile, interruption: Interruption) throws(ParquetError) {
@@ -40,15 +42,17 @@ package struct ParquetReader {
             FROM parquet_schema('\(file.path)');
             SELECT json_array(max(decode(value))) FROM parquet_kv_metadata('\(file.path)') WHERE key = '\(ParquetType.metadataKey)';
             SELECT json_array(count(*)::VARCHAR, bit_xor(hash(*COLUMNS(*)))::VARCHAR) FROM read_parquet('\(file.path)');
+            SELECT json_array(max(name)) FROM duckdb_settings() WHERE name = 'async_threads';
             """
         let process = try DuckDB(running: statements, reading: file, interruption: interruption)
         var output: [UInt8] = []
         while case let bytes = try process.read(), !bytes.isEmpty { output += bytes }
         let answers = output.split(separator: 0x0A).compactMap { (try? ExtendedJSON.parse(Array($0)))?.asArray }
-        guard answers.count == 4, let count = answers[3].first?.asString.flatMap({ Int($0) }) else {
+        guard answers.count == 5, let count = answers[3].first?.asString.flatMap({ Int($0) }) else {
             throw .failure("DuckDB gave an unexpected answer; is it version 1.4 or later?")
         }
         rowCount = count
+        settings = answers[4].first?.asString == nil ? "" : "SET async_threads = 0;"
         let exported = answers[2].first?.asString.flatMap { ParquetType($0) }?.records.first ?? []
         var rest = answers[1].dropFirst().map(Element.init)[...]
         for typeName in answers[0].map({ $0.asString ?? "" }) {
@@ -99,6 +103,6 @@ package struct ParquetReader {
             COPY (SELECT \(values) FROM (SELECT \(chosen) FROM read_parquet('\(file.path)')))
             TO '/dev/stdout' (FORMAT csv, HEADER false, USE_TMP_FILE false\(options));
             """
-        return try DuckDB(running: statement, reading: file, interruption: interruption)
+        return try DuckDB(running: settings + statement, reading: file, interruption: interruption)
     }
 }

@@ -60,7 +60,9 @@ struct Sample {
 
     private mutating func add(_ file: InputFile, job: ImportJob, fileCount: Int) throws(ImportError) {
         func limit(_ total: Int, used: Int) -> Int { max(total, used + max(total / fileCount, 1)) }
-        let countMax = limit(job.options.sampleRecords, used: recordCount)
+        // Parquet declares its types, so with a key that is given, the sample only shows gross mistakes.
+        let isSettled = file.parquetFields != nil && job.options.key != nil
+        let countMax = limit(job.options.sampleRecords / (isSettled ? 20 : 1), used: recordCount)
         let sizeMax = limit(Self.sizeMax, used: size)
         let cellCountMax = limit(Self.cellCountMax, used: recordCount * columns.count)
         var places: [Int] = []
