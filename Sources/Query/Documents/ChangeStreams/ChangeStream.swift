@@ -135,8 +135,8 @@ final class ChangeStream: DocumentStream {
         defer { wait = nil }
         var hasRead: Bool = false
         try wait?.check()
-        if awaitsDatabase, try await !awaitDatabase() { return [] }
         try checkTable()
+        if awaitsDatabase, try await !awaitDatabase() { return [] }
         while true {
             try operation.checkDeadline()
             if chunk != nil {

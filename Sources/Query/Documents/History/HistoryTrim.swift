@@ -196,7 +196,7 @@ final class HistoryTrim: Sendable {
         // A stream over all databases would not notice that this one is gone.
         let start: Int64 = min(history.horizon, History(ChangeLog.markDatabase, in: schema)?.horizon ?? .max)
         guard history.database != ChangeLog.markDatabase, start >= history.table.hiddenTime,
-            !Catalog.hasCollections(history.database, in: schema)
+            !Catalog.hasCollections(history.database, in: schema), DroppedCollections.kept(in: history.database, schema).isEmpty
         else { return false }
         let page = try await history.read(after: History.position(after: start), upTo: now, operation)
         return page.records.isEmpty && page.next == nil
