@@ -28,4 +28,11 @@ import Testing
         #expect(entry.uuid?.type == .binary)
         #expect(entry.sourceUUID?.type == .binary)
     }
+
+    @Test func theStorageOptionsOfAnIndexAreNoDifference() {
+        let index: Document = ["key": ["no": 1], "name": "no_1"]
+        let tuned = index.adding(["storageEngine": ["wiredTiger": ["configString": "prefix_compression=true"]]])
+        let sides = [tuned, index].map { CollectionDefinition(CollectionName("shop", "orders"), options: [:], indexes: [$0]) }
+        #expect(sides[0].indexes(notIn: sides[1]).isEmpty)
+    }
 }

@@ -7,10 +7,10 @@ import Testing
 @testable import Import
 
 @Suite struct UnreadableDocumentTests {
-    /// A reply in which each tilde has become Latin-1's é.
+    /// A reply in which each "caf~" ends with Latin-1's é.
     private func reply(_ batch: [Value]) -> [UInt8] {
         let reply: Document = ["cursor": ["nextBatch": .array(batch), "id": .int64(5)], "ok": 1]
-        return reply.array.map { $0 == UInt8(ascii: "~") ? 0xE9 : $0 }
+        return reply.array.replacing(Array("caf~".utf8), with: Array("caf".utf8) + [0xE9])
     }
 
     @Test(arguments: [7, "seven", ["a": 1], .int64(7), .binary(subtype: 0, [1, 2])] as [Value])
@@ -24,7 +24,7 @@ import Testing
     }
 
     @Test func damageNeverYieldsAnotherSize() {
-        let bytes = reply([["_id": "~"], ["_id": 2, "name": "caf~"]])
+        let bytes = reply([["_id": "caf~"], ["_id": 2, "name": "caf~"]])
         for index in 4..<bytes.count {
             for byte: UInt8 in [0, 3, 0x7F, 0xFF] {
                 var damaged = bytes

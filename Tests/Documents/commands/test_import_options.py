@@ -260,7 +260,7 @@ def test_capitalized_booleans_stay_strings_only_beside_stored_strings(load, db):
     load(
         "n,a,b,new,in.a,lower,chosen\n1,True,True,TRUE,false,true,True\n2,NA,False,FALSE,False,false,False\n", "--type chosen=bool"
     )
-    assert stored(db)[2:] == [
+    assert [each for each in stored(db) if "n" in each] == [
         {"n": 1, "a": "True", "b": True, "new": True, "in": {"a": "false"}, "lower": True, "chosen": True},
         {"n": 2, "a": "NA", "b": False, "new": False, "in": {"a": "False"}, "lower": False, "chosen": False},
     ]
