@@ -178,6 +178,19 @@ def test_admin_turns_a_history_on_and_off(node, client, db):
     assert (db.a.find_one({"_id": 1})["balance"], is_lost(db.a, token)) == (4, True)
 
 
+def test_a_transaction_that_writes_after_its_history_was_turned_off_does_not_commit(node, client, db):
+    db.a.insert_one({"_id": 1, "balance": 5})
+    with client.start_session() as session:
+        session.start_transaction()
+        db.a.find_one({"_id": 1}, session=session)
+        node.admin("disablehistory", db.name)
+        with pytest.raises(OperationFailure) as raised:
+            db.a.update_one({"_id": 1}, {"$inc": {"balance": 1}}, session=session)
+            session.commit_transaction()
+    assert raised.value.has_error_label("TransientTransactionError")
+    assert db.a.find_one({"_id": 1})["balance"] == 5
+
+
 def test_a_setting_keeps_the_history_of_every_database(new_node):
     node = new_node().start()
     with node.connect() as client:

@@ -55,6 +55,10 @@ enum TransactionCommands {
         }
         let failure: DocumentError
         do throws(DocumentError) {
+            // Writes that were made without a history have no records, and so would be left out of the commit.
+            if let buffer = transaction.buffers.first(where: { !$0.stored.isEmpty && $0.collection.history == nil }) {
+                throw .writeConflict("the history of \(buffer.view.namespace) was turned off")
+            }
             switch try await TransactionCommit(transaction, operation).run(in: home) {
             case .committed(let time):
                 registry.end(transaction, .committed(at: time))
