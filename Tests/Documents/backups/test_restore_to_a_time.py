@@ -9,7 +9,7 @@ import pytest
 from nodes import BINARY, wait_for
 from object_storage import fill
 from pymongo.errors import DuplicateKeyError, OperationFailure
-from recovery import admin, contents, following, intercepting, kill_after, now
+from recovery import admin, contents, covered_until, following, intercepting, kill_after, now
 
 TABLE = """CREATE TABLE t (p int, c int, v int, l list<int>, s text static, PRIMARY KEY (p, c))
     WITH cdc = true AND transactional_mode = 'full'"""
@@ -215,6 +215,31 @@ def test_a_followed_backup_gives_each_time_and_names_its_damage(node, client, db
         assert segment.name in admin(node, "restore", "--at", max(states), folder, db.name, "--as", "copy", code=1)
     assert "copy" not in client.list_database_names()
     remote_tools.query("DROP TABLE t; DROP TABLE plain")
+
+
+def test_times_between_a_backup_and_the_start_of_its_history_are_refused(node, db, tmp_path):
+    folder = tmp_path / "b"
+    db.a.insert_one({"_id": 1})
+    admin(node, "backup", folder, db.name)
+    db.a.insert_one({"_id": 2})
+    unsaved = now(db)
+    db.a.insert_one({"_id": 3})
+    with following([BINARY, "admin", "--port", node.admin_port, "backup", "--follow", folder, db.name], folder) as wait_until_saved:
+        wait_until_saved(now(db))
+    assert "is covered only before" in admin(node, "restore", "--at", unsaved, folder, "--replace", code=1)
+    admin(node, "restore", "--at", covered_until(folder), folder, "--replace")
+    assert db.a.distinct("_id") == [1, 2, 3]
+
+
+def test_keep_spares_a_backup_whose_follower_is_only_seconds_behind(node, db, tmp_path):
+    folder = tmp_path / "followed"
+    db.a.insert_one({})
+    time = now(db)
+    with following([BINARY, "admin", "--port", node.admin_port, "backup", "--follow", folder, db.name], folder) as wait_until_saved:
+        wait_until_saved(time)
+    for night in "12":
+        admin(node, "backup", "--keep", 1, tmp_path / night, db.name)
+    assert sorted(each.name for each in tmp_path.iterdir()) == ["2", "followed"]
 
 
 def test_backups_of_format_4_are_restored(node, client, remote_tools, tmp_path):

@@ -63,10 +63,12 @@ struct BackupSeries {
         guard members.count > count else { return }
         guard problems.isEmpty else { throw BackupError.wrongFolder("one that cannot be read may need them: \(problems[0])") }
         let oldestKept = members[count - 1].manifest.times?.end ?? .min
+        // A running follower is always some seconds behind the newest backup, and in S3 no lock protects it.
+        let followerLag: Int64 = 120_000_000
         var kept = Array(members.prefix(count)) + others
         for member in members.dropFirst(count) {
             let end = try HistoryLog(member.folder, member.manifest)?.segments.last?.end
-            if let end, end > oldestKept { kept.append(member) }
+            if let end, end > max(oldestKept, 0) - followerLag { kept.append(member) }
         }
         let byID = Dictionary((members + others).map { ($0.manifest.id, $0) }) { $1 }
         var needed: Set<String> = []

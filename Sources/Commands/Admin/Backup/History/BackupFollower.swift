@@ -103,7 +103,10 @@ final class BackupFollower {
         }
         var continued = Set(closed.databases.filter { closed.horizon(of: $0) ?? .max <= reached })
         if tables == nil {
-            let followed = backup.schema.baseTables.filter { $0.hasHistory && continued.contains($0.keyspace) }
+            // Those whose history does not reach back to the backup get a gap below, so that its times are refused.
+            let followed = backup.schema.baseTables.filter {
+                $0.hasHistory && (closed.databases.contains($0.keyspace) || schema.table(id: $0.id) == nil)
+            }
             try save(followed.map { BackupRecord(.follow, time: reached, table: $0.id, name: $0.title) })
         }
         for database in continued.sorted() {
