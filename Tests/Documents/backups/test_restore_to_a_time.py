@@ -231,6 +231,26 @@ def test_times_between_a_backup_and_the_start_of_its_history_are_refused(node, d
     assert db.a.distinct("_id") == [1, 2, 3]
 
 
+def test_definitions_that_changed_while_the_follower_paused_come_back_or_are_named(node, db, remote_tools, tmp_path):
+    folder = tmp_path / "b"
+    command = [BINARY, "admin", "--port", node.admin_port, "backup", "--follow", folder, db.name]
+    db.a.insert_one({"mail": 1})
+    remote_tools.query("; ".join(f"CREATE TABLE {name} (k int PRIMARY KEY, v int) WITH cdc = true" for name in "tu"))
+    with following(command, folder) as wait_until_saved:
+        wait_until_saved(now(db))
+    db.a.create_index("mail", unique=True)
+    remote_tools.query("ALTER TABLE t ADD w int; ALTER TABLE u ADD w int; INSERT INTO t (k, w) VALUES (1, 2)")
+    time = now(db)
+    db.a.drop()
+    remote_tools.query("TRUNCATE t; ALTER TABLE u DROP v")
+    with following(command, folder) as wait_until_saved:
+        wait_until_saved(now(db))
+    warnings = admin(node, "restore", "--at", time, folder, "--replace")["warnings"]
+    assert [warning.split()[0] for warning in warnings if "was altered" in warning] == [f"{db.name}.u"]
+    assert db.a.index_information()["mail_1"]["unique"]
+    assert remote_tools.query("SELECT k, w FROM t; DROP TABLE t; DROP TABLE u") == [{"k": 1, "w": 2}]
+
+
 def test_keep_spares_a_backup_whose_follower_is_only_seconds_behind(node, db, tmp_path):
     folder = tmp_path / "followed"
     db.a.insert_one({})

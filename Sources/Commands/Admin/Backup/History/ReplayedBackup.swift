@@ -15,7 +15,10 @@ final class ReplayedBackup: RestoreSource {
         var start: Int64?
         /// From when its rows are unknown, and when a later copy makes them known again.
         var gap: (start: Int64, end: Int64?)?
+        /// Whether its definition changes after the time.
         var changesLater: Bool = false
+        /// Whether `definition` may lack a change from before the time.
+        var isOutdated: Bool = false
     }
 
     /// A round's schema is read within this many microseconds after its end.
@@ -93,10 +96,11 @@ final class ReplayedBackup: RestoreSource {
             case .schema(let schema): unsealed = schema
             case .seal(let seal):
                 defer { unsealed = nil }
-                if let unsealed, seal.end + Self.schemaDelay <= time {
-                    adopt(unsealed)
-                } else {
-                    doubtful += [unsealed].compactMap { $0 }
+                if seal.end + Self.schemaDelay <= time {
+                    if let unsealed { adopt(unsealed) }
+                    for id in tables.filter(\.value.isOutdated).keys { tables[id]?.isOutdated = false }
+                } else if let unsealed, seal.start < time {
+                    doubtful.append(unsealed)
                 }
                 if seal.end <= time { latest = unsealed ?? latest }
                 return seal.start < time
@@ -112,7 +116,7 @@ final class ReplayedBackup: RestoreSource {
         var table = tables[event.table] ?? Table(title: nil)
         defer { tables[event.table] = table }
         guard event.time <= time else {
-            table.changesLater = true
+            if ![.drop, .truncate, .rename, .copy].contains(event.kind) { table.changesLater = true }
             if event.kind == .copy, table.gap?.end == nil { table.gap?.end = event.time }
             return
         }
@@ -127,7 +131,8 @@ final class ReplayedBackup: RestoreSource {
             table.isFollowed = true
             table.start = event.time
             table.gap = event.kind == .load ? (event.time, nil) : nil
-        case .document, .row, .alter, .redefine: break
+        case .alter, .redefine: table.isOutdated = true
+        case .document, .row: break
         }
     }
 
@@ -135,9 +140,16 @@ final class ReplayedBackup: RestoreSource {
     private func adopt(_ later: Schema) {
         for edit in later.replacingTables(by: []).edits { schema.apply(edit, version: schema.version) }
         for table in later.baseTables {
-            let known = tables[table.id] ?? Table(title: nil)
-            guard known.definition.isEmpty || known.isFollowed && !known.changesLater else { continue }
-            tables[table.id, default: known].definition = [table] + later.views(of: table)
+            var known = tables[table.id] ?? Table(title: nil)
+            if known.definition.isEmpty || known.isFollowed && !known.changesLater {
+                // A dropped table has lost its materialized views.
+                let views = table.name.hasPrefix("$") ? Array(known.definition.dropFirst()) : later.views(of: table)
+                known.definition = [table] + views
+                known.isOutdated = false
+            } else if known.isFollowed, table.nextColumnID != known.definition.first?.nextColumnID {
+                known.isOutdated = true
+            }
+            tables[table.id] = known
         }
     }
 
@@ -168,6 +180,9 @@ final class ReplayedBackup: RestoreSource {
                 note(.warning, title, "comes back as of \(ClusterTime.text(gap.start)), when its history ended")
             } else if !table.isFollowed {
                 note(.warning, title, "has no history, so it comes back as of the backup of \(backup.manifest.created)")
+            }
+            if table.isOutdated {
+                note(.warning, title, "was altered around that time, so it may lack columns, indexes or options that it had then")
             }
             found += [definition.named(title)] + table.definition.dropFirst()
         }
