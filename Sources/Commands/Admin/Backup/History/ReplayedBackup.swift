@@ -141,14 +141,11 @@ final class ReplayedBackup: RestoreSource {
         for edit in later.replacingTables(by: []).edits { schema.apply(edit, version: schema.version) }
         for table in later.baseTables {
             var known = tables[table.id] ?? Table(title: nil)
-            if known.definition.isEmpty || known.isFollowed && !known.changesLater {
-                // A dropped table has lost its materialized views.
-                let views = table.name.hasPrefix("$") ? Array(known.definition.dropFirst()) : later.views(of: table)
-                known.definition = [table] + views
-                known.isOutdated = false
-            } else if known.isFollowed, table.nextColumnID != known.definition.first?.nextColumnID {
-                known.isOutdated = true
-            }
+            guard known.definition.isEmpty || known.isFollowed && !known.changesLater else { continue }
+            // A dropped table has lost its materialized views.
+            let views = table.name.hasPrefix("$") ? Array(known.definition.dropFirst()) : later.views(of: table)
+            known.definition = [table] + views
+            known.isOutdated = false
             tables[table.id] = known
         }
     }
