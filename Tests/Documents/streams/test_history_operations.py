@@ -161,6 +161,16 @@ def test_a_snapshot_undoes_only_the_writes_that_it_needs(client, db):
                 assert list(db.a.find({"shop": 0}, sort=["stock"], batch_size=batch_size, session=session)) == before
 
 
+def test_a_read_by_key_in_a_snapshot_notices_that_its_collection_was_replaced(client, db):
+    db.a.insert_one({"_id": 1, "from": "a"})
+    db.b.insert_one({"_id": 1, "from": "b"})
+    with client.start_session(snapshot=True) as session:
+        db.other.find_one(session=session)
+        db.b.rename("a", dropTarget=True)
+        with pytest.raises(OperationFailure, match="dropped or renamed"):
+            db.a.find_one({"_id": 1}, session=session)
+
+
 def test_admin_turns_a_history_on_and_off(node, client, db):
     db.a.insert_one({"_id": 1, "balance": 5})
     node.admin("enablehistory", db.name)

@@ -37,13 +37,13 @@ struct Revision: Sendable {
     ///
     /// - Parameters:
     ///   - change: the one that made `after`; nil if several did.
-    ///   - version: that of `before`, if it is known.
+    ///   - seed: differs from write to write, so that a document which returns to the same states gets checkpoints too.
     init?(
         from before: Document?,
         to after: Document?,
         by change: DocumentChange?,
         isReplacement: Bool = false,
-        version: Int64 = 0,
+        seed: Int64 = 0,
         in collection: Collection
     ) throws(DocumentError) {
         guard collection.history != nil else { return nil }
@@ -73,7 +73,7 @@ struct Revision: Sendable {
         let undo = delta.bytes
         // The larger the delta, the likelier a checkpoint: the deltas between two then take about as much as one document.
         let interval = min(before.size / undo.count, Self.checkpointInterval)
-        let lot = ((UInt64(checksum) ^ UInt64(bitPattern: version)) &* 0x9E37_79B9_7F4A_7C15) >> 32
+        let lot = ((UInt64(checksum) ^ UInt64(bitPattern: seed)) &* 0x9E37_79B9_7F4A_7C15) >> 32
         var fields = DocumentBuilder(capacity: 64 + undo.count + (difference?.size ?? 0))
         if interval <= 1 || lot % UInt64(interval) == 0 {
             fields.append("b", .document(before))

@@ -46,7 +46,7 @@ final class CollectionSnapshot {
             let rows: [DocumentRow] = try fragments.map { (fragment) throws(DocumentError) in try DocumentRow(fragment) }
             for (id, row) in zip(wanted, rows) { stored[id] = row }
             if rows.contains(where: { $0.version > time }) {
-                _ = try await catchUp(on: [], asking: [], operation)
+                try await checkCatalog(operation)
                 try await rewind(Array(zip(wanted, rows)), operation)
             }
         }
@@ -57,6 +57,9 @@ final class CollectionSnapshot {
     }
 
     private func overlaid(_ id: [UInt8]) -> Overlay.Entry? { writes.entries[id] ?? changes.entries[id] }
+
+    /// Throws if the collection was dropped or renamed since the snapshot.
+    func checkCatalog(_ operation: Operation) async throws(DocumentError) { _ = try await catchUp(on: [], asking: [], operation) }
 
     /// Adds to `changes` all documents that a scan may have read or missed because of writes since the snapshot.
     ///
@@ -139,14 +142,22 @@ final class CollectionSnapshot {
         while !rest.isEmpty {
             let fragments = try await operation.read(leading: rest.prefix(256).map(DocumentRow.key), of: table, at: .quorum)
             let rows: [DocumentRow] = try fragments.map { (fragment) throws(DocumentError) in try DocumentRow(fragment) }
-            try await rewind(Array(zip(rest, rows)), operation)
+            try await rewind(Array(zip(rest, rows)), includesPurged: true, operation)
             rest = rest.dropFirst(rows.count)
         }
     }
 
     /// Undoes the writes since the snapshot. A later version without a record in the history has the same document.
-    private func rewind(_ rows: [(id: [UInt8], stored: DocumentRow)], _ operation: Operation) async throws(DocumentError) {
-        var rest = rows.filter { $0.stored.version > time && changes.entries[$0.id] == nil }[...]
+    ///
+    /// - Parameter includesPurged: whether a missing row may be a later deletion whose tombstone was purged.
+    private func rewind(
+        _ rows: [(id: [UInt8], stored: DocumentRow)],
+        includesPurged: Bool = false,
+        _ operation: Operation
+    ) async throws(DocumentError) {
+        var rest = rows.filter {
+            ($0.stored.version > time || includesPurged && $0.stored.version == 0) && changes.entries[$0.id] == nil
+        }[...]
         while !rest.isEmpty {
             let history = try History(reachingBackTo: time, for: namespace, operation)
             let found: [History.Rewound]

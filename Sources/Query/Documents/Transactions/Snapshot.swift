@@ -18,6 +18,8 @@ final class Snapshot: @unchecked Sendable {  // Owner: the command that reads it
     let isOfTransaction: Bool
     /// Whether the client has chosen the time.
     private let isFixed: Bool
+    /// The schema's epoch before it first picked a time; nil if the client has chosen that.
+    private var firstEpoch: UInt64?
     /// Those in which `time` is closed.
     private var databases: [String] = []
     private var collections: [Namespace: CollectionSnapshot] = [:]
@@ -44,6 +46,7 @@ final class Snapshot: @unchecked Sendable {  // Owner: the command that reads it
             }
             try await history.close(time, operation)
         } else {
+            if time == nil { firstEpoch = operation.service.node.schemaEpoch }
             try await move(toPresentOf: history, operation)
         }
         databases.append(database)
@@ -81,6 +84,8 @@ final class Snapshot: @unchecked Sendable {  // Owner: the command that reads it
         }
         try await include(namespace.database, operation)
         let view: CollectionSnapshot = CollectionSnapshot(collection, at: time ?? 0, operation)
+        // A read by key would not notice that another collection has taken the name.
+        if operation.service.node.schemaEpoch != firstEpoch { try await view.checkCatalog(operation) }
         collections[namespace] = view
         missing.remove(namespace)
         return view

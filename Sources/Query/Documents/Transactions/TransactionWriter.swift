@@ -212,7 +212,12 @@ final class TransactionWriter {
         let current: Document? = current(id, row)
         let plan: PlannedChange = try await operation.run { () throws(DocumentError) in
             try charge(64 + (current?.size ?? 0) / 16)
-            return try PlannedChange(change, on: DocumentRow(unversioned: current), in: buffer.collection)
+            return try PlannedChange(
+                change,
+                on: DocumentRow(unversioned: current),
+                in: buffer.collection,
+                seed: transaction.startTime &+ Int64(transaction.writeCount)
+            )
         }
         let new: Document?
         switch plan.effect {

@@ -68,7 +68,8 @@ final class PlannedChange: Sendable {
         }
     }
 
-    init(_ change: DocumentChange, on row: DocumentRow, in collection: Collection) throws(DocumentError) {
+    /// - Parameter seed: for a row without a version, a number that differs from write to write.
+    init(_ change: DocumentChange, on row: DocumentRow, in collection: Collection, seed: Int64? = nil) throws(DocumentError) {
         let (effect, result) = try change.decide(row.document)
         var new: Document?
         var uniqueIndexes = collection.uniqueIndexes
@@ -103,7 +104,7 @@ final class PlannedChange: Sendable {
         if case .keep = effect {
             revision = nil
         } else {
-            revision = try Revision(from: row.document, to: new, by: change, version: row.version, in: collection)
+            revision = try Revision(from: row.document, to: new, by: change, seed: seed ?? row.version, in: collection)
         }
         (version, self.effect, self.result, self.gained, self.lost) = (row.version, effect, result, gained, lost)
     }
