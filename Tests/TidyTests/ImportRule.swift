@@ -7,7 +7,8 @@ enum ImportRule {
         "Foundation": ["Admin", "S3", "Server"],
         "FoundationEssentials": ["TholosClient", "TholosDocuments"],
         "Glibc": tools.union([
-            "BSON", "Bytes", "Client", "ClientOptions", "DocumentQuery", "Environment", "Simulator", "TLS", "ToolSupport", "Transport",
+            "BSON", "Bytes", "Client", "ClientOptions", "DocumentQuery", "Environment", "Parquet", "Simulator", "TLS", "ToolSupport",
+            "Transport",
         ]),
     ]
 
