@@ -31,6 +31,7 @@ LOOKING = [
     "tablehistograms", "tablestats", "tpstats", "version", "viewbuildstatus",
     "getratelimits", "listbreakers", "listrefusals", "listrequests", "getsettings", "nodestats", "indexstats",
     "doctor", "requeststats", "toppartitions", "sstables", "tasks", "historystats", "backuptime", "backupchanges",
+    "backuprecords", "countchanges",
 ]  # fmt: skip
 
 
@@ -201,6 +202,8 @@ def test_admin_routes_that_show_or_write_rows_need_permissions_on_them(guarded):
         "backuprows",
         "backuptime",
         "backupchanges",
+        "backuprecords",
+        "countchanges",
         "backupdone",
         "getsstables",
         "scrub",
