@@ -157,14 +157,24 @@ def fill(sessions):
                 run(session, f"BEGIN UNLOGGED BATCH {' '.join(inserts)} APPLY BATCH")
 
 
+def bytes_through_each(nodes, text):
+    """The tokens are random, so any one node may be a replica of all partitions, and need no rows from the others."""
+    total = 0
+    for node in nodes:
+        with Cluster(["127.0.0.1"], port=node.cql_port, schema_metadata_enabled=False) as driver, driver.connect() as session:
+            session.default_timeout = 60
+            total += bytes_moved(nodes, lambda session=session: run(session, text))
+    return total
+
+
 def test_cql_aggregates_stay_on_replicas(node, cluster):
     with keyspace(node, "folds", 1) as alone, keyspace(cluster[0], "folds", 2) as replicated:
         fill([alone, replicated])
         for text in SELECTS:
             assert run(replicated, text) == run(alone, text), text
         # Replicas do not compute functions, so the rows travel for this one.
-        rows = bytes_moved(cluster, lambda: run(replicated, "SELECT max(writetime(n)) FROM t"))
-        folded = bytes_moved(cluster, lambda: run(replicated, "SELECT count(*), sum(n) FROM t"))
+        rows = bytes_through_each(cluster, "SELECT max(writetime(n)) FROM folds.t")
+        folded = bytes_through_each(cluster, "SELECT count(*), sum(n) FROM folds.t")
         assert folded < rows / 3
         with without(cluster[2], cluster):
             for p in range(8):

@@ -68,6 +68,13 @@ def variants(value):
         yield from VALUES
 
 
+@pytest.fixture(scope="module")
+def client(node):
+    """The driver sends each txnNumber with a session of its pool, which is of no use to other tests after a huge one."""
+    with node.connect() as own:
+        yield own
+
+
 @pytest.mark.parametrize("command", COMMANDS + ADMIN_COMMANDS, ids=lambda command: next(iter(command)))
 def test_extreme_arguments_give_a_reply(client, db, command):
     db.c.insert_many([{"_id": number, "n": number, "a": [number, 2]} for number in range(3)])

@@ -44,8 +44,8 @@ def test_workers_take_each_job_once_and_seldom_in_vain(request, fixture, coordin
     assert sorted(rank for ranks in taken for rank in ranks) == list(range(45))
     taken, cost_alone = drain(nodes, name, workers=1, count=10)
     assert taken == [list(range(10))]
-    # Each lost race logs another pin.
-    assert cost < cost_alone * (1.3 if coordinators == 1 else 2.5)
+    # Each lost race logs another pin. In a cluster, a round that is slowed by others also logs one more copy of its value.
+    assert cost < cost_alone * (1.3 if fixture == "node" else 1.8 if coordinators == 1 else 3.5)
     with nodes[0].connect() as client:
         client.drop_database(name)
 
