@@ -228,6 +228,7 @@ class Load:
 
     def measure(self, request: Callable[[int], None], key: int, is_retryable: bool) -> None:
         start, failure = time.monotonic(), None
+        began_abruptly = self.phases[-1].is_abrupt
         try:
             request(key)
         except Exception as error:  # noqa: BLE001 - the two drivers have no common base class.
@@ -235,7 +236,10 @@ class Load:
         with self.lock:
             phase = self.phases[-1]
             phase.count += 1
-            phase.slowest = max(phase.slowest, (time.monotonic() - start, request.__name__))
+            # A driver waits for the node of a cursor or a transaction, and a killed node cannot send it elsewhere.
+            may_be_pinned = (began_abruptly or phase.is_abrupt) and not is_retryable
+            if not may_be_pinned:
+                phase.slowest = max(phase.slowest, (time.monotonic() - start, request.__name__))
             if failure and phase.is_abrupt and not is_retryable:
                 phase.excused += 1
             elif failure:

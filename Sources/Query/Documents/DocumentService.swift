@@ -168,6 +168,9 @@ package final class DocumentService: Sendable {
     /// Change streams and tailable cursors do not count, since they never end.
     package var hasOpenCursors: Bool { cursors.count > changeFeeds.streamCount + cappedQueues.tailCount.load(ordering: .relaxed) }
 
+    /// Whether a driver will send a command that only this node can answer, for a transaction or a change stream.
+    package var hasPinnedClients: Bool { transactions.counts.open > 0 || cursors.expectsStreamCommand }
+
     /// Only a session has a use for the time. The connection adds it as it encodes the reply, which saves a copy.
     private func noteReplyTime(of request: CommandRequest, _ invocation: Invocation?, on connection: ConnectionState) {
         guard invocation.map({ $0.session != nil }) ?? (request.body.field("lsid") != nil) else { return }

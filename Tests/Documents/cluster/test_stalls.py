@@ -201,6 +201,41 @@ def test_a_stopping_node_waits_for_cursors_and_then_for_drivers(nodes):
     wait_for_up(nodes)
 
 
+def test_a_stopping_node_lets_an_open_transaction_commit(nodes):
+    node = nodes[1]
+    with node.connect(serverSelectionTimeoutMS=2000) as client, client.start_session() as session:
+        client.bank.accounts.insert_many([{"_id": "a"}, {"_id": "b"}])
+        with session.start_transaction():
+            client.bank.accounts.update_one({"_id": "a"}, {"$set": {"paid": True}}, session=session)
+            node.process.terminate()
+            wait_for(lambda: readiness(node) == 503, "/ready to fail")
+            # Without the transaction, the node would have sent its driver away by now.
+            time.sleep(1.5)
+            client.bank.accounts.update_one({"_id": "b"}, {"$set": {"paid": True}}, session=session)
+        with prompt():
+            assert node.process.wait(60) == 0
+    node.start()
+    wait_for_up(nodes)
+    with node.connect() as client:
+        assert client.bank.accounts.count_documents({"paid": True}) == 2
+
+
+def test_transactions_and_streams_leave_a_stopping_node_without_a_stall(nodes):
+    with connect(nodes[:2], localThresholdMS=10_000) as client:
+        accounts = client.bank.transfers
+        accounts.insert_many({"_id": key} for key in range(4))
+
+        def transfer(keys):
+            with client.start_session() as session:
+                session.with_transaction(lambda _: [accounts.update_one({"_id": k}, {"$inc": {"n": 1}}, session=session) for k in keys])
+
+        streams = [accounts.watch(max_await_time_ms=10) for _ in range(4)]
+        with repeating(lambda: transfer([0, 1]), lambda: transfer([2, 3]), *(stream.try_next for stream in streams)), prompt():
+            assert nodes[1].terminate() == 0
+    nodes[1].start()
+    wait_for_up(nodes)
+
+
 def test_the_wait_for_clients_has_a_limit(nodes):
     node = nodes[2]
     node.settings["shutdown_quiesce_timeout"] = "1s"

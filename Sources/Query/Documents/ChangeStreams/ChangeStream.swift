@@ -303,9 +303,7 @@ final class ChangeStream: DocumentStream {
     static func checkStillWanted(_ getMore: Invocation, cursor id: Int64) throws(DocumentError) {
         let (service, connection): (DocumentService, ConnectionState) = (getMore.service, getMore.connection)
         guard service.cursors.cursor(id) != nil else { throw DocumentError(237, "the cursor was closed while it waited") }
-        guard service.quiesce.phase != .refusingHello else {
-            throw DocumentError(.shutdownInProgress, "this node is shutting down; continue on another")
-        }
+        guard service.quiesce.phase != .refusingHello else { throw Quiesce.refusal }
         // A long wait must not outlast the client's permissions.
         guard connection.requiresLogin, let privileges = connection.privileges(on: service.node) else { return }
         let check: PermissionCheck = PermissionCheck(

@@ -66,6 +66,14 @@ final class CursorRegistry: Sendable {
     var count: Int { state.withLock { $0.entries.count } }
     var timedOutCount: Int { state.withLock { $0.timedOutCount } }
 
+    /// Whether a change stream was answered within the last second, so that its next `getMore` is probably on its way.
+    var expectsStreamCommand: Bool {
+        let now: UInt64 = environment.clock.monotonicNanoseconds()
+        return state.withLock { state in
+            state.entries.values.contains { $0.cursor.changes != nil && $0.idleSince.map { $0 + 1_000_000_000 > now } == true }
+        }
+    }
+
     /// The reply that opens a cursor, with its first batch.
     ///
     /// - Parameter isSingleBatch: whether the cursor is closed after it.
@@ -132,6 +140,7 @@ final class CursorRegistry: Sendable {
         let batch = reply.begin(batchName, isArray: true)
         try await cursor.fill(&reply, count: count, sizeMax: sizeMax, mayShrink: !isLast)
         try cursor.operation.checkDeadline()
+        if cursor.changes != nil { try await cursor.operation.service.quiesce.admitPin(cursor.operation) }
         reply.end(batch)
         if let token = cursor.resumeToken { reply.append("postBatchResumeToken", token) }
         if let progress = cursor.progress { reply.append("progressMicros", progress) }

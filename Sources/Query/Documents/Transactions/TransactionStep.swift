@@ -69,6 +69,11 @@ extension Invocation {
     func runIsolated() async throws(DocumentError) -> Document {
         guard let step else { return try await readSnapshot() }
         guard !step.isEnd else { return try await service.admission.run(self) }
+        do throws(DocumentError) {
+            if step.isStart { try await service.quiesce.admitPin(operation) }
+        } catch {
+            throw error.inTransaction
+        }
         let registry: OpenTransactions = service.transactions
         let transaction: Transaction
         switch try await registry.takeTurn(step, self) {

@@ -5,20 +5,28 @@ internal import Synchronization
 
 /// Moves drivers to other nodes before a member of a cluster closes its port, like the quiesce mode of mongos.
 ///
-/// Commands run as usual throughout. A driver whose `hello` has failed sends no `getMore` to the node any more, so cursors are
-/// finished first, and only then does `hello` fail. Monitors wait in `hello` for that, and learn of it at once.
+/// A driver pins each cursor and transaction to one node. Once `hello` has failed, it would wait for that node until its server
+/// selection times out. So `hello` fails only when nothing is pinned. Monitors wait in `hello` for that, and learn of it at once.
 package final class Quiesce: Sendable {
     package enum Phase: UInt8, Sendable {
         case serving
         /// Replies ignore `batchSize`, so that cursors end early and few new ones stay open.
         case finishingCursors
-        /// `hello` fails too.
+        /// New transactions and the replies of change streams wait too, while the open transactions end.
+        case holdingPins
+        /// `hello` fails, and so do the commands that were held. Drivers repeat those on another node.
         case refusingHello
     }
 
     static let helloNames: [String?] = ["hello", "isMaster", "ismaster"]
     /// The shortest wait between two replies of a stream, in milliseconds.
     private static let streamIntervalMin: Int64 = 10
+    /// How often a held command looks at the phase, in nanoseconds.
+    private static let holdInterval: UInt64 = 10_000_000
+
+    static var refusal: DocumentError {
+        DocumentError(.shutdownInProgress, "this node is shutting down or leaving its cluster; use another node")
+    }
 
     private let processID: ObjectID?
     private let changeCount: Atomic<Int64> = Atomic(0)
@@ -45,6 +53,14 @@ package final class Quiesce: Sendable {
     ///
     /// Drivers close those when they have left a node.
     package var hasClients: Bool { working.load(ordering: .relaxed) > 0 }
+
+    /// Call it before a reply that leaves the driver pinned to this node for a transaction or a change stream.
+    func admitPin(_ operation: Operation) async throws(DocumentError) {
+        // Behind a load balancer a driver cannot choose another node.
+        guard phase != .serving, operation.connection?.isLoadBalanced.load(ordering: .relaxed) != true else { return }
+        while phase == .holdingPins { await operation.pause(Self.holdInterval) }
+        guard phase != .refusingHello else { throw Self.refusal }
+    }
 
     /// Call it before each command runs.
     package func note(_ request: CommandRequest, on connection: ConnectionState) {

@@ -47,9 +47,7 @@ enum ServerCommands {
         let quiesce: Quiesce = invocation.service.quiesce
         let isLoadBalanced: Bool = try arguments.flag("loadBalanced") == true
         // Behind a load balancer a driver cannot choose another node.
-        guard quiesce.phase != .refusingHello || isLoadBalanced else {
-            throw DocumentError(.shutdownInProgress, "this node is shutting down or leaving its cluster; use another node")
-        }
+        guard quiesce.phase != .refusingHello || isLoadBalanced else { throw Quiesce.refusal }
         var reply = DocumentBuilder(capacity: 384)
         if try arguments.flag("helloOk") == true { reply.append("helloOk", true) }
         if isLoadBalanced {
