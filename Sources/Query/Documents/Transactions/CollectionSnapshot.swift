@@ -16,6 +16,8 @@ final class CollectionSnapshot {
         var stored: DocumentRow?
     }
 
+    private typealias StoredRow = (id: [UInt8], stored: DocumentRow)
+
     let namespace: Namespace
     let table: TableSchema
     /// Those documents that others have written and that a read has needed, as the snapshot has them.
@@ -42,21 +44,56 @@ final class CollectionSnapshot {
         let wanted: [[UInt8]] = ids.filter(needsRead)
         var stored: [[UInt8]: DocumentRow] = [:]
         if !wanted.isEmpty {
-            let fragments: [[UInt8]?] = try await operation.read(leading: wanted.map(DocumentRow.key), of: table, at: .quorum)
-            let rows: [DocumentRow] = try fragments.map { (fragment) throws(DocumentError) in try DocumentRow(fragment) }
-            for (id, row) in zip(wanted, rows) { stored[id] = row }
-            if rows.contains(where: { $0.version > time }) {
+            let rows: [StoredRow] = try await storedRows(leading: wanted[...], operation)
+            for (id, row) in rows { stored[id] = row }
+            if rows.contains(where: { $0.stored.version > time }) {
                 try await checkCatalog(operation)
-                try await rewind(Array(zip(wanted, rows)), operation)
+                try await rewind(rows, operation)
             }
         }
-        return ids.prefix { stored[$0] != nil || !needsRead($0) }.map { id in
-            if let entry = overlaid(id) { return Row(document: entry.document) }
+        let evicted: [[UInt8]: Document] = try await rebuildEvicted(among: ids.filter { overlaid($0)?.isEvicted == true }[...], operation)
+        func isKnown(_ id: [UInt8]) -> Bool {
+            overlaid(id).map { !$0.isEvicted || evicted[id] != nil } ?? (stored[id] != nil || !needsRead(id))
+        }
+        return ids.prefix(while: isKnown).map { id in
+            if let entry = overlaid(id) { return Row(document: entry.document ?? evicted[id]) }
             return Row(document: stored[id]?.document, stored: stored[id] ?? DocumentRow(unversioned: nil))
         }
     }
 
     private func overlaid(_ id: [UInt8]) -> Overlay.Entry? { writes.entries[id] ?? changes.entries[id] }
+
+    private func storedRows(leading ids: ArraySlice<[UInt8]>, _ operation: Operation) async throws(DocumentError) -> [StoredRow] {
+        let fragments: [[UInt8]?] = try await operation.read(leading: ids.prefix(256).map(DocumentRow.key), of: table, at: .quorum)
+        return try zip(ids, fragments).map { (id, fragment) throws(DocumentError) in (id, try DocumentRow(fragment)) }
+    }
+
+    /// Rebuilds a page of the evicted documents among some ids. It has the first of them at least.
+    func rebuildEvicted(among ids: ArraySlice<[UInt8]>, _ operation: Operation) async throws(DocumentError) -> [[UInt8]: Document] {
+        let evicted: [[UInt8]] = ids.filter { changes.entries[$0]?.isEvicted == true }
+        guard !evicted.isEmpty else { return [:] }
+        var documents: [[UInt8]: Document] = [:]
+        for (id, rewound) in zip(evicted, try await rebuild(storedRows(leading: evicted[...], operation), operation)) {
+            guard rewound.hasChanged, let document = rewound.document else { throw Snapshot.replaced(namespace) }
+            documents[id] = document
+        }
+        return documents
+    }
+
+    /// Passes on those of some entries of `changes` that exist in the snapshot, a page at a time.
+    func forEachPage(
+        ofChanged ids: [[UInt8]],
+        _ operation: Operation,
+        _ body: ([Document]) async throws(DocumentError) -> Void
+    ) async throws(DocumentError) {
+        var rest: ArraySlice<[UInt8]> = ids[...]
+        while !rest.isEmpty {
+            let evicted: [[UInt8]: Document] = try await rebuildEvicted(among: rest.prefix(256), operation)
+            let page: ArraySlice<[UInt8]> = rest.prefix(256).prefix { changes.entries[$0]?.isEvicted != true || evicted[$0] != nil }
+            try await body(page.compactMap { changes.entries[$0]?.document ?? evicted[$0] })
+            rest = rest.dropFirst(page.count)
+        }
+    }
 
     /// Throws if the collection was dropped or renamed since the snapshot.
     func checkCatalog(_ operation: Operation) async throws(DocumentError) { _ = try await catchUp(on: [], asking: [], operation) }
@@ -140,9 +177,8 @@ final class CollectionSnapshot {
     private func lookUp(_ ids: [[UInt8]], _ operation: Operation) async throws(DocumentError) {
         var rest = ids.filter { changes.entries[$0] == nil }[...]
         while !rest.isEmpty {
-            let fragments = try await operation.read(leading: rest.prefix(256).map(DocumentRow.key), of: table, at: .quorum)
-            let rows: [DocumentRow] = try fragments.map { (fragment) throws(DocumentError) in try DocumentRow(fragment) }
-            try await rewind(Array(zip(rest, rows)), includesPurged: true, operation)
+            let rows: [StoredRow] = try await storedRows(leading: rest, operation)
+            try await rewind(rows, includesPurged: true, operation)
             rest = rest.dropFirst(rows.count)
         }
     }
@@ -150,29 +186,38 @@ final class CollectionSnapshot {
     /// Undoes the writes since the snapshot. A later version without a record in the history has the same document.
     ///
     /// - Parameter includesPurged: whether a missing row may be a later deletion whose tombstone was purged.
-    private func rewind(
-        _ rows: [(id: [UInt8], stored: DocumentRow)],
-        includesPurged: Bool = false,
-        _ operation: Operation
-    ) async throws(DocumentError) {
+    private func rewind(_ rows: [StoredRow], includesPurged: Bool = false, _ operation: Operation) async throws(DocumentError) {
         var rest = rows.filter {
             ($0.stored.version > time || includesPurged && $0.stored.version == 0) && changes.entries[$0.id] == nil
         }[...]
         while !rest.isEmpty {
-            let history = try History(reachingBackTo: time, for: namespace, operation)
-            let found: [History.Rewound]
-            do throws(DocumentError) {
-                found = try await history.documents(Array(rest), of: table.id, at: time, operation)
-            } catch {
-                _ = try History(reachingBackTo: time, for: namespace, operation)
-                throw error.code == 286 ? Snapshot.replaced(namespace) : error
+            let found: [History.Rewound] = try await rebuild(Array(rest), operation)
+            for (row, rewound) in zip(rest, found) where rewound.hasChanged && changes.entries[row.id] == nil {
+                // The other half of the memory is for the keys of the documents that do not fit.
+                if let size = rewound.document?.size, changes.size + size > operation.service.workspace.stageMemory / 2 {
+                    changes.putEvicted(at: row.id)
+                } else {
+                    changes.put(rewound.document?.detached, at: row.id)
+                }
             }
-            // It may have been trimmed during the read.
-            _ = try History(reachingBackTo: time, for: namespace, operation)
-            for (row, rewound) in zip(rest, found) where rewound.hasChanged { changes.put(rewound.document?.detached, at: row.id) }
             try checkSize(operation)
             rest = rest.dropFirst(found.count)
         }
+    }
+
+    /// The documents of the leading rows as the snapshot has them, one at least.
+    private func rebuild(_ rows: [StoredRow], _ operation: Operation) async throws(DocumentError) -> [History.Rewound] {
+        let history = try History(reachingBackTo: time, for: namespace, operation)
+        let found: [History.Rewound]
+        do throws(DocumentError) {
+            found = try await history.documents(rows, of: table.id, at: time, operation)
+        } catch {
+            _ = try History(reachingBackTo: time, for: namespace, operation)
+            throw error.code == 286 ? Snapshot.replaced(namespace) : error
+        }
+        // It may have been trimmed during the read.
+        _ = try History(reachingBackTo: time, for: namespace, operation)
+        return found
     }
 
     private func checkSize(_ operation: Operation) throws(DocumentError) {
@@ -180,8 +225,8 @@ final class CollectionSnapshot {
         guard changes.size <= sizeMax else {
             throw DocumentError(
                 .snapshotTooOld,
-                "the documents of \(namespace) that have changed since the snapshot take over \(sizeMax) bytes "
-                    + "(document_stage_memory); read at a later time"
+                "the \(changes.entries.count) documents of \(namespace) that have changed since the snapshot take over \(sizeMax) bytes "
+                    + "(document_stage_memory); read at a later time, or use 'tholos admin restore --at'"
             )
         }
         try reserve()

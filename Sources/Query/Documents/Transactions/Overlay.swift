@@ -9,8 +9,10 @@ internal import Model
 /// It indexes them on demand, so that a query by index does not read all of them.
 final class Overlay {
     struct Entry {
-        /// Nil if the document does not exist.
+        /// Nil if the document does not exist, or `isEvicted`.
         var document: Document?
+        /// Whether the document exists, and must be rebuilt from the history for each use.
+        var isEvicted: Bool = false
         /// The position of its first change in `log`.
         let sequence: Int
     }
@@ -21,7 +23,7 @@ final class Overlay {
     private final class Postings {
         var sorted: [Posting] = []
         var terms: [[UInt8]: [[UInt8]]] = [:]
-        /// The documents that have too many terms, or that the index cannot hold. Every query gets them.
+        /// The documents that are evicted, have too many terms, or that the index cannot hold. Every query gets them.
         var others: Set<[UInt8]> = []
         /// For each document with arrays in the index's fields, a bit for each such field.
         var multikeyFields: [[UInt8]: UInt32] = [:]
@@ -52,6 +54,11 @@ final class Overlay {
         size += Self.overhead + id.count + (document?.size ?? 0) - (entries[id]?.document?.size ?? 0)
         entries[id, default: Entry(sequence: log.count)].document = document
         log.append(id)
+    }
+
+    func putEvicted(at id: [UInt8]) {
+        put(nil, at: id)
+        entries[id]?.isEvicted = true
     }
 
     /// The partition keys of at least those documents that a plan's query matches, in ascending order.
@@ -100,7 +107,7 @@ final class Overlay {
         for id in log[found.logCount...] where changed[id] == nil {
             try charge(256)
             guard let document = entries[id]?.document else {
-                changed[id] = ([], 0)
+                changed[id] = (entries[id]?.isEvicted == true ? nil : [], 0)
                 continue
             }
             let terms: [[UInt8]]? = (try? index.definition.terms(of: document))?.map(\.bytes)

@@ -13,7 +13,8 @@ internal import Synchronization
 /// After each page it learns which of the documents that it depends on have changed. It drops those from the page, and merges in their states in the
 /// snapshot. Of the transaction's own writes it has those that were made before its first page.
 final class SnapshotStream: DocumentStream {
-    private typealias Match = (key: [UInt8], document: Document)
+    /// The document is nil if the overlay has evicted it.
+    private typealias Match = (key: [UInt8], id: [UInt8], document: Document?)
 
     private var input: (any DocumentStream)?
     private let view: CollectionSnapshot
@@ -25,6 +26,8 @@ final class SnapshotStream: DocumentStream {
     private var operation: Operation { scan.operation }
     /// The matches from the overlays that have not been given yet, the next one last.
     private var pending: [Match] = []
+    /// The matches that come next, in their order.
+    private var ready: ArraySlice<Match> = []
     /// How much of the overlays' logs it has taken; nil before the first page.
     private var taken: (writes: Int, changes: Int)?
     /// The hashed `_id` of the stored documents that were given, since they may yet change and turn up in the overlay.
@@ -49,7 +52,26 @@ final class SnapshotStream: DocumentStream {
     }
 
     func next(wanted: Int) async throws(DocumentError) -> [Document]? {
-        guard let input else { return pending.isEmpty ? nil : takePending(count: wanted) }
+        if ready.isEmpty, let input {
+            ready = try await merge(pageOf: input, wanted: wanted)[...]
+        } else if ready.isEmpty {
+            guard !pending.isEmpty else { return nil }
+            ready = (0..<min(max(wanted, 1), pending.count, 1024)).map { _ in pending.removeLast() }[...]
+        }
+        let missing: [[UInt8]] = ready.prefix(1024).compactMap { $0.document == nil ? $0.id : nil }
+        let evicted: [[UInt8]: Document] = missing.isEmpty ? [:] : try await view.rebuildEvicted(among: missing[...], operation)
+        var documents: [Document] = []
+        while let match = ready.first, let document = match.document ?? evicted[match.id] {
+            documents.append(document)
+            ready.removeFirst()
+        }
+        // A slice keeps its whole array.
+        if ready.isEmpty { ready = [] }
+        return documents
+    }
+
+    /// Reads a page of the stored matches, and returns those of the snapshot up to its end.
+    private func merge(pageOf input: any DocumentStream, wanted: Int) async throws(DocumentError) -> [Match] {
         // Pages grow while their documents are dropped.
         let page: [Document]? = try await input.next(wanted: max(wanted, droppedCount))
         let isLast: Bool = page == nil || (input as? any PlanStream)?.isAtEnd == true
@@ -67,26 +89,26 @@ final class SnapshotStream: DocumentStream {
         let stored: [(match: Match, hash: UInt128)] = try await query.context.compactMap(page ?? []) { document in
             let id: [UInt8] = DocumentRow.id(of: document)
             guard view.changes.entries[id] == nil, !isWritten(id) else { return nil }
-            return ((pending.isEmpty ? [] : try key(of: document, id), document), hash(id))
+            return ((pending.isEmpty ? [] : try key(of: document, id), id, document), hash(id))
         }
         droppedCount += (page?.count ?? 0) - stored.count
-        var documents: [Document] = []
+        var matches: [Match] = []
         for (match, hash) in stored where isLast || given.insert(hash).inserted {
             while order != nil, let next = pending.last, next.key.lexicographicallyPrecedes(match.key) {
-                documents.append(pending.removeLast().document)
+                matches.append(pending.removeLast())
             }
-            documents.append(match.document)
+            matches.append(match)
         }
         // A query with a limit should not need another page because the last document of this one has changed.
         if !isLast, !pending.isEmpty, let (id, document) = found.last, stored.last?.hash != hash(id) {
             let end: [UInt8] = try await operation.run { () throws(DocumentError) in try key(of: document, id) }
-            while documents.count < wanted, let next = pending.last, order == nil || !end.lexicographicallyPrecedes(next.key) {
-                documents.append(pending.removeLast().document)
+            while matches.count < wanted, let next = pending.last, order == nil || !end.lexicographicallyPrecedes(next.key) {
+                matches.append(pending.removeLast())
             }
         }
         if isLast { (self.input, given) = (nil, []) }
         try await lease.wait(for: 48 * given.count + 128 * pending.count)
-        return documents
+        return matches
     }
 
     /// The fields whose changes can hide a match of the snapshot from the plan, or delay it; nil if those of any can.
@@ -103,10 +125,6 @@ final class SnapshotStream: DocumentStream {
         return paths
     }
 
-    private func takePending(count: Int) -> [Document] {
-        (0..<min(max(count, 1), pending.count, 1024)).map { _ in pending.removeLast().document }
-    }
-
     private func isWritten(_ id: [UInt8]) -> Bool { view.writes.entries[id].map { $0.sequence < taken?.writes ?? .max } ?? false }
 
     /// Adds the matches among the overlays' new documents to `pending`.
@@ -114,24 +132,31 @@ final class SnapshotStream: DocumentStream {
         let (known, now): (Int?, Int) = (taken?.changes, view.changes.log.count)
         taken = (taken?.writes ?? view.writes.log.count, now)
         guard known.map({ $0 < now }) ?? (now + view.writes.log.count > 0) else { return }
-        let documents: [Document] = try await operation.run { () throws(DocumentError) in
+        let candidates: (own: [Document], others: [[UInt8]]) = try await operation.run { () throws(DocumentError) in
             let own: [[UInt8]] = known == nil ? try view.writes.candidates(for: plan, in: collection) : []
             let others: [[UInt8]] =
                 if let known { Array(view.changes.log[known...]) } else { try view.changes.candidates(for: plan, in: collection) }
             try charge(16 * others.count)
-            return own.compactMap { view.writes.entries[$0]?.document }
-                + others.compactMap { isWritten($0) || given.contains(hash($0)) ? nil : view.changes.entries[$0]?.document }
+            return (own.compactMap { view.writes.entries[$0]?.document }, others.filter { !isWritten($0) && !given.contains(hash($0)) })
         }
         try view.reserve()
-        let matches: [Match] = try await query.context.compactMap(documents) { document in
-            // A hinted index decides too, since it may lack matches.
-            guard try query.filter.matches(document), try query.hint == nil || plan.reaches(document) else { return nil }
-            return (try key(of: document, DocumentRow.id(of: document)), document)
+        var matches: [Match] = try await self.matches(among: candidates.own, in: view.writes)
+        try await view.forEachPage(ofChanged: candidates.others, operation) { (documents) async throws(DocumentError) in
+            matches += try await self.matches(among: documents, in: view.changes)
         }
         guard !matches.isEmpty else { return }
         pending = try await operation.run { () throws(DocumentError) in
             try charge(32 * (pending.count + matches.count))
             return (pending + matches).sorted { $1.key.lexicographicallyPrecedes($0.key) }
+        }
+    }
+
+    private func matches(among documents: [Document], in overlay: Overlay) async throws(DocumentError) -> [Match] {
+        try await query.context.compactMap(documents) { document in
+            // A hinted index decides too, since it may lack matches.
+            guard try query.filter.matches(document), try query.hint == nil || plan.reaches(document) else { return nil }
+            let id: [UInt8] = DocumentRow.id(of: document)
+            return (try key(of: document, id), id, overlay.entries[id]?.isEvicted == true ? nil : document)
         }
     }
 
