@@ -9,7 +9,7 @@ package import Model
 ///
 ///     body = timeout (varint) storage-id (16) index (4) reversed (1) single-key-fields (4) rows-max bytes-max (varints)
 ///            now (signed varint) after (length-prefixed) ranges tokens
-///            [ digest-column (4) digest-tokens [ is-count (1) skip-count (varint) program (length-prefixed) ] ]
+///            [ digest-column (4) digest-tokens [ is-count (1) skip-count (varint) program (length-prefixed) write-key (4)* ] ]
 package struct OrderedReadRequest: MessageBody {
     /// In microseconds.
     package var timeout: UInt64 = 0
@@ -35,6 +35,8 @@ package struct OrderedReadRequest: MessageBody {
     package var isCount: Bool = false
     package var skipCount: Int = 0
     package var program: [UInt8] = []
+    /// As in `ClockMessage.writeTimes`, to be looked up after the read. They need `ClusterFeature.historyDeltas`.
+    package var writeKeys: [UInt32] = []
 
     package init(storageID: UUID, index: UInt32, ranges: [KeyBounds], tokens: [TokenRange]) {
         self.storageID = storageID
@@ -55,7 +57,7 @@ package struct OrderedReadRequest: MessageBody {
         after.withView { writer.appendLengthPrefixed($0) }
         ranges.append(to: &writer)
         writer.append(ranges: tokens)
-        let isPlain: Bool = !isCount && skipCount == 0 && program.isEmpty
+        let isPlain: Bool = !isCount && skipCount == 0 && program.isEmpty && writeKeys.isEmpty
         guard !digestTokens.isEmpty || !isPlain else { return }
         writer.appendBigEndian(digestColumn)
         writer.append(ranges: digestTokens)
@@ -63,6 +65,7 @@ package struct OrderedReadRequest: MessageBody {
         writer.append(isCount ? 1 : 0)
         writer.appendVarint(min(skipCount, rowsMax))
         program.withView { writer.appendLengthPrefixed($0) }
+        for key in writeKeys { writer.appendBigEndian(key) }
     }
 
     package init(from reader: inout ByteReader) throws(MalformedBytes) {
@@ -84,13 +87,17 @@ package struct OrderedReadRequest: MessageBody {
         isCount = try reader.readByte() != 0
         skipCount = try reader.readCount(max: Int(Int32.max))
         program = try reader.readLengthPrefixed().array
+        while !reader.isAtEnd { writeKeys.append(try reader.readBigEndian()) }
     }
 }
 
 /// A node's answer to an `OrderedReadRequest`.
 ///
-///     body = status (1) multikey-fields (4) keys-examined rows-examined (varints) next (length-prefixed) row*
+///     body = status (1) multikey-fields (4) keys-examined rows-examined (varints) next (length-prefixed) [times] row*
 ///     row  = position key fragment (each length-prefixed)
+///     times = count (varint) (write-key (4) time (8))*
+///
+/// The highest bit of the status tells whether there are times.
 ///
 /// In `digestTokens`, the fragment is the byte 255 and a digest (8). That of a skipped row may be empty. In place of rows a count
 /// has two tallies, the second for `digestTokens`, each of a number (varint) and a digest (8).
@@ -112,20 +119,27 @@ package struct OrderedReadAnswer: MessageBody {
     package var next: [UInt8] = []
     /// The rows as they are sent; whoever uses them checks them.
     package var rows: [UInt8] = []
+    package var writeTimes: [(key: UInt32, time: Int64)] = []
 
     package init(_ status: Status) { self.status = status }
 
     package func append(to writer: inout ByteWriter) {
-        writer.append(status.rawValue)
+        writer.append(status.rawValue | (writeTimes.isEmpty ? 0 : 0x80))
         writer.appendBigEndian(multikeyFields)
         writer.appendVarint(keysExamined)
         writer.appendVarint(rowsExamined)
         next.withView { writer.appendLengthPrefixed($0) }
+        if !writeTimes.isEmpty { writer.appendVarint(writeTimes.count) }
+        for (key, time) in writeTimes {
+            writer.appendBigEndian(key)
+            writer.appendBigEndian(time)
+        }
         writer.append(rows)
     }
 
     package init(from reader: inout ByteReader) throws(MalformedBytes) {
-        guard let status = Status(rawValue: try reader.readByte()) else {
+        let head: UInt8 = try reader.readByte()
+        guard let status = Status(rawValue: head & 0x7F) else {
             throw MalformedBytes(offset: reader.offset - 1, expected: "the status of an ordered read")
         }
         self.status = status
@@ -133,6 +147,8 @@ package struct OrderedReadAnswer: MessageBody {
         keysExamined = try reader.readCount(max: Int(Int32.max))
         rowsExamined = try reader.readCount(max: Int(Int32.max))
         next = try reader.readLengthPrefixed().array
+        let timeCount: Int = head < 0x80 ? 0 : try reader.readCount(max: reader.remaining)
+        for _ in 0..<timeCount { writeTimes.append((try reader.readBigEndian(), try reader.readBigEndian())) }
         rows = try reader.readView(reader.remaining).array
     }
 }

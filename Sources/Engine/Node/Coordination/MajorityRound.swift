@@ -15,10 +15,10 @@ final class MajorityRound: @unchecked Sendable {  // Owner: the shard's executor
         case failed(ReplicaOutcome)
     }
 
-    /// After so many nanoseconds the spares are asked.
-    private static let patience: UInt64 = 10_000_000
+    /// After so many nanoseconds the spares are asked. A close waits for the commits under way, which is no fault of its replicas.
+    private static let patience: UInt64 = 40_000_000
 
-    private let groups: Set<[NodeID]>
+    private let groups: [[NodeID]]
     private let view: ClusterView
     private let coordinator: Coordinator
     private let owner: Shard
@@ -28,8 +28,8 @@ final class MajorityRound: @unchecked Sendable {  // Owner: the shard's executor
     /// Set until the spares are asked: what does that, and its number in `PendingRequests`.
     private var spares: (ask: @Sendable () -> Void, number: UInt64)?
 
-    init(_ sets: [ReplicaSet], _ view: ClusterView, _ coordinator: Coordinator) {
-        groups = Set(sets.flatMap(\.groups))
+    init(_ groups: [[NodeID]], _ view: ClusterView, _ coordinator: Coordinator) {
+        self.groups = groups
         owner = coordinator.node.shards.first { $0.executor.isCurrent } ?? coordinator.node.shards[0]
         self.view = view
         self.coordinator = coordinator
@@ -117,14 +117,14 @@ extension StorageProxy {
     ) async throws(ProxyError) -> (answers: [NodeID: Answer], view: ClusterView)? {
         var restarts: Int = 0
         while let coordinator = node.coordinator, case let view = coordinator.view, !view.isAlone {
-            let sets: [ReplicaSet]? =
+            let groups: [[NodeID]]? =
                 if let keyspace {
-                    view.placement(of: keyspace)?.map.ranges.map(\.replicas)
+                    view.placement(of: keyspace)?.groups
                 } else {
-                    [ReplicaSet(natural: view.nodes.filter(\.state.ownsTokens).map(\.id))]
+                    [view.nodes.filter(\.state.ownsTokens).map(\.id)]
                 }
-            guard let sets else { break }
-            switch await MajorityRound(sets, view, coordinator).ask(kind, body, timeout: limit(timeout)) {
+            guard let groups else { break }
+            switch await MajorityRound(groups, view, coordinator).ask(kind, body, timeout: limit(timeout)) {
             case .answered(let messages):
                 var answers: [NodeID: Answer] = [:]
                 for (id, answer) in messages {

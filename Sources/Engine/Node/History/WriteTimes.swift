@@ -12,7 +12,7 @@ package struct WriteKey: Hashable, Comparable, Sendable {
     /// Keys of documents have this bit. They get slots of their own, since they are many.
     fileprivate static let documentBit: UInt32 = 1 << 31
 
-    let rawValue: UInt32
+    package let rawValue: UInt32
 
     package static func < (a: WriteKey, b: WriteKey) -> Bool { a.rawValue < b.rawValue }
 
@@ -119,14 +119,17 @@ extension StorageProxy {
     /// A time is above the closed one if a later write with that key was visible anywhere before the call. Sometimes it is without
     /// such a write. Returns nil if the cluster has nodes that cannot tell.
     ///
-    /// - Parameter keyspace: any that has the same replicas as the keys' tables.
-    package func writeTimes(of keys: [WriteKey], in keyspace: String) async throws(ProxyError) -> [Int64]? {
+    /// - Parameters:
+    ///   - keyspace: any that has the same replicas as the keys' tables.
+    ///   - reported: `IndexPage.writeTimes`. If they have all keys, nobody is asked, and the answer is about the time of that page.
+    package func writeTimes(of keys: [WriteKey], in keyspace: String, reported: [UInt32: Int64] = [:]) async throws(ProxyError) -> [Int64]? {
         guard isAlone || isEnabled(.historyDeltas) else { return nil }
         let hashes = keys.map(\.rawValue)
         let result: (answers: [NodeID: WriteTimesAnswer], view: ClusterView)? =
-            isAlone
+            isAlone || hashes.allSatisfy({ reported[$0] != nil })
             ? nil : try await askMajorities(.clock, ClockMessage.writeTimes(hashes).bytes, in: keyspace, timeout: Self.closeTimeout)
         var times = node.writeTimes.times(of: hashes, on: node)
+        for index in times.indices { times[index] = max(times[index], reported[hashes[index]] ?? 0) }
         for (id, answer) in result?.answers ?? [:] {
             guard answer.times.count == times.count else {
                 throw .replicaRead(.malformed(id, MalformedBytes(offset: 0, expected: "a time for each key")))

@@ -31,6 +31,14 @@ package final class ClusterView: Sendable {
     package struct Placement: Sendable {
         package let map: ReplicaMap
         package let factors: ReplicationFactors
+        /// The different `ReplicaSet.groups` of all ranges, in no order. Paxos needs a majority of each.
+        let groups: [[NodeID]]
+
+        fileprivate init(map: ReplicaMap, factors: ReplicationFactors) {
+            self.map = map
+            self.factors = factors
+            groups = Array(Set(map.ranges.lazy.flatMap(\.replicas.groups).map { $0.sorted() }))
+        }
 
         /// All that the placement depends on beside the nodes.
         fileprivate var strategies: [ReplicationStrategy?] { [map.strategy, factors.joint] }

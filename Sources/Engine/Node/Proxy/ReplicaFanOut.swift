@@ -22,6 +22,9 @@ protocol FanOutQuery: AnyObject, Sendable {
     /// Answers the query when this node alone is asked, or calls `ReplicaFanOut.retry`.
     func readHere(_ view: ClusterView)
 
+    /// Whether the other nodes are asked only when this one has read its part, unless that is slow (`ReplicaFanOut.hasOwnPart`).
+    func readsOwnPartFirst(of cover: ReplicaCover, _ view: ClusterView) -> Bool
+
     /// The request for one node of the cover.
     func request(for place: Int, of cover: ReplicaCover, timeout: UInt64) -> [UInt8]
 
@@ -40,6 +43,8 @@ extension FanOutQuery {
     var interruption: ProxyError? { nil }
 
     var tokenFilter: ((TokenRange) -> Bool)? { nil }
+
+    func readsOwnPartFirst(of cover: ReplicaCover, _ view: ClusterView) -> Bool { false }
 
     func readOwnPart(_ place: Int, of cover: ReplicaCover, _ terms: RequestTerms, done: @escaping @Sendable (Answer?) -> Void) {
         done(nil)
@@ -71,6 +76,8 @@ final class ReplicaFanOut: @unchecked Sendable {  // Owner: the shard's executor
     /// Nodes that are asked again only if there is no other.
     private var slow: [NodeID] = []
     private var restarts: Int = 0
+    /// Set while requests are made that follow the read of this node's part.
+    var hasOwnPart: Bool = false
 
     /// - Parameter timeout: for all attempts together, in nanoseconds.
     init(

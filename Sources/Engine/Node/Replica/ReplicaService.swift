@@ -120,8 +120,7 @@ final class ReplicaService: Sendable {
                 let request = try OrderedReadRequest(decoding: message.body)
                 let program: IndexProgram? = node.scanPrograms.loadForIndex(request.program, isReversed: request.isReversed)
                 read(request.localScan(program), terms(request.timeout)) {
-                    let tells = self.node.proxy.isEnabled(.historyDeltas)
-                    $0.map { OrderedReadAnswer($0, to: request, tellsInterruption: tells) }.tell(as: .orderedReadAnswer, answer)
+                    $0.map { OrderedReadAnswer($0, to: request, on: self.node) }.tell(as: .orderedReadAnswer, answer)
                 }
             case .nearest:
                 let request = try NearestRequest(decoding: message.body)

@@ -59,6 +59,12 @@ struct DocumentRow: Sendable {
         return cell.value
     }
 
+    /// The timestamp of the document that `bytes(in:)` finds; 0 if the row has no cell.
+    static func version(in fragment: ByteView) -> Int64 {
+        guard var row = try? RowFragment(fragment), let cell = try? row.nextCell() else { return 0 }
+        return cell.timestamp
+    }
+
     /// The partition key of a document.
     static func id(of document: Document) -> [UInt8] { OrderedKey.encode(document["_id"] ?? .null) }
 

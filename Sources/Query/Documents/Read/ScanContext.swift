@@ -28,6 +28,8 @@ final class ScanContext: Sendable {
     let replicaPages = Atomic(0)
     /// Whether an index was read in several steps, between which a document could move from its unread part to the part before.
     let isPiecemeal: Atomic<Bool> = Atomic(false)
+    /// `IndexPage.writeTimes` of the last page, with the versions of its documents, until a snapshot takes them.
+    private let writeTimes: Mutex<[UInt32: Int64]> = Mutex([:])
     /// The first error of the filter on a shard, where it cannot be thrown.
     private let failure = Mutex<DocumentError?>(nil)
     /// The keys of the page's rows that took too long to test on a shard.
@@ -112,9 +114,22 @@ final class ScanContext: Sendable {
 
     func note(_ page: IndexPage, matches: Int) throws(DocumentError) {
         if page.next != nil || page.isInterrupted { isPiecemeal.store(true, ordering: .relaxed) }
+        if operation.snapshot != nil { noteWriteTimes(of: page) }
         if page.keysUnread > 0 { keysUnread.add(page.keysUnread, ordering: .relaxed) }
         try note(keys: page.keysExamined, documents: page.rowsExamined, matches: matches)
     }
+
+    private func noteWriteTimes(of page: IndexPage) {
+        var times: [UInt32: Int64] = page.writeTimes
+        for row in page.rows where !times.isEmpty {
+            let key: UInt32 = WriteKey.document(Key.token(of: row.key), of: table.id).rawValue
+            times[key] = max(times[key] ?? 0, DocumentRow.version(in: row.fragment))
+            extendLifetime(row)
+        }
+        writeTimes.withLock { $0 = times }
+    }
+
+    func takeWriteTimes() -> [UInt32: Int64] { writeTimes.withLock { exchange(&$0, with: [:]) } }
 
     /// Call it after each page.
     func note(keys: Int = 0, documents: Int, matches: Int) throws(DocumentError) {

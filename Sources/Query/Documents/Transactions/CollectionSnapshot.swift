@@ -105,16 +105,29 @@ final class CollectionSnapshot {
     /// - Parameters:
     ///   - paths: the fields that decide whether and where the scan finds a document; nil if any may.
     ///   - ids: the documents that it has found.
-    func findChanges(of paths: [String]?, among ids: [[UInt8]], _ operation: Operation) async throws(DocumentError) {
-        var keys: Set<WriteKey> = [paths == nil ? .anyChange(in: table.id) : .anyField(of: table.id)]
-        for path in paths ?? [] {
-            let name = Array(path.utf8.prefix { $0 != UInt8(ascii: ".") })
-            keys.insert(.field(name.withView(Revision.hash), of: table.id))
-        }
+    ///   - reported: the write times that have come with its last read.
+    func findChanges(
+        of paths: [String]?,
+        among ids: [[UInt8]],
+        reported: [UInt32: Int64] = [:],
+        _ operation: Operation
+    ) async throws(DocumentError) {
+        let keys: [WriteKey] = paths.map { Self.writeKeys(of: $0, in: table.id) } ?? [.anyChange(in: table.id)]
         let ids = ids.filter { changes.entries[$0] == nil }
         let documentKeys: [WriteKey] = ids.map { id in .document(id.withView { Token(partitionKey: $0) }, of: table.id) }
-        let isWritten = try await catchUp(on: keys.sorted(), asking: documentKeys, operation)
+        let isWritten = try await catchUp(on: keys, asking: documentKeys, reported: reported, operation)
         try await lookUp(zip(ids, isWritten).compactMap { $1 ? $0 : nil }, operation)
+    }
+
+    /// All keys but those of documents that `findChanges` may ask about after a scan.
+    static func writeKeys(ofScanBy paths: [String], of table: UUID, history: UUID) -> [WriteKey] {
+        writeKeys(of: paths, in: table) + [.anyChange(in: table), .anyWrite(to: history), .version1Record(of: table), .anyWrite(to: table)]
+    }
+
+    /// The keys of the writes that may change some fields.
+    private static func writeKeys(of paths: [String], in table: UUID) -> [WriteKey] {
+        let hashes = Set(paths.map { path in Array(path.utf8.prefix { $0 != UInt8(ascii: ".") }).withView(Revision.hash) })
+        return [.anyField(of: table)] + hashes.sorted().map { .field($0, of: table) }
     }
 
     /// Adds to `changes` the documents that were written with some keys, and tells whether documents may have been written.
@@ -123,6 +136,7 @@ final class CollectionSnapshot {
     private func catchUp(
         on keys: [WriteKey],
         asking documents: [WriteKey],
+        reported: [UInt32: Int64] = [:],
         _ operation: Operation
     ) async throws(DocumentError) -> [Bool] {
         let history = try History(reachingBackTo: time, for: namespace, operation)
@@ -131,7 +145,7 @@ final class CollectionSnapshot {
         let asked = followed + [.anyWrite(to: table.id)] + documents
         let times: [Int64] =
             try await DocumentError.translating { () throws(ProxyError) in
-                try await operation.proxy.writeTimes(of: asked, in: namespace.database)
+                try await operation.proxy.writeTimes(of: asked, in: namespace.database, reported: reported)
             } ?? asked.map { _ in .max }
         // Keys share their slots with those of other tables.
         let tableTime = times[followed.count]

@@ -82,6 +82,7 @@ final class SnapshotStream: DocumentStream {
             try await view.findChanges(
                 of: decidingPaths(isLast: isLast),
                 among: found.map(\.id).filter { !isWritten($0) },
+                reported: scan.takeWriteTimes(),
                 operation
             )
         }

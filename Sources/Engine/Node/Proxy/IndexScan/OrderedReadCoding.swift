@@ -44,14 +44,17 @@ extension OrderedScan {
 }
 
 extension OrderedReadAnswer {
-    init(_ result: OrderedScanResult, to request: OrderedReadRequest, tellsInterruption: Bool) {
+    init(_ result: OrderedScanResult, to request: OrderedReadRequest, on node: Node) {
         switch result {
         case .notBuilt: self.init(Status.notBuilt)
         case .multikey(let fields):
             self.init(.multikey)
             multikeyFields = fields
         case .page(let page):
-            self.init(request.isCount ? .count : page.isInterrupted && tellsInterruption ? .interruptedPage : .page)
+            self.init(request.isCount ? .count : page.isInterrupted && node.proxy.isEnabled(.historyDeltas) ? .interruptedPage : .page)
+            if !request.writeKeys.isEmpty {
+                writeTimes = zip(request.writeKeys, node.writeTimes.times(of: request.writeKeys, on: node)).map { ($0, $1) }
+            }
             multikeyFields = page.multikeyFields
             keysExamined = page.keysExamined
             rowsExamined = page.rowsExamined
@@ -82,6 +85,7 @@ extension OrderedReadAnswer {
         if status == .multikey { return .multikey(fields: multikeyFields) }
         var page = IndexPage()
         page.isInterrupted = status == .interruptedPage
+        for (key, time) in writeTimes { page.writeTimes[key] = time }
         page.multikeyFields = multikeyFields
         page.keysExamined = keysExamined
         page.rowsExamined = rowsExamined

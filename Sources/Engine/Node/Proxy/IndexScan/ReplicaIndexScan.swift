@@ -97,10 +97,20 @@ final class ReplicaIndexScan: FanOutQuery {
     /// Call it on the owner's executor.
     func start() { fanOut.start(self) }
 
+    /// A snapshot needs the `WriteTimes` of a majority from after all reads. If that is this node and one other, which reads last,
+    /// its answer can bring them along.
+    func readsOwnPartFirst(of cover: ReplicaCover, _ view: ClusterView) -> Bool {
+        guard scan.writeKeys != nil, cover.nodes.count == 2, proxy.isEnabled(.historyDeltas) else { return false }
+        let ids: [NodeID] = cover.nodes.map(\.id)
+        return ids.contains(view.local)
+            && view.placement(of: table.keyspace)?.groups.allSatisfy { $0.count(where: ids.contains) > $0.count / 2 } == true
+    }
+
     func request(for place: Int, of cover: ReplicaCover, timeout: UInt64) -> [UInt8] {
         var request: OrderedReadRequest = request(for: place, of: cover)
         request.timeout = timeout / 1000
         request.program = program?.bytes ?? []
+        if fanOut.hasOwnPart { request.writeKeys = scan.writeKeys?() ?? [] }
         return request.bytes
     }
 

@@ -96,6 +96,7 @@ struct ReplicaPageMerge: Sendable {
             else { return nil }
             page.multikeyFields |= other.multikeyFields
             page.isInterrupted = page.isInterrupted || other.isInterrupted
+            if page.writeTimes.isEmpty { page.writeTimes = other.writeTimes }
         }
         return page
     }

@@ -13,6 +13,9 @@ final class FanOutAttempt<Query: FanOutQuery>: @unchecked Sendable {  // Owner: 
         case message(InternodeMessage, NodeAddress)
     }
 
+    /// How long the other nodes' requests wait for this node's part, in nanoseconds.
+    private static var patience: UInt64 { 20_000_000 }
+
     private let query: Query
     private let cover: ReplicaCover
     private let view: ClusterView
@@ -21,6 +24,8 @@ final class FanOutAttempt<Query: FanOutQuery>: @unchecked Sendable {  // Owner: 
     private var responses: [Response]
     private var awaitedCount: Int
     private var number: UInt64 = 0
+    /// That of the requests to other nodes, until they are sent.
+    private var unsentTimeout: UInt64?
 
     init(_ query: Query, _ cover: ReplicaCover, _ view: ClusterView, _ fanOut: ReplicaFanOut) {
         (self.query, self.cover, self.view, self.fanOut) = (query, cover, view, fanOut)
@@ -33,17 +38,30 @@ final class FanOutAttempt<Query: FanOutQuery>: @unchecked Sendable {  // Owner: 
     /// - Parameter timeout: in nanoseconds.
     func start(timeout: UInt64) {
         let now: UInt64 = coordinator.node.environment.clock.monotonicNanoseconds()
-        number = coordinator.pending[fanOut.owner.index].add(timeout: timeout, at: now) { [self] in handle($0) }
-        for (place, node) in cover.nodes.enumerated() where node.id != view.local {
-            coordinator.send(message(for: place, timeout: timeout), to: node.id, view)
+        let isOwnFirst: Bool = timeout > 2 * Self.patience && query.readsOwnPartFirst(of: cover, view)
+        number = coordinator.pending[fanOut.owner.index].add(timeout: timeout, slow: isOwnFirst ? Self.patience : nil, at: now) {
+            [self] in handle($0)
         }
+        unsentTimeout = timeout
+        if !isOwnFirst { askOthers() }
         guard let place = cover.nodes.firstIndex(where: { $0.id == view.local }) else { return }
         query.readOwnPart(place, of: cover, RequestTerms(epoch: view.epoch, deadline: now + timeout)) { [self] answer in
             fanOut.owner.run { [self] _ in
+                askOthers(hasOwnPart: answer != nil)
                 if let answer { return record(.own(answer), of: view.local) }
                 if awaitedCount > 0 { askHere(message(for: place, timeout: timeout)) }
             }
         }
+    }
+
+    /// Only the first call does anything.
+    private func askOthers(hasOwnPart: Bool = false) {
+        guard awaitedCount > 0, let timeout = unsentTimeout.take() else { return }
+        fanOut.hasOwnPart = hasOwnPart
+        for (place, node) in cover.nodes.enumerated() where node.id != view.local {
+            coordinator.send(message(for: place, timeout: timeout), to: node.id, view)
+        }
+        fanOut.hasOwnPart = false
     }
 
     private func message(for place: Int, timeout: UInt64) -> InternodeMessage {
@@ -60,7 +78,7 @@ final class FanOutAttempt<Query: FanOutQuery>: @unchecked Sendable {  // Owner: 
 
     private func handle(_ event: RequestEvent) {
         switch event {
-        case .slow: break
+        case .slow: askOthers()
         case .unreachable(let id): record(.unreachable, of: id)
         case .answer(let message, let address): if let id = view.node(at: address) { record(.message(message, address), of: id) }
         case .timeout:

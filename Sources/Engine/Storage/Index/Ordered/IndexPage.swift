@@ -91,6 +91,8 @@ package struct IndexPage: Sendable {
     package var multikeyFields: UInt32 = 0
     /// Whether writes could come between the reads of its rows, so that it may lack a row whose term moved meanwhile.
     package var isInterrupted: Bool = false
+    /// When the other replica of a majority had last accepted a write of each key, after all reads of the page. A merge drops them.
+    package var writeTimes: [UInt32: Int64] = [:]
 
     package init() {}
 

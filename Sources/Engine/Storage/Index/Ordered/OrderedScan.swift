@@ -52,6 +52,8 @@ package struct OrderedScan: Sendable {
     package var isCount: Bool = false
     /// Makes what replicas need to apply `predicate`, `termTest` and `grouping` themselves; it may give nil.
     package var program: (@Sendable () -> [UInt8]?)?
+    /// Makes the keys for `IndexPage.writeTimes`, if a snapshot wants those.
+    package var writeKeys: (@Sendable () -> [UInt32])?
     /// Resumes a count: `IndexPage.nextInShards`.
     package var afterInShards: [[UInt8]?] = []
     /// Set it if one row of each group of terms is enough: the scan may then jump to the next group.

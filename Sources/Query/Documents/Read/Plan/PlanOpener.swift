@@ -54,6 +54,13 @@ struct PlanOpener {
             whole.grouped = nil
             return GroupScan(request, groups, scan, whole: QueryStream(whole, on: .collection(collection), operation))
         }
+        // The other plans also read in ways that bring no write times.
+        if operation.snapshot != nil, !access.index.isID, plan.nearest == nil, let history = collection.history {
+            request.writeKeys = { [index = access.index] in
+                let paths: [String] = scan.filter.paths + index.keyPattern.map(\.name)
+                return CollectionSnapshot.writeKeys(ofScanBy: paths, of: scan.table.id, history: history.id).map(\.rawValue)
+            }
+        }
         let isCount: Bool = counts(plan)
         let skips: Bool = query.skip >= Self.unreadSkipMin && plan.isSorted && operation.snapshot == nil
         if isCount || skips { request.singleKeyFields |= access.provingFields ?? 0 }
