@@ -76,9 +76,9 @@ import Testing
         #expect(try survivesPowerLoss())
     }
 
-    @Test func anUnhurriedWriteIsSyncedAfterTenMilliseconds() throws {
+    @Test func anUnhurriedWriteIsSyncedAfterFiftyMilliseconds() throws {
         start(.unhurried)
-        node.advance(milliseconds: 9)
+        node.advance(milliseconds: 49)
         #expect(try [isVisible(in: data), isAcknowledged.value, survivesPowerLoss()] == [true, false, false])
         node.advance(milliseconds: 1)
         #expect(try [isAcknowledged.value, survivesPowerLoss()] == [true, true])

@@ -61,7 +61,7 @@ package final class DocumentService: Sendable {
     let cursors: CursorRegistry
     let transactions: OpenTransactions
     let changeFeeds: ChangeFeeds = ChangeFeeds()
-    let releasedClaims: DeferredBatch<RowUpdate<Void>> = DeferredBatch(delay: 100_000_000)
+    let releasedClaims: DeferredBatch<RowUpdate<Void>> = DeferredBatch(delay: 1_000_000_000)
     let cappedQueues: CappedQueues = CappedQueues()
     let workspace: QueryWorkspace
     let slowQueries: SlowQueryLog

@@ -12,7 +12,7 @@ package import Model
 ///     accept, sync <------------'
 ///        '--------------------> accept and commit, sync
 ///     commit, sync <------------'
-///        '------------------------------------------------> commit, sync within 10 ms
+///        '------------------------------------------------> commit, sync within 50 ms
 ///
 /// Two rules make a chain safe. While `hasVolatilePromise`, no proposal and no result may leave the node. And the partner shows
 /// the commit only after its sync, since the value is not decided before.

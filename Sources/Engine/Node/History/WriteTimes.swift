@@ -122,7 +122,11 @@ extension StorageProxy {
     /// - Parameters:
     ///   - keyspace: any that has the same replicas as the keys' tables.
     ///   - reported: `IndexPage.writeTimes`. If they have all keys, nobody is asked, and the answer is about the time of that page.
-    package func writeTimes(of keys: [WriteKey], in keyspace: String, reported: [UInt32: Int64] = [:]) async throws(ProxyError) -> [Int64]? {
+    package func writeTimes(
+        of keys: [WriteKey],
+        in keyspace: String,
+        reported: [UInt32: Int64] = [:]
+    ) async throws(ProxyError) -> [Int64]? {
         guard isAlone || isEnabled(.historyDeltas) else { return nil }
         let hashes = keys.map(\.rawValue)
         let result: (answers: [NodeID: WriteTimesAnswer], view: ClusterView)? =

@@ -69,8 +69,8 @@ final class BatchDriver<Update: PartitionUpdate>: @unchecked Sendable {  // Owne
         let now: Int64 = Int64(coordinator.node.environment.clock.monotonicNanoseconds() / 1000)
         for (place, group) in chains.groups.enumerated() {
             let driver: BatchDriver = BatchDriver(source, coordinator, group)
-            // A batch does not show which replicas are the fastest.
-            if place == 0, !group.areFollowUps, shard.paxosStatistics.callsForRace(at: now) {
+            // A batch does not show which replicas are the fastest. A group's decision does, since it goes alone.
+            if place == 0, !source.updates[first].managesLocks, !group.areFollowUps, shard.paxosStatistics.callsForRace(at: now) {
                 others.append(driver.waiting.removeFirst())
             }
             if driver.waiting.count > 1 || group.areFollowUps { driver.startBatch() } else { others += driver.waiting }

@@ -23,8 +23,8 @@ final class PaxosBatchStep: Sendable {
         let votes: [UInt64]
         let mutation: [UInt8]
         let timing: WriteTiming
-        /// The write that each promise opens, and the indices of their items.
-        let opened: (write: OpenWrites.Write, keyspace: String, indices: [Int])?
+        /// The write that each promise opens, and their partitions.
+        let opened: (write: OpenWrites.Write, keyspace: String, partitions: [TablePartition])?
     }
 
     /// The parts of its mutation.
@@ -90,10 +90,8 @@ final class PaxosBatchStep: Sendable {
             switch result {
             case .failure(let failure): votes.finish(indices) { _ in .failure(failure) }
             case .success(let run):
-                if let (write, keyspace, indices) = run.opened {
-                    for index in indices {
-                        shard.openWrites.open(write, in: batch.items[index].partition, of: keyspace, shard, node)
-                    }
+                if let (write, keyspace, partitions) = run.opened {
+                    for partition in partitions { shard.openWrites.open(write, in: partition, of: keyspace, shard, node) }
                 }
                 write(run.mutation, run.timing, on: shard) { [self] failure in
                     for (index, vote) in zip(own, run.votes) where failure == nil && batch.round.commits && vote != 0 {
@@ -158,7 +156,7 @@ final class PaxosBatchStep: Sendable {
         plan.states.begin(table: PaxosStore.table.storageID)
         plan.interim.begin(table: PaxosStore.table.storageID)
         let opening: OpenWrites.Write? = proposal?.opened ?? opening()
-        var (votes, opened, key): ([UInt64], [Int], [UInt8]) = ([], [], [])
+        var (votes, opened, key): ([UInt64], [TablePartition], [UInt8]) = ([], [], [])
         var failure: RequestFailure?
         var table: Table = try table(of: batch.items[indices[indices.startIndex]], on: shard)
         for index in indices {
@@ -184,14 +182,13 @@ final class PaxosBatchStep: Sendable {
                 let stored: PaxosState = try PaxosStore.read(key, partitionLength: length, in: states, now: now)
                 let vote: UInt64 = try vote(on: index, stored, at: key, of: table, now: now, shard, &plan)
                 votes.append(vote)
-                guard vote != 0, let opening, table.tracked != nil else { continue }
-                plan.record += OpenWriteStore.opening(opening, in: item.partition)
-                opened.append(index)
+                if vote != 0, opening != nil, table.tracked != nil { opened.append(item.partition) }
             } catch {
                 failure = failure ?? RequestFailure(error)
             }
         }
         if let failure { throw failure }
+        if let opening { plan.record += OpenWriteStore.opening(opening, in: opened) }
         plan.states.dropEmptyGroup()
         plan.record.append(contentsOf: plan.states.bytes.view.buffer)
         let timing: WriteTiming =

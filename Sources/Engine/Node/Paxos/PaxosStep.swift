@@ -183,7 +183,7 @@ final class PaxosStep: @unchecked Sendable {  // Owner: the shard's executor.
                 promise.clock = write.clock
                 if transition.state != nil {
                     opened = (write, table.keyspace)
-                    mutation = OpenWriteStore.opening(write, in: partition)
+                    mutation = OpenWriteStore.opening(write, in: [partition])
                 }
             }
             answer = .promised(ballot, promise)

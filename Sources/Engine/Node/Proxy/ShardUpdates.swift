@@ -309,10 +309,9 @@ final class ShardUpdates<Update: PartitionUpdate>: @unchecked Sendable {  // Own
             coordinator: NodeID(node.hostID),
             since: since
         )
-        var rows: [UInt8] = []
+        let rows: [UInt8] = OpenWriteStore.opening(write, in: chunk.locked)
         for partition in chunk.locked {
             write.isHome = partition.storageID == shard.trackedKeyspaces[keyspace]?.locks.storageID
-            rows += OpenWriteStore.opening(write, in: partition)
             shard.openWrites.open(write, in: partition, of: keyspace, shard, node)
         }
         let refusal: Collected<WriteError?> = Collected(nil)

@@ -18,10 +18,13 @@ package final class DeferredBatch<Item: Sendable>: Sendable {
             return items.count == new.count
         }
         guard isFirst, !new.isEmpty else { return }
-        let executor: any Executor = node.shards[0].executor
-        executor.schedule(after: delay) { [self] in
-            let batch: [Item] = items.withLock { exchange(&$0, with: []) }
-            if !node.transactions.isStopped { Task(executorPreference: executor) { await run(batch) } }
-        }
+        node.shards[0].executor.schedule(after: delay) { [self] in runNow(on: node, run) }
+    }
+
+    /// Ends the wait of the items that have come so far.
+    func runNow(on node: Node, _ run: @escaping @Sendable ([Item]) async -> Void) {
+        let batch: [Item] = items.withLock { exchange(&$0, with: []) }
+        guard !batch.isEmpty, !node.transactions.isStopped else { return }
+        Task(executorPreference: node.shards[0].executor) { await run(batch) }
     }
 }

@@ -150,7 +150,7 @@ struct GroupDriver: Sendable {
         node.transactions.unfinished.add([self], on: node) { [node] in await Self.finish($0, on: node) }
     }
 
-    private static func finish(_ drivers: [GroupDriver], on node: Node) async {
+    static func finish(_ drivers: [GroupDriver], on node: Node) async {
         // Without the lock in its home, a group's parts could not be applied again after a crash.
         let isDurable: Bool = await withUnsafeContinuation { continuation in
             let gate: Countdown<StorageError> = Countdown(node.shards.count) { continuation.resume(returning: $0 == nil) }

@@ -30,33 +30,63 @@ package enum OpenWriteStore {
         )
     }()
 
-    ///     write = storage-id (16) ballot (16) clock (8)
-    static func opening(_ write: OpenWrites.Write, in partition: TablePartition) -> [UInt8] {
-        var value: ByteWriter = ByteWriter(capacity: 40)
-        value.appendUUID(partition.storageID)
-        value.appendUUID(write.ballot.uuid)
-        value.appendBigEndian(write.clock)
-        var row: ByteWriter = ByteWriter(capacity: 64)
-        let time: Int64 = Int64(write.ballot.micros)
-        RowEncoder.begin(liveness: nil, base: time, to: &row)
-        RowEncoder.append(Cell(column: column, flags: [], timestamp: time, value: value.view), base: time, to: &row)
-        extendLifetime(value)
-        var writer: MutationWriter = MutationWriter()
-        writer.begin(table: table.storageID)
-        key(partition, write.ballot).withView { writer.add(key: $0, value: row.view) }
-        return writer.bytes.array
+    /// Writes and deletes the rows of many open writes, without an allocation for each.
+    struct Mutation: ~Copyable {
+        private var writer: MutationWriter = MutationWriter(capacity: 0)
+        private var value: ByteWriter = ByteWriter(capacity: 0)
+        /// A row's key, followed by its fragment.
+        private var row: ByteWriter = ByteWriter(capacity: 0)
+
+        /// Valid until the next change.
+        var bytes: ByteView { writer.bytes.view }
+
+        ///     write = storage-id (16) ballot (16) clock (8)
+        mutating func open(_ write: OpenWrites.Write, in partition: TablePartition) {
+            let keyCount: Int = beginRow(write.ballot, in: partition)
+            let time = Int64(write.ballot.micros)
+            value.appendBigEndian(write.clock)
+            RowEncoder.begin(liveness: nil, base: time, to: &row)
+            RowEncoder.append(
+                Cell(column: OpenWriteStore.column, flags: [], timestamp: time, value: value.view),
+                base: time,
+                to: &row
+            )
+            writer.add(key: row.view.prefix(keyCount), value: row.view.dropFirst(keyCount))
+        }
+
+        /// - Parameter now: in seconds since 1970.
+        mutating func release(_ write: OpenWrites.Write, in partition: TablePartition, now: Int64) {
+            let keyCount: Int = beginRow(write.ballot, in: partition)
+            RowEncoder.begin(liveness: nil, deletion: Deletion(timestamp: Int64(write.ballot.micros), localTime: now), to: &row)
+            writer.add(key: row.view.prefix(keyCount), value: row.view.dropFirst(keyCount))
+        }
+
+        /// Writes the key, whose clustering column is also the start of the value, and returns its length.
+        private mutating func beginRow(_ ballot: Ballot, in partition: TablePartition) -> Int {
+            if writer.isEmpty {
+                writer = MutationWriter(capacity: 1024)
+                writer.begin(table: OpenWriteStore.table.storageID)
+                value.reserve(40)
+                row.reserve(256)
+            }
+            value.removeAll()
+            value.appendUUID(partition.storageID)
+            value.appendUUID(ballot.uuid)
+            row.removeAll()
+            row.append(partition.key)
+            row.append(Key.clustered)
+            Key.appendComponent(value.view, type: .blob, descending: false, to: &row)
+            row.append(Key.endRow)
+            return row.count
+        }
     }
 
-    /// - Parameter now: in seconds since 1970.
-    static func releasing(_ writes: [OpenWrites.Write], in partition: TablePartition, now: Int64) -> [UInt8] {
-        var writer: MutationWriter = MutationWriter()
-        writer.begin(table: table.storageID)
-        for write in writes {
-            var row: ByteWriter = ByteWriter(capacity: 32)
-            RowEncoder.begin(liveness: nil, deletion: Deletion(timestamp: Int64(write.ballot.micros), localTime: now), to: &row)
-            key(partition, write.ballot).withView { writer.add(key: $0, value: row.view) }
-        }
-        return writer.bytes.array
+    /// The mutation that opens a write in some partitions.
+    static func opening(_ write: OpenWrites.Write, in partitions: [TablePartition]) -> [UInt8] {
+        var mutation = Mutation()
+        defer { extendLifetime(mutation) }
+        for partition in partitions { mutation.open(write, in: partition) }
+        return mutation.bytes.array
     }
 
     /// The open write in a row; nil if it was released.
@@ -66,16 +96,5 @@ package enum OpenWriteStore {
         var reader: ByteReader = ByteReader(cell.value)
         let partition: TablePartition = TablePartition(try reader.readUUID(), Key.partition(of: key).array)
         return (partition, OpenWrites.Write(ballot: try reader.readBallot(), clock: try reader.readBigEndian()))
-    }
-
-    private static func key(_ partition: TablePartition, _ ballot: Ballot) -> [UInt8] {
-        var key: ByteWriter = ByteWriter(capacity: partition.key.count + 80)
-        key.append(partition.key)
-        key.append(Key.clustered)
-        (partition.storageID.bytes + ballot.uuid.bytes).withView {
-            Key.appendComponent($0, type: .blob, descending: false, to: &key)
-        }
-        key.append(Key.endRow)
-        return key.array
     }
 }

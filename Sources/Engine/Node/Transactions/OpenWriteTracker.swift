@@ -30,7 +30,7 @@ final class OpenWriteTracker: @unchecked Sendable {  // Owner: the shard's execu
     private var keyspaces: [String: OpenWrites] = [:]
     private var closes: [Close] = []
     /// A mutation that deletes the rows of released writes.
-    private var released: [UInt8] = []
+    private var released: OpenWriteStore.Mutation = OpenWriteStore.Mutation()
     private var isLoaded: Bool = false
     /// Counts the reads of the table; only the latest completes the mirror.
     private var loadCount: Int = 0
@@ -52,7 +52,7 @@ final class OpenWriteTracker: @unchecked Sendable {  // Owner: the shard's execu
         keyspaces[keyspace]?.partitions[partition]?.lazy.map(\.ballot).max()
     }
 
-    /// Mirrors a write whose row (`OpenWriteStore.opening`) is written in the same turn.
+    /// Mirrors a write whose row (`OpenWriteStore.Mutation`) is written in the same turn.
     func open(_ write: OpenWrites.Write, in partition: TablePartition, of keyspace: String, _ shard: Shard, _ node: Node) {
         guard keyspaces[keyspace, default: OpenWrites()].open(write, in: partition) else { return }
         latestBallot = max(latestBallot, write.ballot)
@@ -114,8 +114,9 @@ final class OpenWriteTracker: @unchecked Sendable {  // Owner: the shard's execu
 
     /// A row that stays is only settled again after a restart, so its deletion waits for others to share a sync with.
     private func erase(_ writes: [OpenWrites.Write], in partition: TablePartition, _ shard: Shard, _ node: Node) {
-        released += OpenWriteStore.releasing(writes, in: partition, now: node.environment.clock.secondsSinceEpoch())
-        if released.count < Self.releasedSizeMax, !node.transactions.isStopped {
+        let now: Int64 = node.environment.clock.secondsSinceEpoch()
+        for write in writes { released.release(write, in: partition, now: now) }
+        if released.bytes.count < Self.releasedSizeMax, !node.transactions.isStopped {
             sweepLater(shard, node)
         } else {
             eraseReleased(shard)
@@ -123,8 +124,11 @@ final class OpenWriteTracker: @unchecked Sendable {  // Owner: the shard's execu
     }
 
     func eraseReleased(_ shard: Shard) {
-        guard !released.isEmpty else { return }
-        exchange(&released, with: []).withView { shard.store.write($0, atOnce: shard.store.hasRoom) { _ in } }
+        guard !released.bytes.isEmpty else { return }
+        let mutation: OpenWriteStore.Mutation = exchange(&released, with: OpenWriteStore.Mutation())
+        let hasRoom: Bool = shard.store.hasRoom
+        shard.store.write(mutation.bytes, atOnce: hasRoom, timing: hasRoom ? .unsynced : .prompt) { _ in }
+        extendLifetime(mutation)
     }
 
     /// Calls back with true when no open write can get a timestamp up to `time`, or with false after the deadline.
@@ -218,7 +222,9 @@ final class OpenWriteTracker: @unchecked Sendable {  // Owner: the shard's execu
         let now: UInt64 = node.environment.clock.monotonicNanoseconds()
         var found: [Settlement.Candidate] = []
         for (keyspace, writes) in keyspaces.sorted(by: { $0.key < $1.key }) {
-            let old = writes.partitions.filter { $0.value[0].coordinator == nil || $0.value[0].since + age <= now }
+            let old = writes.partitions.filter { _, list in
+                list[0].coordinator == nil || list[0].since + age + (list[0].isHome ? TransactionRegistry.finishDelay : 0) <= now
+            }
             let owned: [TokenRange] = (old.isEmpty ? nil : node.coordinator?.view.rangesKept(of: keyspace)) ?? [.all]
             for (partition, list) in old.sorted(by: { $0.key < $1.key }) {
                 let token: Token = partition.key.withView { Key.token(of: $0) }

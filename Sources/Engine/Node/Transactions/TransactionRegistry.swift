@@ -27,9 +27,12 @@ final class TransactionRegistry: Sendable {
         var closes: [UUID: (number: UInt64, waiters: [UnsafeContinuation<SharedClose?, Never>])] = [:]
     }
 
+    /// The groups of so many nanoseconds share their last step, unless a drain waits for it.
+    static let finishDelay: UInt64 = 250_000_000
+
     private let state: Mutex<State> = Mutex(State())
     /// The groups that are applied, and whose homes still have their locks.
-    let unfinished: DeferredBatch<GroupDriver> = DeferredBatch(delay: 40_000_000)
+    let unfinished: DeferredBatch<GroupDriver> = DeferredBatch(delay: TransactionRegistry.finishDelay)
     private let stopped: Atomic<Bool> = Atomic(false)
 
     var isStopped: Bool { stopped.load(ordering: .relaxed) }

@@ -91,7 +91,7 @@ package final class CommitLog: @unchecked Sendable {  // Owner: the shard's exec
     /// How long, in nanoseconds, and up to how many bytes records that nobody waits for wait for others.
     private static let laterDelay: UInt64 = 500_000_000
     private static let laterBytesMax = 64 << 10
-    private static let unhurriedDelay: UInt64 = 10_000_000
+    private static let unhurriedDelay: UInt64 = 50_000_000
 
     /// A log that appends to new segments in `directory`, which is made if need be. Segments that are
     /// there already stay; see `replay` and `remove`.

@@ -7,16 +7,15 @@ struct ShardTables {
     private var byID: [UUID: TableStore] = [:] {
         didSet {
             last = nil
-            former = nil
+            for place in recent.indices { recent[place] = nil }
             ordered = nil
         }
     }
     /// The table that was asked for last: nearly always the next one too, and found without a hash.
     private(set) var last: TableStore?
     private var lastID = UUID(high: 0, low: 0)
-    /// The one before: conditional writes go back and forth between their table and that of Paxos.
-    private var former: TableStore?
-    private var formerID = UUID(high: 0, low: 0)
+    /// Those asked for lately, by the low bits of their ids. A write of a document goes back and forth between six tables.
+    private var recent: [(id: UUID, table: TableStore)?] = Array(repeating: nil, count: 64)
     /// All in the order of their ids, when somebody has asked for that.
     private var ordered: [TableStore]?
 
@@ -29,10 +28,9 @@ struct ShardTables {
     /// The table of an id, which is then the last one that was asked for.
     mutating func find(_ storageID: UUID) -> TableStore? {
         if lastID == storageID, let last { return last }
-        let known = formerID == storageID ? former : nil
-        guard let table = known ?? byID[storageID] else { return nil }
-        former = last
-        formerID = lastID
+        let place = Int((storageID.high ^ storageID.low) & 63)
+        if recent[place]?.id != storageID { recent[place] = byID[storageID].map { (storageID, $0) } }
+        guard let table = recent[place]?.table else { return nil }
         last = table
         lastID = storageID
         return table

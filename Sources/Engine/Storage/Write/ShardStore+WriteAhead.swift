@@ -9,7 +9,7 @@ internal import Environment
 package enum WriteTiming: Sendable {
     /// It is visible at once, and acknowledged as `commitlog_sync` says.
     case prompt
-    /// It is acknowledged when it is durable, but waits up to 10 ms to share the sync of another write.
+    /// It is acknowledged when it is durable, but waits up to 50 ms to share the sync of another write.
     case unhurried
     /// It is acknowledged at once, and is durable with any later write.
     case unsynced

@@ -51,7 +51,10 @@ final class CollectionSnapshot {
                 try await rewind(rows, operation)
             }
         }
-        let evicted: [[UInt8]: Document] = try await rebuildEvicted(among: ids.filter { overlaid($0)?.isEvicted == true }[...], operation)
+        let evicted: [[UInt8]: Document] = try await rebuildEvicted(
+            among: ids.filter { overlaid($0)?.isEvicted == true }[...],
+            operation
+        )
         func isKnown(_ id: [UInt8]) -> Bool {
             overlaid(id).map { !$0.isEvicted || evicted[id] != nil } ?? (stored[id] != nil || !needsRead(id))
         }
@@ -121,7 +124,9 @@ final class CollectionSnapshot {
 
     /// All keys but those of documents that `findChanges` may ask about after a scan.
     static func writeKeys(ofScanBy paths: [String], of table: UUID, history: UUID) -> [WriteKey] {
-        writeKeys(of: paths, in: table) + [.anyChange(in: table), .anyWrite(to: history), .version1Record(of: table), .anyWrite(to: table)]
+        writeKeys(of: paths, in: table) + [
+            .anyChange(in: table), .anyWrite(to: history), .version1Record(of: table), .anyWrite(to: table),
+        ]
     }
 
     /// The keys of the writes that may change some fields.

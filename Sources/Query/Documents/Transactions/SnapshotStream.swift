@@ -138,7 +138,9 @@ final class SnapshotStream: DocumentStream {
             let others: [[UInt8]] =
                 if let known { Array(view.changes.log[known...]) } else { try view.changes.candidates(for: plan, in: collection) }
             try charge(16 * others.count)
-            return (own.compactMap { view.writes.entries[$0]?.document }, others.filter { !isWritten($0) && !given.contains(hash($0)) })
+            return (
+                own.compactMap { view.writes.entries[$0]?.document }, others.filter { !isWritten($0) && !given.contains(hash($0)) }
+            )
         }
         try view.reserve()
         var matches: [Match] = try await self.matches(among: candidates.own, in: view.writes)

@@ -373,7 +373,8 @@ final class TransactionWriter {
             return Set(claims)
         }
         var isHeld = false
-        try await buffer.view.forEachPage(ofChanged: buffer.view.changes.log, operation) { (documents) async throws(DocumentError) in
+        try await buffer.view.forEachPage(ofChanged: buffer.view.changes.log, operation) {
+            (documents) async throws(DocumentError) in
             let holders: [Document] = try await operation.context.compactMap(documents) { document in
                 let held: [Claim] = try buffer.collection.uniqueIndexes.flatMap { try Claim.all(of: document, in: $0) }
                 return held.contains(where: wanted.contains) ? document : nil

@@ -51,7 +51,9 @@ extension OrderedReadAnswer {
             self.init(.multikey)
             multikeyFields = fields
         case .page(let page):
-            self.init(request.isCount ? .count : page.isInterrupted && node.proxy.isEnabled(.historyDeltas) ? .interruptedPage : .page)
+            self.init(
+                request.isCount ? .count : page.isInterrupted && node.proxy.isEnabled(.historyDeltas) ? .interruptedPage : .page
+            )
             if !request.writeKeys.isEmpty {
                 writeTimes = zip(request.writeKeys, node.writeTimes.times(of: request.writeKeys, on: node)).map { ($0, $1) }
             }
