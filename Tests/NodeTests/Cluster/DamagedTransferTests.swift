@@ -113,6 +113,21 @@ import Testing
         #expect(copies.flatMap(\.part.ranges) == [TokenRange(Token(6), .max)])
     }
 
+    /// Otherwise a movement would wait almost a minute for each table.
+    @Test func noFilesAreAwaitedFromASourceThatHasGoneDown() throws {
+        let cluster = try cluster(replicas: 3)
+        let member = cluster.members[0].member
+        let notes = member.transferNotes.begin(.rebuild(keyspace: "k"))
+        let job = try #require(TransferPlan(.rebuild(keyspace: "k"), member, notes).copies.first)
+        cluster.network.lost = Set(cluster.members.filter { $0.member.id == job.part.source }.map(\.address))
+        try cluster.run("the loss is noticed") { !member.coordinator.isAlive(job.part.source) }
+        let failures = Box<[String?]>([])
+        SSTableFetch(job, member.coordinator, isCancelled: { false }, progress: { _, _ in }) { failures.value.append($0.failure) }
+            .start()
+        cluster.run(seconds: 1)
+        #expect(failures.value == ["it is down"])
+    }
+
     /// With each try they would come anew, and gather.
     @Test func filesThatHaveComeAreNotFetchedAgainForADamagedOne() throws {
         let cluster = try TestCluster(count: 2, options: { $0.store.blockCacheSize = 0 })

@@ -99,6 +99,8 @@ final class SSTableFetch: @unchecked Sendable {  // Owner: `owner`; a background
     /// Asks the other node, some times if need be.
     private func ask(_ wish: StreamRequest, tries: Int = 1, _ then: @escaping @Sendable ([UInt8]) -> Void) {
         guard !isCancelled() else { return end("it was aborted") }
+        // Otherwise each of the remaining tables would wait for all its attempts.
+        guard offer.session != 0 || coordinator.isAlive(job.part.source) else { return end("it is down") }
         let view = coordinator.view
         let requests = coordinator.pending[owner.index]
         let again = { @Sendable [self] (failure: RequestFailure) in

@@ -368,20 +368,18 @@ final class TransactionWriter {
 
     /// Whether a document that has changed since the snapshot had one of some unique values in it.
     private func changesHold(_ claims: [Claim]) async throws(DocumentError) -> Bool {
-        let wanted: Set<Claim> = try await operation.run { () throws(DocumentError) in
+        try await operation.run { () throws(DocumentError) in
             try charge(32 * claims.count)
-            return Set(claims)
-        }
-        var isHeld = false
-        try await buffer.view.forEachPage(ofChanged: buffer.view.changes.log, operation) {
-            (documents) async throws(DocumentError) in
-            let holders: [Document] = try await operation.context.compactMap(documents) { document in
-                let held: [Claim] = try buffer.collection.uniqueIndexes.flatMap { try Claim.all(of: document, in: $0) }
-                return held.contains(where: wanted.contains) ? document : nil
+            let wanted = Set(claims)
+            for id in buffer.view.changes.log {
+                guard let document = buffer.view.changes.entries[id]?.document else { continue }
+                for index in buffer.collection.uniqueIndexes {
+                    try charge(64 + document.size / 16)
+                    if try Claim.all(of: document, in: index).contains(where: wanted.contains) { return true }
+                }
             }
-            isHeld = isHeld || !holders.isEmpty
+            return false
         }
-        return isHeld
     }
 
     private func duplicate(_ claim: Claim, in document: Document?) -> DocumentError {
