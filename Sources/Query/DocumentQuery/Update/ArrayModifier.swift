@@ -112,7 +112,7 @@ struct Push: Sendable {
 
     /// Whether MongoDB reports it as new elements of an array of so many, and not as a new array.
     func onlyAppends(to count: Int) -> Bool {
-        count > 0 && order.isEmpty && position ?? count >= count && slice.map { $0.magnitude >= count + values.count } != false
+        count > 0 && order.isEmpty && position ?? .max > count && slice.map { $0.magnitude >= count + values.count } != false
     }
 
     func apply(to current: [Value], collator: (any Collator)?) throws(DocumentError) -> [Value] {

@@ -201,7 +201,9 @@ extension UpdateNode {
             try charge(8)
             guard let former = before.next() else {
                 // The nulls that pad the array are not reported.
-                if byIndex[index] != nil { changes.append((index, element, .whole)) }
+                if byIndex[index]?.contains(where: { element.type != .null || $0.mayCreateNull }) == true {
+                    changes.append((index, element, .whole))
+                }
                 continue
             }
             let held = Work.held
@@ -218,6 +220,15 @@ extension UpdateNode {
         var difference = UpdateDifference.Elements()
         for (index, element, change) in changes { difference.add(matchCount > 1 ? .whole : change, to: element, at: index) }
         return difference.finish().map { .within($0) }
+    }
+
+    /// Whether its operation can make a missing field null.
+    private var mayCreateNull: Bool {
+        guard children.isEmpty else { return false }
+        switch operations[0].modifier {
+        case .set, .min, .max: return true
+        default: return false
+        }
     }
 
     private func changeOfLeaf(_ old: Field, _ new: Field, _ update: Context) throws(DocumentError) -> UpdateDifference.Change? {
