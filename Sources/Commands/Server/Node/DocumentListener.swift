@@ -11,8 +11,8 @@ struct DocumentListener: Sendable {
     static let advice = "choose another port with --document-port, or 0 to disable it"
 
     private static let pollInterval: UInt64 = 50_000_000
-    /// How long a stopping node holds new transactions and change streams at a time, in nanoseconds.
-    private static let holdTime: UInt64 = 300_000_000
+    /// How long a stopping node holds new transactions and change streams at first, in nanoseconds.
+    private static let firstHoldTime: UInt64 = 300_000_000
 
     private var settings = DocumentServerSettings()
     private let isRequired: Bool
@@ -63,13 +63,13 @@ struct DocumentListener: Sendable {
 
     /// Returns when the drivers have moved to other nodes, or after `timeout` nanoseconds.
     ///
-    /// Open cursors and transactions get half of that time at most.
+    /// Open cursors get half of that time at most, and transactions three quarters.
     func quiesce(_ server: DocumentServer, timeout: UInt64) async {
         let start: UInt64 = service.node.environment.clock.monotonicNanoseconds()
         let quiesce: Quiesce = service.quiesce
         quiesce.phase = .finishingCursors
         await wait(until: start + timeout / 2) { server.connectionCount == 0 || !service.hasOpenCursors }
-        await holdPins(server, until: start + timeout / 2)
+        await holdPins(server, until: start + timeout / 4 * 3)
         quiesce.phase = .refusingHello
         server.wake()
         await wait(until: start + timeout) { !quiesce.hasClients }
@@ -78,14 +78,17 @@ struct DocumentListener: Sendable {
     /// Returns at a moment at which no driver is pinned, or at the deadline.
     private func holdPins(_ server: DocumentServer, until deadline: UInt64) async {
         var now: UInt64 { service.node.environment.clock.monotonicNanoseconds() }
-        func isFree() -> Bool { server.connectionCount == 0 || !service.hasPinnedClients }
+        func isFree() -> Bool { server.connectionCount == 0 || !service.hasPinnedClients && !service.hasOpenCursors }
+        var holdTime: UInt64 = Self.firstHoldTime
         while true {
             service.quiesce.phase = .holdingPins
-            await wait(until: now + Self.holdTime, isDone: isFree)
-            guard !isFree(), now < deadline else { return }
+            await wait(until: min(now + holdTime, deadline), isDone: isFree)
+            // A cursor that is still open by now may never be read, so only transactions and streams are worth a longer hold.
+            guard server.connectionCount > 0, service.hasPinnedClients, now + Self.firstHoldTime < deadline else { return }
             // One long transaction must not hold up all others.
             service.quiesce.phase = .finishingCursors
-            await wait(until: now + Self.holdTime, isDone: isFree)
+            await wait(until: now + Self.firstHoldTime, isDone: isFree)
+            holdTime *= 2
         }
     }
 
