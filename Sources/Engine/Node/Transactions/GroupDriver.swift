@@ -147,7 +147,11 @@ struct GroupDriver: Sendable {
     private mutating func finishLater() {
         (parts, partitions) = ([:], [])
         locks = locks.filter { $0.key == nil }
-        node.transactions.unfinished.add([self], on: node) { [node] in await Self.finish($0, on: node) }
+        let finish: @Sendable ([GroupDriver]) async -> Void = { [node] in await Self.finish($0, on: node) }
+        node.transactions.unfinished.add([self], on: node, run: finish)
+        if node.transactions.drainTime.load(ordering: .sequentiallyConsistent) >= begun {
+            node.transactions.unfinished.runNow(on: node, finish)
+        }
     }
 
     static func finish(_ drivers: [GroupDriver], on node: Node) async {

@@ -126,7 +126,10 @@ extension Node {
     ///
     /// - Parameter wanted: 0 for a drain, which waits for all open writes.
     func close(_ wanted: Int64, in keyspace: String, deadline: UInt64, done: @escaping @Sendable (ProxyError?) -> Void) {
-        if wanted == 0 { transactions.unfinished.runNow(on: self) { [self] in await GroupDriver.finish($0, on: self) } }
+        if wanted == 0 {
+            transactions.drainTime.store(environment.clock.monotonicNanoseconds(), ordering: .sequentiallyConsistent)
+            transactions.unfinished.runNow(on: self) { [self] in await GroupDriver.finish($0, on: self) }
+        }
         let time: Int64 = wanted == 0 ? clock.now() + 1 : wanted
         clock.raise(to: time) { [self] failure in
             if let failure { return done(.clock(failure)) }
