@@ -8,6 +8,18 @@ import Testing
 @Suite struct ReadRequestTests {
     private func key(_ last: UInt8) -> [UInt8] { [0, 0, 0, 0, 0, 0, 0, last] }
 
+    @Test(arguments: [[], [7, UInt32.max]]) func anIndexPageCarriesWriteTimes(keys: [UInt32]) throws {
+        var request = OrderedReadRequest(storageID: UUID(high: 1, low: 2), index: 1, ranges: [], tokens: [.all])
+        request.writeKeys = keys
+        #expect(try OrderedReadRequest(decoding: request.bytes).writeKeys == keys)
+        var answer = OrderedReadAnswer(.interruptedPage)
+        answer.rows = [1, 2, 3]
+        answer.writeTimes = keys.map { ($0, Int64($0) + 1) }
+        let decoded = try OrderedReadAnswer(decoding: answer.bytes)
+        #expect(decoded.status == .interruptedPage && decoded.rows == answer.rows)
+        #expect(decoded.writeTimes.map { $0.time } == keys.map { Int64($0) + 1 })
+    }
+
     @Test(arguments: [false, true]) func theUsageComesWithDigestsAndData(hasData: Bool) throws {
         let bounds = KeyBounds(lower: key(5), upper: key(9))
         var request = ReadRequest(storageID: UUID(high: 7, low: 8), bounds: bounds, rowsMax: 1, now: 5, timeout: 1)

@@ -102,6 +102,23 @@ def test_index_scans_are_right_when_a_replica_is_stale_and_another_is_down(db, c
         client.drop_database(db.name)
 
 
+def test_a_snapshot_finds_a_document_that_both_of_its_replicas_leave_out(cluster):
+    """The stale coordinator never had the document, and the other replica has it with a later key."""
+    fresh, stale, down = cluster
+    with fresh.connect() as client:
+        shop = client.stale_snapshot
+        shop.c.create_index("k")
+        shop.c.insert_one({"_id": 1, "k": 1})
+        with without(stale, cluster):
+            shop.c.insert_one({"_id": 2, "k": 1})
+            time = shop.command("find", "c", readConcern={"level": "snapshot"})["cursor"]["atClusterTime"]
+            shop.c.update_one({"_id": 2}, {"$set": {"k": 9}})
+        with without(down, cluster), stale.connect() as second:
+            reply = second[shop.name].command("find", "c", filter={"k": 1}, readConcern={"level": "snapshot", "atClusterTime": time})
+            assert reply["cursor"]["firstBatch"] == [{"_id": 1, "k": 1}, {"_id": 2, "k": 1}]
+        client.drop_database(shop.name)
+
+
 def test_replicas_read_no_more_documents_than_a_lone_node(db, cluster):
     with cluster[0].connect(w=3) as client:
         both = [db.c, client[db.name].c]

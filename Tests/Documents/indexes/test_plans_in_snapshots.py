@@ -87,3 +87,21 @@ def test_queries_in_a_snapshot_return_the_same_with_and_without_indexes(db, seed
         db.indexed.bulk_write(make.writes(16))
         db.indexed.create_indexes(make.index_models())
         check(make, db.plain, db.indexed, session)
+
+
+def test_a_snapshot_reads_more_changed_documents_than_fit_its_memory(new_node):
+    node = new_node(document_stage_memory="256KiB")
+    node.start()
+    before = [{"_id": key, "rank": key * 7 % 60, "text": f"{key:02}" * 10_000} for key in range(60)]
+    with node.connect() as client, client.start_session(snapshot=True) as past:
+        orders = client.shop.orders
+        orders.create_index("rank")
+        orders.insert_many(before)
+        orders.find_one(session=past)
+        orders.delete_many({"_id": {"$mod": [3, 0]}})
+        orders.update_many({"_id": {"$mod": [3, 1]}}, {"$inc": {"rank": 100}})
+        assert list(orders.find(session=past, batch_size=7)) == before
+        assert list(orders.find({"_id": {"$in": list(range(60))}}, session=past)) == before
+        ranked = sorted(before, key=lambda each: each["rank"])
+        assert list(orders.find({"rank": {"$gte": 10}}, sort={"rank": 1}, session=past)) == ranked[10:]
+        assert orders.count_documents({"text": {"$gte": "30"}}, session=past) == 30

@@ -30,8 +30,11 @@ final class CollectionSnapshot {
     /// It does not count as the request's own, since a new snapshot would not need it.
     private let changesMemory: MemoryReservation
     private let writesMemory: MemoryReservation
+    /// Beyond so many bytes, `changes` keeps only the keys of documents. A transaction fails instead, since a new attempt is cheaper.
+    private let heldSizeMax: Int
 
-    init(_ collection: Collection, at time: Int64, _ operation: Operation) {
+    init(_ collection: Collection, at time: Int64, isOfTransaction: Bool, _ operation: Operation) {
+        heldSizeMax = isOfTransaction ? .max : operation.service.workspace.stageMemory / 4
         (namespace, table, self.time) = (collection.namespace, collection.table, time)
         changesMemory = MemoryReservation(operation.pool.memory, .stages)
         writesMemory = MemoryReservation(operation.budget, .stages)
@@ -51,10 +54,7 @@ final class CollectionSnapshot {
                 try await rewind(rows, operation)
             }
         }
-        let evicted: [[UInt8]: Document] = try await rebuildEvicted(
-            among: ids.filter { overlaid($0)?.isEvicted == true }[...],
-            operation
-        )
+        let evicted: [[UInt8]: Document] = try await rebuildEvicted(among: ids, operation)
         func isKnown(_ id: [UInt8]) -> Bool {
             overlaid(id).map { !$0.isEvicted || evicted[id] != nil } ?? (stored[id] != nil || !needsRead(id))
         }
@@ -212,8 +212,7 @@ final class CollectionSnapshot {
         while !rest.isEmpty {
             let found: [History.Rewound] = try await rebuild(Array(rest), operation)
             for (row, rewound) in zip(rest, found) where rewound.hasChanged && changes.entries[row.id] == nil {
-                // The other half of the memory is for the keys of the documents that do not fit.
-                if let size = rewound.document?.size, changes.size + size > operation.service.workspace.stageMemory / 2 {
+                if let size = rewound.document?.size, changes.size + size > heldSizeMax {
                     changes.putEvicted(at: row.id)
                 } else {
                     changes.put(rewound.document?.detached, at: row.id)

@@ -83,7 +83,7 @@ final class Snapshot: @unchecked Sendable {  // Owner: the command that reads it
             return known
         }
         try await include(namespace.database, operation)
-        let view: CollectionSnapshot = CollectionSnapshot(collection, at: time ?? 0, operation)
+        let view: CollectionSnapshot = CollectionSnapshot(collection, at: time ?? 0, isOfTransaction: isOfTransaction, operation)
         // A read by key would not notice that another collection has taken the name.
         if operation.service.node.schemaEpoch != firstEpoch { try await view.checkCatalog(operation) }
         collections[namespace] = view

@@ -32,6 +32,8 @@ final class SnapshotStream: DocumentStream {
     private var taken: (writes: Int, changes: Int)?
     /// The hashed `_id` of the stored documents that were given, since they may yet change and turn up in the overlay.
     private var given: Set<UInt128> = []
+    /// About the bytes of the overlays' matches, without their documents.
+    private var keySize: Int = 0
     private var droppedCount: Int = 0
     private let seed: UInt64
     private let lease: MemoryLease
@@ -108,7 +110,7 @@ final class SnapshotStream: DocumentStream {
             }
         }
         if isLast { (self.input, given) = (nil, []) }
-        try await lease.wait(for: 48 * given.count + 128 * pending.count)
+        try await lease.wait(for: 48 * given.count + keySize)
         return matches
     }
 
@@ -146,6 +148,7 @@ final class SnapshotStream: DocumentStream {
         var matches: [Match] = try await self.matches(among: candidates.own, in: view.writes)
         try await view.forEachPage(ofChanged: candidates.others, operation) { (documents) async throws(DocumentError) in
             matches += try await self.matches(among: documents, in: view.changes)
+            try await lease.wait(for: 48 * given.count + keySize)
         }
         guard !matches.isEmpty else { return }
         pending = try await operation.run { () throws(DocumentError) in
@@ -155,12 +158,14 @@ final class SnapshotStream: DocumentStream {
     }
 
     private func matches(among documents: [Document], in overlay: Overlay) async throws(DocumentError) -> [Match] {
-        try await query.context.compactMap(documents) { document in
+        let found: [Match] = try await query.context.compactMap(documents) { document in
             // A hinted index decides too, since it may lack matches.
             guard try query.filter.matches(document), try query.hint == nil || plan.reaches(document) else { return nil }
             let id: [UInt8] = DocumentRow.id(of: document)
             return (try key(of: document, id), id, overlay.entries[id]?.isEvicted == true ? nil : document)
         }
+        keySize += found.reduce(0) { $0 + $1.key.count + 128 }
+        return found
     }
 
     /// Ties come in the order of `_id`, as they do from an index.
