@@ -58,7 +58,10 @@ final class RowOverlay {
         tables[table.id]?.pendingSize += growth
         tables[table.id]?.version += 1
         pendingSize += growth
-        if pendingSize > memoryMax { try spill(Array(tables.keys)) }
+        guard pendingSize > memoryMax else { return }
+        try spill(Array(tables.keys))
+        // Otherwise malloc keeps this much for each thread on which the task has run.
+        Heap.trim()
     }
 
     func hasRows(of table: TableSchema) -> Bool { tables[table.id] != nil }
