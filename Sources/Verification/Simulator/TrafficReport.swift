@@ -78,7 +78,7 @@ struct TrafficReport: CustomStringConvertible {
             throw Failure(description: "\(request.text) failed: \(outcome.map { "\($0)" } ?? "no answer")")
         }
         // The slowest replica answers after the client has its reply.
-        world.run(for: 30 * SimulatedTime.millisecond)
+        world.run(for: 70 * SimulatedTime.millisecond)
     }
 
     private func measure(_ name: String, per count: Int, without kinds: [MessageKind], _ body: () throws -> Void) rethrows -> Line {
