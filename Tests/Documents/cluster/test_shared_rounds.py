@@ -29,6 +29,20 @@ def test_the_events_of_ordered_batches_keep_their_order(shop):
         assert [next(stream)["documentKey"]["_id"] for _ in expected] == expected
 
 
+def test_an_ordered_batch_keeps_its_order_after_it_has_used_up_its_time_on_the_shard(shop):
+    """The second update of document 0 is cheap enough to be planned on the shard. The update of 1 then takes all the time."""
+
+    def costing(count):
+        return [{"$set": {"n": {"$add": ["$n", {"$sum": {"$map": {"input": {"$range": ["$_id", count]}, "in": 1}}}]}}}]
+
+    shop.c.insert_many({"_id": key, "n": 0} for key in range(2))
+    with shop.c.watch() as stream:
+        for count in (3, 10, 30, 100, 300, 1000):
+            updates = [(0, {"$inc": {"n": 1}}), (0, costing(count)), (1, costing(20_000))]
+            shop.c.bulk_write([UpdateOne({"_id": key}, update) for key, update in updates])
+            assert [next(stream)["documentKey"]["_id"] for _ in updates] == [0, 0, 1], count
+
+
 @pytest.mark.parametrize("ordered", [True, False])
 def test_a_bulk_that_repeats_keys_has_the_results_of_single_writes(shop, ordered):
     chance = random.Random(ordered)

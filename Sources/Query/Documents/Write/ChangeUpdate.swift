@@ -80,6 +80,10 @@ struct ChangeUpdate: Sendable {
 
     /// Whether an earlier change of its batch has the same document.
     var isRepeat: Bool
+    /// For such a change: the document that the earlier ones will probably leave, and a plan for it that has no claims.
+    ///
+    /// Deciding again could exceed the request's time on the shard, and later changes of an ordered batch would then overtake it.
+    var prediction: (document: Document?, plan: PlannedChange)?
 
     init(_ change: DocumentChange, in collection: Collection, _ operation: Operation, isRepeat: Bool = false) {
         target = Target(change, in: collection, operation)
@@ -173,7 +177,8 @@ struct ChangeUpdate: Sendable {
         unsafeDowncast(result.value as AnyObject, to: Box.self).verdict
     }
 
-    func evaluate(_ row: DocumentRow, receipt: Document?) throws(DocumentError) -> Verdict {
+    /// - Parameter seed: as for `PlannedChange`.
+    func evaluate(_ row: DocumentRow, receipt: Document?, seed: Int64? = nil) throws(DocumentError) -> Verdict {
         if let attempt = target.change.attempt, !target.planted.contains(.skipRetryReceipt) {
             if target.change.isInsert, let origin = row.origin, let insert = Attempt(origin: origin.attempt),
                 insert.id.session == attempt.id.session, insert.statement == attempt.statement,
@@ -192,10 +197,11 @@ struct ChangeUpdate: Sendable {
             return needsClaims ? .needsClaims(plan) : .decided(plan)
         }
         if let failure, failure.version == row.version { throw failure.error }
+        if let prediction, prediction.document == row.document, plan == nil { return .decided(prediction.plan) }
         var plan: PlannedChange?
         let isDone: Bool = try target.operation.finishes { () throws(DocumentError) in
             try charge((row.document?.size ?? 0) / 16)
-            plan = try PlannedChange(target.change, on: row, in: target.collection)
+            plan = try PlannedChange(target.change, on: row, in: target.collection, seed: seed)
         }
         guard isDone, let plan else { return .needsPlan }
         return plan.gained.isEmpty ? .decided(plan) : .needsClaims(plan)

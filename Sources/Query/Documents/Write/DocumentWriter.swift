@@ -286,14 +286,16 @@ final class DocumentWriter {
             guard size < sizeMax, operation.mayHold(size) else { return updates.removeSubrange(index...) }
             if updates[index].isRepeat {
                 guard let known = predicted?[updates[index].key] else { return updates.removeSubrange(index...) }
-                guard let verdict = try? updates[index].evaluate(DocumentRow(unversioned: known), receipt: nil) else {
+                let seed: Int64 = operation.service.node.wallTime + Int64(index)
+                guard let verdict = try? updates[index].evaluate(DocumentRow(unversioned: known), receipt: nil, seed: seed) else {
                     guard isOrdered else { continue }
                     return updates.removeSubrange((index + 1)...)
                 }
-                // Its plan would be for a version that does not exist yet, so it must be decided in its round, and need no claims.
+                // Its plan would be for a version that does not exist yet, so it must need no claims.
                 guard case .decided(let plan) = verdict, plan.lost.isEmpty else { return updates.removeSubrange(index...) }
                 predicted?[updates[index].key] = plan.document(after: known)
-                size += known?.size ?? 0
+                updates[index].prediction = (known, plan)
+                size += (plan.document(after: known)?.size ?? 0) + (plan.revision?.size ?? 0) + 256
                 continue
             }
             if fragments.isEmpty {
