@@ -46,6 +46,8 @@ final class EmptyDisks {
     private func watch(_ machine: Machine) {
         world.after(Self.interval) { [self] in
             if !isReached(machine) { (disturbedAt, wasUndisturbed) = (world.now, false) }
+            // A node can find the first cluster only while it runs.
+            if !machine.isUp { disturbedAt = world.now }
             guard let process = machine.process as? DatabaseProcess, let member = process.node.member, member.identity != nil
             else { return watch(machine) }
             // Until the node is registered, a power loss may still take the cluster's metadata from it.
