@@ -5,6 +5,10 @@
 #define NDEBUG
 #endif
 
+// Under the address sanitizer, Abseil would lay out its containers differently from those of the installed library.
+#include <absl/base/config.h>
+#undef ABSL_HAVE_ADDRESS_SANITIZER
+
 #include "sphere.h"
 
 #include <s2/s2cap.h>
