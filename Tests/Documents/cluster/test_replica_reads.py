@@ -114,7 +114,9 @@ def test_a_snapshot_finds_a_document_that_both_of_its_replicas_leave_out(cluster
             time = shop.command("find", "c", readConcern={"level": "snapshot"})["cursor"]["atClusterTime"]
             shop.c.update_one({"_id": 2}, {"$set": {"k": 9}})
         with without(down, cluster), stale.connect() as second:
-            reply = second[shop.name].command("find", "c", filter={"k": 1}, readConcern={"level": "snapshot", "atClusterTime": time})
+            reply = second[shop.name].command(
+                "find", "c", filter={"k": 1}, readConcern={"level": "snapshot", "atClusterTime": time}
+            )
             assert reply["cursor"]["firstBatch"] == [{"_id": 1, "k": 1}, {"_id": 2, "k": 1}]
         client.drop_database(shop.name)
 

@@ -227,7 +227,9 @@ def test_transactions_and_streams_leave_a_stopping_node_without_a_stall(nodes):
 
         def transfer(keys):
             with client.start_session() as session:
-                session.with_transaction(lambda _: [accounts.update_one({"_id": k}, {"$inc": {"n": 1}}, session=session) for k in keys])
+                session.with_transaction(
+                    lambda _: [accounts.update_one({"_id": k}, {"$inc": {"n": 1}}, session=session) for k in keys]
+                )
 
         streams = [accounts.watch(max_await_time_ms=10) for _ in range(4)]
         with repeating(lambda: transfer([0, 1]), lambda: transfer([2, 3]), *(stream.try_next for stream in streams)), prompt():
