@@ -29,8 +29,10 @@ package final class SimulatedClient {
     package func send(
         _ request: ClientRequest,
         to machine: Machine,
+        timeout: UInt64? = nil,
         _ completion: @escaping (RequestOutcome) -> Void
     ) {
+        let timeout = timeout ?? self.timeout
         numbers += 1
         let number = numbers
         let pending = Pending(completion)

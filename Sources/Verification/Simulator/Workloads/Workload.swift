@@ -163,7 +163,9 @@ final class WorkloadContext {
     }
 
     func send(_ request: ClientRequest, to machine: Machine, _ completion: @escaping (RequestOutcome) -> Void) {
-        client.send(request, to: machine) { [self] outcome in
+        // An index build runs at the rate of compaction, which some seeds keep very low. A client that gives up only adds another build.
+        let waitsForBuild: Bool = isCheckingProgress && request.command?.first?.name == "createIndexes"
+        client.send(request, to: machine, timeout: waitsForBuild ? 30 * SimulatedTime.second : nil) { [self] outcome in
             if let answer = outcome.answer, answer.reply?.isSuccess != false, let goal = Goal(request) { reached.insert(goal) }
             completion(outcome)
         }
