@@ -3,6 +3,7 @@
 
 import contextlib
 import itertools
+import random
 import signal
 import socket
 import struct
@@ -162,6 +163,21 @@ def test_queries_avoid_a_frozen_or_killed_replica(nodes):
         finally:
             nodes[2].start()
     wait_for_up(nodes)
+
+
+def test_a_slow_index_build_does_not_wait_for_a_frozen_replica(nodes):
+    noise = random.Random(1)
+    with nodes[0].connect() as client:
+        photos = client.shop.get_collection("photos", write_concern=WriteConcern(w=3))
+        photos.insert_many({"k": key, "data": noise.randbytes(100_000)} for key in range(50))
+        nodes[1].admin("flush")
+        nodes[1].admin("setcompactionthroughput", "1")
+        with frozen(nodes[2]):
+            client.shop.photos.create_index("k", maxTimeMS=PROMPT_SECONDS * 2000)
+            assert client.shop.photos.count_documents({"k": 7}, hint="k_1") == 1
+        nodes[1].admin("setcompactionthroughput", "0")
+        wait_for_up(nodes)
+        photos.drop()
 
 
 def test_hello_streams_replies_if_the_client_allows_it(nodes):

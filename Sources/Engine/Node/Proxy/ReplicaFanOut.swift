@@ -16,6 +16,9 @@ protocol FanOutQuery: AnyObject, Sendable {
     /// Why no further attempt is to be made.
     var interruption: ProxyError? { get }
 
+    /// Whether the query only asks if an index is built, and is repeated until it is.
+    var isPoll: Bool { get }
+
     /// Tests whether a range of the ring is read; nil if all are.
     var tokenFilter: ((TokenRange) -> Bool)? { get }
 
@@ -41,6 +44,8 @@ protocol FanOutQuery: AnyObject, Sendable {
 
 extension FanOutQuery {
     var interruption: ProxyError? { nil }
+
+    var isPoll: Bool { false }
 
     var tokenFilter: ((TokenRange) -> Bool)? { nil }
 
@@ -112,8 +117,11 @@ final class ReplicaFanOut: @unchecked Sendable {  // Owner: the shard's executor
         }
         if cover.nodes.isEmpty { return query.take([], replicaCount: cover.required) }
         if cover.nodes.count == 1, cover.nodes[0].id == view.local { return query.readHere(view) }
+        let needsSlowNode: Bool = cover.nodes.contains { slow.contains($0.id) }
+        // The slow node may hang, while the replica that it stands in for will have its index at a later poll.
+        if needsSlowNode, query.isPoll, case .staleSchema? = lastFailure { return query.fail(.staleSchema) }
         // A node that was slow before is waited for to the end.
-        let timeout: UInt64 = cover.nodes.contains { slow.contains($0.id) } ? timeLeft : min(timeLeft, Query.patience)
+        let timeout: UInt64 = needsSlowNode ? timeLeft : min(timeLeft, Query.patience)
         FanOutAttempt(query, cover, view, self).start(timeout: timeout)
     }
 

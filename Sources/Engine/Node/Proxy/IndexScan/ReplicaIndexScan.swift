@@ -94,6 +94,8 @@ final class ReplicaIndexScan: FanOutQuery {
         restart(with: plain)
     }
 
+    var isPoll: Bool { scan.ranges.isEmpty }
+
     /// Call it on the owner's executor.
     func start() { fanOut.start(self) }
 
