@@ -44,11 +44,11 @@ struct ByteTerms: TermExtractor {
 
 @Suite("Index scans in term order")
 struct OrderedIndexCursorTests {
-    private func makeStore(_ extractors: TermExtractorFactory? = ByteTerms.factory) -> TableStore {
+    private func makeStore(_ extractors: TermExtractorFactory? = ByteTerms.factory, cacheSize: Int = 4 << 20) -> TableStore {
         TableStore(
             schema: ByteTerms.table,
             sstables: [],
-            blocks: ShardBlocks(cache: BlockCache(capacity: 4 << 20)),
+            blocks: ShardBlocks(cache: BlockCache(capacity: cacheSize)),
             memtableCapacity: 32 << 20,
             indexLimits: IndexLimits(),
             extractors: extractors,
@@ -56,7 +56,8 @@ struct OrderedIndexCursorTests {
         )
     }
 
-    private func flush(_ store: TableStore, extractors: TermExtractorFactory? = ByteTerms.factory) throws {
+    @discardableResult
+    private func flush(_ store: TableStore, extractors: TermExtractorFactory? = ByteTerms.factory) throws -> MemoryFileSystem {
         let memtable = try #require(store.active)
         let (files, number) = (MemoryFileSystem(), UInt64(store.sstables.count + 1))
         var options = SSTableWriterOptions()
@@ -69,6 +70,7 @@ struct OrderedIndexCursorTests {
         store.finishFlush(
             LiveSSTable(number: number, reader: try SSTableReader.open(fileSystem: files, path: "1", fileNumber: number))
         )
+        return files
     }
 
     private func read(_ scan: OrderedScan, _ store: TableStore, tokens: TokenRange = .all) throws -> OrderedScanResult {
@@ -178,6 +180,30 @@ struct OrderedIndexCursorTests {
             try flush(store)
         }
         #expect(examined == [91, 2])
+    }
+
+    @Test("a page of cold rows ends after a bounded number of waits for the disk")
+    func coldPages() throws {
+        let store = makeStore(cacheSize: 0)
+        for id in 0..<150 { try put("\(id)", [UInt8(id)], at: 1, in: store) }
+        try flush(store).cached = .nothing
+        var scan = OrderedScan(index: 2)
+        var found: [[UInt8]] = []
+        repeat {
+            let cursor = OrderedIndexCursor(scan, tokens: [.all], now: 9)
+            let waiting = ShardBlocks.WaitingRead(since: 0) { _ in }
+            var result: OrderedScanResult?
+            for _ in 0..<80 where result == nil {
+                store.blocks.begin(waiting)
+                result = try? cursor.read(store)
+                _ = store.blocks.end()
+                for run in store.blocks.enlist(waiting) { store.blocks.arrive(run, run.load()) }
+            }
+            guard case .page(let page) = result else { throw StorageError.wouldBlock }
+            found += page.rows.map(\.key.array)
+            scan.after = page.next
+        } while scan.after != nil
+        #expect(found == (0..<150).map { ByteTerms.key("\($0)") })
     }
 
     @Test("rows that are read after their positions are dropped if they have lost their terms")

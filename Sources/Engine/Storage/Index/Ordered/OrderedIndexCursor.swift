@@ -22,6 +22,8 @@ package final class OrderedIndexCursor: @unchecked Sendable {  // Owner: the sha
     private static let rowWorkMax: Int = 1 << 17
     /// A page ends after this much.
     private static let pageWorkMax: Int = 1 << 18
+    /// What a wait for the disk counts as. Without it, a page of cold rows could take longer than its request may.
+    private static let waitWork: Int = pageWorkMax / 64
     /// A multikey row that takes more is not extracted once for each of its groups.
     private static let groupedRowWorkMax: Int = 4096
     /// After so many terms that fail the test, a seek is cheaper than going on.
@@ -88,7 +90,10 @@ package final class OrderedIndexCursor: @unchecked Sendable {  // Owner: the sha
             (extracted[row.key.withView { FirstTerms.hash($0) }], extractedRow) = ((timestamp, row.firstTerm), row)
         }
         isStopped = false
-        if position.count > 0 { page.isInterrupted = true }
+        if position.count > 0 {
+            page.isInterrupted = true
+            work += Self.waitWork
+        }
         let (window, end) = withPosition { scan.window(after: $0) }
         let wanted = WantedColumns([terms.column], now: now)
         let source = Source(table: table, terms: terms, wanted: wanted, isMultikey: fields != 0, windowEnd: end)
