@@ -165,15 +165,18 @@ def test_queries_avoid_a_frozen_or_killed_replica(nodes):
     wait_for_up(nodes)
 
 
-def test_a_slow_index_build_does_not_wait_for_a_frozen_replica(nodes):
+def test_a_slow_index_build_and_its_queries_do_not_wait_for_a_frozen_replica(nodes):
     noise = random.Random(1)
     with nodes[0].connect() as client:
         photos = client.shop.get_collection("photos", write_concern=WriteConcern(w=3))
         photos.insert_many({"k": key, "data": noise.randbytes(100_000)} for key in range(50))
         nodes[1].admin("flush")
         nodes[1].admin("setcompactionthroughput", "1")
-        with frozen(nodes[2]):
-            client.shop.photos.create_index("k", maxTimeMS=PROMPT_SECONDS * 2000)
+        with frozen(nodes[2]), ThreadPoolExecutor(1) as pool:
+            build = pool.submit(client.shop.photos.create_index, "k", maxTimeMS=PROMPT_SECONDS * 2000)
+            while not build.done():
+                assert client.shop.photos.find_one({"k": 7}, max_time_ms=PROMPT_SECONDS * 1000)["k"] == 7
+            build.result()
             assert client.shop.photos.count_documents({"k": 7}, hint="k_1") == 1
         nodes[1].admin("setcompactionthroughput", "0")
         wait_for_up(nodes)

@@ -16,8 +16,8 @@ protocol FanOutQuery: AnyObject, Sendable {
     /// Why no further attempt is to be made.
     var interruption: ProxyError? { get }
 
-    /// Whether the query only asks if an index is built, and is repeated until it is.
-    var isPoll: Bool { get }
+    /// Whether the caller copes with an index that is not built, by another plan or by asking again.
+    var acceptsUnbuiltIndex: Bool { get }
 
     /// Tests whether a range of the ring is read; nil if all are.
     var tokenFilter: ((TokenRange) -> Bool)? { get }
@@ -45,7 +45,7 @@ protocol FanOutQuery: AnyObject, Sendable {
 extension FanOutQuery {
     var interruption: ProxyError? { nil }
 
-    var isPoll: Bool { false }
+    var acceptsUnbuiltIndex: Bool { false }
 
     var tokenFilter: ((TokenRange) -> Bool)? { nil }
 
@@ -118,8 +118,8 @@ final class ReplicaFanOut: @unchecked Sendable {  // Owner: the shard's executor
         if cover.nodes.isEmpty { return query.take([], replicaCount: cover.required) }
         if cover.nodes.count == 1, cover.nodes[0].id == view.local { return query.readHere(view) }
         let needsSlowNode: Bool = cover.nodes.contains { slow.contains($0.id) }
-        // The slow node may hang, while the replica that it stands in for will have its index at a later poll.
-        if needsSlowNode, query.isPoll, case .staleSchema? = lastFailure { return query.fail(.staleSchema) }
+        // The slow node may hang, and it is needed only because a healthy replica is still building the index.
+        if needsSlowNode, query.acceptsUnbuiltIndex, case .staleSchema? = lastFailure { return query.fail(.staleSchema) }
         // A node that was slow before is waited for to the end.
         let timeout: UInt64 = needsSlowNode ? timeLeft : min(timeLeft, Query.patience)
         FanOutAttempt(query, cover, view, self).start(timeout: timeout)

@@ -94,7 +94,7 @@ final class ReplicaIndexScan: FanOutQuery {
         restart(with: plain)
     }
 
-    var isPoll: Bool { scan.ranges.isEmpty }
+    var acceptsUnbuiltIndex: Bool { scan.after == nil }
 
     /// Call it on the owner's executor.
     func start() { fanOut.start(self) }
