@@ -109,9 +109,11 @@ final class CompactionJob: @unchecked Sendable {  // Owner: the background step 
 
     /// The last token that was merged; nil before the first.
     private var lastToken: Token?
-    /// The partition that was asked about last, and how old its writes can be in other SSTables.
+    /// The partition that was asked about last, and how old its writes can be in other SSTables; nil until that matters.
     private var partition: [UInt8] = []
-    private var olderThan = MinTimestamps.min
+    private var olderThan: MinTimestamps?
+    /// Pages of the other SSTables' filters. Only the few files around the merge's token are asked at a time.
+    private lazy var filterPages: CachedBlocks = CachedBlocks(capacity: min(plan.readAhead / 4, 8 << 20))
     /// The range deletion that is open in the output.
     private var openDeletion: Deletion?
     private var purged = ByteWriter(capacity: 4096)
@@ -381,15 +383,24 @@ final class CompactionJob: @unchecked Sendable {  // Owner: the background step 
         // Nearly every row: then nobody needs to know what is elsewhere.
         if purge.keepsAll(value) { return value }
         if partition.isEmpty || !partition.withView({ Key.belongs(cursor.key, to: $0) }) {
-            partition = cursor.key.prefix(cursor.partitionLength).array
-            olderThan = try partition.withView { (view) throws(StorageError) in
-                try oldestElsewhere(of: view)
-            }
+            partition.refill(cursor.key.prefix(cursor.partitionLength))
+            olderThan = nil
             purge.graceHorizon = purgesAll ? .max : plan.graceHorizon.time(of: Key.token(of: cursor.key))
         }
+        if olderThan == nil {
+            // A filter may have to be read from the disk, so none is asked about an entry that stays whatever is elsewhere.
+            let open: Deletion? = openDeletion
+            if try whatStays(of: cursor, olderThan: .max)?.equals(value) == true { return value }
+            openDeletion = open
+            olderThan = try oldestElsewhere(of: cursor.key.prefix(cursor.partitionLength))
+        }
+        return try whatStays(of: cursor, olderThan: oldestNow)
+    }
+
+    private func whatStays(of cursor: MergeCursor, olderThan: MinTimestamps) throws(StorageError) -> ByteView? {
         purged.removeAll()
         do throws(MalformedBytes) {
-            let keeps = try Self.purge(value, purge, oldestNow, open: &openDeletion, into: &purged)
+            let keeps = try Self.purge(cursor.value, purge, olderThan, open: &openDeletion, into: &purged)
             return keeps ? purged.view : nil
         } catch {
             throw cursor.malformedEntry(error)
@@ -398,7 +409,7 @@ final class CompactionJob: @unchecked Sendable {  // Owner: the background step 
 
     /// How old writes can be elsewhere in the partition at hand, with those that came since that was asked: a large one may take
     /// hours.
-    private var oldestNow: MinTimestamps { purgesAll ? .max : olderThan.lowered(to: memtableMinTimestamps) }
+    private var oldestNow: MinTimestamps { purgesAll ? .max : olderThan?.lowered(to: memtableMinTimestamps) ?? .min }
 
     /// Appends what is left of an entry; false when nothing is.
     ///
@@ -435,10 +446,9 @@ final class CompactionJob: @unchecked Sendable {  // Owner: the background step 
         if purgesAll { return .max }
         let token = Key.token(of: partition)
         let hash = PartitionFilter.hash(partition: partition)
-        let blocks = UncachedBlocks()
         var oldest = MinTimestamps.max
         for other in others.withLock({ $0 }) where other.mayHold(token) {
-            guard try other.reader.mayContain(hash, through: blocks) else { continue }
+            guard try other.reader.mayContain(hash, through: filterPages) else { continue }
             let (write, liveness) = (other.reader.statistics.minTimestamp, other.reader.statistics.minLiveness)
             // Files of before the second was recorded have no liveness that is smaller than all timestamps.
             oldest = oldest.lowered(to: MinTimestamps(write: write, liveness: liveness ?? write))

@@ -91,6 +91,21 @@ package final class UncachedBlocks: BlockSource {
     }
 }
 
+/// Keeps blocks in a cache of its own, for a background job: the shard's cache belongs to the shard's thread.
+final class CachedBlocks: BlockSource {
+    private let cache: BlockCache
+    private let files: UncachedBlocks = UncachedBlocks()
+
+    init(capacity: Int) { cache = BlockCache(capacity: capacity) }
+
+    func block(_ handle: BlockHandle, of reader: SSTableReader) throws(StorageError) -> Block {
+        if let block = cache.cached(handle, fileNumber: reader.fileNumber) { return block }
+        let block: Block = try files.block(handle, of: reader)
+        cache.insert(block, handle, fileNumber: reader.fileNumber)
+        return block
+    }
+}
+
 /// Reads ahead in large pieces, for a scan of one file (compaction): it leaves the shard's cache
 /// alone.
 ///

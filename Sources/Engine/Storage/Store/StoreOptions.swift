@@ -28,7 +28,7 @@ package struct StoreOptions: Sendable {
     /// How many compactions may run at once.
     package var concurrentCompactions = 2
     /// The memory for the input blocks of one compaction, which merges fewer files at once if their rows are large.
-    /// Its inputs share as much again for read-ahead.
+    /// Its inputs share as much again for read-ahead, and it caches up to a quarter as much of other files' filters.
     package var compactionMemory: Int = .max
     /// Nil for no limit; reads then decompress large blocks on the shard.
     package var largeBlockSlots: LargeBlockSlots?
