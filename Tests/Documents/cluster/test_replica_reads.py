@@ -4,6 +4,7 @@
 import contextlib
 import random
 import re
+from functools import partial
 
 from cassandra import ConsistencyLevel
 from cassandra.cluster import Cluster
@@ -127,6 +128,19 @@ def test_replicas_read_no_more_documents_than_a_lone_node(db, cluster):
         for collection in both:
             collection.create_index(INDEX)
             collection.insert_many([each | {"part": 0} for part in range(4) for each in documents(random.Random(part), part)])
+
+        def examined(collection, command):
+            return collection.database.command("explain", command, verbosity="executionStats")["executionStats"]["totalDocsExamined"]
+
+        def is_as_cheap(command):
+            if examined(both[1], command) <= examined(both[0], command) + 10 < 60:
+                return True
+            # A slow replica may get a write twice, and reads such a document until its copies are merged.
+            for node in cluster:
+                node.admin("flush", db.name)
+                node.admin("compact", db.name)
+            return False
+
         for command in [
             {"count": "c", "query": {"part": 0}},
             {"count": "c", "query": {"part": 0, "n": {"$gte": 500}}},
@@ -134,9 +148,7 @@ def test_replicas_read_no_more_documents_than_a_lone_node(db, cluster):
             {"find": "c", "filter": {"part": 0}, "sort": dict(ORDER), "skip": 150, "limit": 5},
             {"find": "c", "filter": {"part": 0, "tag": 1}, "sort": dict(ORDER), "limit": 2},
         ]:
-            explained = [each.database.command("explain", command, verbosity="executionStats") for each in both]
-            alone, replicated = (each["executionStats"]["totalDocsExamined"] for each in explained)
-            assert replicated <= alone + 10 < 60, command
+            wait_for(partial(is_as_cheap, command), f"replicas that read few documents for {command}")
         client.drop_database(db.name)
 
 
