@@ -7,20 +7,45 @@ import Testing
 @testable import Simulator
 
 @Suite struct MissedCreationTests {
-    @Test func aNodeThatHasMissedACollectionDoesNotTakeItForEmpty() throws {
-        let cluster = try SmallCluster(seed: 1)
-        defer { cluster.world.end() }
-        let client = SimulatedClient(cluster.world)
+    private let cluster: SmallCluster
+    private let client: SimulatedClient
+
+    init() throws {
+        cluster = try SmallCluster(seed: 1)
+        client = SimulatedClient(cluster.world)
         client.timeout = SimulatedTime.minute
-        func ask(_ command: Document) throws -> Document {
-            let reply = Box<Document?>(nil)
-            let request = ClientRequest(command: command).adding(["$db": "k"]).acceptingErrors
-            client.send(request, to: cluster.world.machines[2]) { reply.value = $0.answer?.reply }
-            _ = cluster.world.run(for: SimulatedTime.minute) { reply.value != nil }
-            return try #require(reply.value)
-        }
         // The feature level has risen by then.
         cluster.world.run(for: 10 * SimulatedTime.second)
+    }
+
+    /// Asks the node that misses the creation.
+    private func ask(_ command: Document) throws -> Document {
+        let reply = Box<Document?>(nil)
+        let request = ClientRequest(command: command).adding(["$db": "k"]).acceptingErrors
+        client.send(request, to: cluster.world.machines[2]) { reply.value = $0.answer?.reply }
+        _ = cluster.world.run(for: SimulatedTime.minute) { reply.value != nil }
+        return try #require(reply.value)
+    }
+
+    @Test func aStreamDoesNotTakeANewCollectionForDropped() throws {
+        defer { cluster.world.end() }
+        func watch(_ options: Value) throws -> Document {
+            try ask(["aggregate": 1, "pipeline": [["$changeStream": options]], "cursor": ["batchSize": 10]])
+        }
+        try #require(cluster.run(["insert": "old", "documents": [["_id": 1]]], in: "k").isSuccess)
+        let token = try #require(watch(.document(Document()))["cursor"]?.asDocument?["postBatchResumeToken"])
+        cluster.world.run(for: 5 * SimulatedTime.second)
+        cluster.world.machines[2].isStale = true
+        try #require(cluster.run(["insert": "c", "documents": [["_id": 2]]], in: "k").isSuccess)
+        let refusal = try watch(["resumeAfter": token]).json
+        #expect(refusal.contains("does not have the cluster's latest schema yet"))
+        cluster.world.machines[2].isStale = false
+        cluster.world.run(for: 5 * SimulatedTime.second)
+        #expect(try watch(["resumeAfter": token]).batch.map(\.eventKey) == [2])
+    }
+
+    @Test func aNodeThatHasMissedACollectionDoesNotTakeItForEmpty() throws {
+        defer { cluster.world.end() }
         #expect(try ask(["find": "c"]).isSuccess)
         cluster.world.machines[2].isStale = true
         try #require(cluster.run(["insert": "c", "documents": [["_id": 1]]], in: "k").isSuccess)

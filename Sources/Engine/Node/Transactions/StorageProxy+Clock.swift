@@ -26,7 +26,7 @@ extension StorageProxy {
         return time
     }
 
-    /// Returns when a majority has applied every write up to `time`, and no other can appear.
+    /// Returns when a majority has applied every write up to `time`, no other can appear, and this node has the schema of them all.
     ///
     /// Every replica's clock rises to `time`, so it must be one that `currentTime` has reached.
     package func close(_ time: Int64, in keyspace: String) async throws(ProxyError) {
@@ -48,14 +48,14 @@ extension StorageProxy {
     /// - Parameter time: 0 for a drain.
     private func close(_ time: Int64, of tracked: TrackedKeyspace) async throws(ProxyError) {
         let keyspace: String = tracked.locks.keyspace
-        if try await askMajorities(.close(time: time, keyspace: keyspace), in: keyspace) == nil {
+        if try await askMajorities(.close(time: time, keyspace: keyspace), in: keyspace, needsSchema: time > 0) == nil {
             let deadline: UInt64 = node.environment.clock.monotonicNanoseconds() + limit(Self.closeTimeout)
             let error: ProxyError? = await withUnsafeContinuation { continuation in
                 node.close(time, in: keyspace, deadline: deadline) { continuation.resume(returning: $0) }
             }
             if let error { throw error }
             // A lone node may have been joined meanwhile, by a node that has not seen its raised clock.
-            _ = try await askMajorities(.close(time: time, keyspace: keyspace), in: keyspace)
+            _ = try await askMajorities(.close(time: time, keyspace: keyspace), in: keyspace, needsSchema: time > 0)
         }
         node.transactions.noteClosed(time, of: tracked)
     }
@@ -72,7 +72,7 @@ extension StorageProxy {
     /// Returns when this node knows every schema change that a majority of all nodes knows.
     package func catchUpWithMajority() async throws(ProxyError) {
         guard let level = node.coordinator?.view.featureLevel, level >= ClusterFeature.transactions.level else { return }
-        _ = try await askMajorities(.read, in: nil)
+        _ = try await askMajorities(.read, in: nil, needsSchema: true)
     }
 
     /// Waits for the groups that this node is applying in a keyspace, so that a lone node's plain reads see each whole.
@@ -80,20 +80,29 @@ extension StorageProxy {
 
     /// Returns the latest clock of a majority of every range, once this node has caught up with their epochs; nil on a lone node.
     ///
-    /// - Parameter keyspace: nil for a majority of all nodes. Then it throws unless the shards have the schema of those epochs.
-    private func askMajorities(_ message: ClockMessage, in keyspace: String?) async throws(ProxyError) -> Int64? {
+    /// - Parameters:
+    ///   - keyspace: nil for a majority of all nodes.
+    ///   - needsSchema: whether it throws unless the shards get the schema of those epochs in time.
+    private func askMajorities(
+        _ message: ClockMessage,
+        in keyspace: String?,
+        needsSchema: Bool = false
+    ) async throws(ProxyError) -> Int64? {
         let result: (answers: [NodeID: ClockAnswer], view: ClusterView)? =
             try await askMajorities(.clock, message.bytes, in: keyspace, timeout: Self.closeTimeout)
         guard let (answers, view) = result else { return nil }
         if let (id, latest) = answers.max(by: { ($0.value.epoch, $0.key) < ($1.value.epoch, $1.key) }),
             let address = view.address(of: id), let coordinator = node.coordinator,
-            keyspace == nil ? !coordinator.serves(latest.epoch) : latest.epoch > view.epoch
+            needsSchema ? !coordinator.serves(latest.epoch) : latest.epoch > view.epoch
         {
             let news: InternodeMessage = InternodeMessage(.clockAnswer, epoch: latest.epoch, body: [])
-            await withUnsafeContinuation { continuation in
-                coordinator.retry(news, from: address, owner: node.shards[0]) { continuation.resume() }
-            }
-            guard keyspace != nil || coordinator.serves(latest.epoch) else {
+            let deadline: UInt64 = node.environment.clock.monotonicNanoseconds() + limit(Self.closeTimeout)
+            repeat {
+                await withUnsafeContinuation { continuation in
+                    coordinator.retry(news, from: address, owner: node.shards[0]) { continuation.resume() }
+                }
+            } while needsSchema && !coordinator.serves(latest.epoch) && node.environment.clock.monotonicNanoseconds() < deadline
+            guard !needsSchema || coordinator.serves(latest.epoch) else {
                 throw .overloaded("this node does not have the cluster's latest schema yet; try again, or use another node")
             }
         }
