@@ -65,6 +65,8 @@ package final class MergeCursor {
     /// these need not be looked at.
     private var leader = -1
     private var limit: UInt64 = 0
+    /// The source that comes next among those with the leader's word, or -1. In a scan, all rows of a partition have one word.
+    private var runnerUp: Int = -1
     /// The partition part of the current key; empty before the first.
     private(set) var partition = ByteWriter(capacity: 64)
     var partitionDeletion: Deletion?
@@ -360,6 +362,7 @@ package final class MergeCursor {
         guard best >= 0 else { return false }
         let first = heads[best]
         limit = .max
+        runnerUp = -1
         for index in heads.indices where heads[index].isLive {
             let isFirst = heads[index].word == first.word && heads[index].key.equals(first.key)
             if isFirst {
@@ -367,16 +370,20 @@ package final class MergeCursor {
                 pendingCount += 1
             } else {
                 limit = min(limit, heads[index].word)
+                if heads[index].word == first.word, runnerUp < 0 || comesBefore(index, runnerUp) { runnerUp = index }
             }
         }
         leader = pendingCount == 1 ? best : -1
         return true
     }
 
-    /// Makes the one source that has the next key the `leader`; false when words alone don't tell that there is one.
+    /// Makes the one source that has the next key the `leader`; false when all keys must be compared for that.
     @inline(__always)
     private func findLeader() -> Bool {
-        if leader >= 0, heads[leader].isLive, heads[leader].word < limit { return true }
+        if leader >= 0, heads[leader].isLive {
+            if heads[leader].word < limit || runnerUp >= 0 && comesBefore(leader, runnerUp) { return true }
+        }
+        runnerUp = -1
         guard let found = nearestByWord() else { return false }
         (leader, limit) = found
         return true
