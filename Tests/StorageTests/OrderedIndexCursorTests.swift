@@ -206,6 +206,20 @@ struct OrderedIndexCursorTests {
         #expect(found == (0..<150).map { ByteTerms.key("\($0)") })
     }
 
+    @Test("a scan asks for the cold postings or term filters of all files at once", arguments: [2, 9] as [UInt8])
+    func coldFiles(end: UInt8) throws {
+        let store = makeStore(cacheSize: 0)
+        for id in 0..<12 {
+            try put("\(id)", [UInt8(id)], at: 1, in: store)
+            try flush(store).cached = .nothing
+        }
+        let waiting = ShardBlocks.WaitingRead(since: 0) { _ in }
+        store.blocks.begin(waiting)
+        let scan = OrderedScan(index: 2, ranges: [KeyBounds(lower: [1], upper: [end])])
+        #expect(throws: StorageError.wouldBlock) { try read(scan, store) }
+        #expect(store.blocks.enlist(waiting).map(\.reader.fileNumber).sorted() == Array(1...12))
+    }
+
     @Test("rows that are read after their positions are dropped if they have lost their terms")
     func rowsAfterPositions() throws {
         let store = makeStore()

@@ -11,7 +11,7 @@ final class PostingCurrency {
     private final class Origin {
         var memtable: Memtable?
         var sstable: LiveSSTable?
-        /// The other sources, whose writes may be as new.
+        /// The other sources, whose writes to its tokens may be as new.
         var rivalMemtables: [Memtable] = []
         var rivalFiles: [LiveSSTable] = []
     }
@@ -31,6 +31,7 @@ final class PostingCurrency {
     init(_ sources: [PostingSource], of table: TableStore) {
         let memtables: [Memtable] = table.memtables.filter { !$0.isEmpty }
         let hasRangeDeletions: Bool = memtables.contains { $0.partitionDeletionCount > 0 || $0.markers.count > 0 }
+        let files: [LiveSSTable] = table.byTimestamp
         blocks = table.blocks
         hasSmallRows = table.largestRowSize <= 64 << 10
         origins = sources.map { source in
@@ -44,12 +45,15 @@ final class PostingCurrency {
             case .sstable(let reader, _):
                 let facts: SSTableStatistics = reader.statistics
                 guard facts.expiringCellCount + facts.partitionDeletionCount + facts.rangeMarkerCount == 0 else { return nil }
-                origin.sstable = table.sstables.first { $0.reader === reader }
+                origin.sstable = files.indices.first { files[$0].reader === reader }.map { files[$0] }
                 oldest = facts.minTimestamp
             }
             origin.rivalMemtables = memtables.filter { $0 !== origin.memtable }
-            origin.rivalFiles = table.byTimestamp.prefix { $0.reader.statistics.maxTimestamp >= oldest }
-                .filter { $0.reader !== origin.sstable?.reader }
+            let tokens: TokenRange = origin.sstable?.tokens ?? .all
+            for place in files.indices where files[place].tokens?.intersection(tokens) != nil {
+                guard files[place].reader.statistics.maxTimestamp >= oldest else { break }
+                if files[place].reader !== origin.sstable?.reader { origin.rivalFiles.append(files[place]) }
+            }
             return origin
         }
     }

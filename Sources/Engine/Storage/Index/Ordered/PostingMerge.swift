@@ -38,13 +38,20 @@ struct PostingMerge: ~Copyable {
         self.isReversed = isReversed
         guard let first = ranges.first else { return }
         heads.reserveCapacity(sources.count)
+        var isBlocked = false
         for number in sources.indices {
             let cursor = PostingCursor(sources[number])
             cursor.number = number
-            try seek(cursor, to: first)
-            heads.append(Head(cursor: cursor))
-            settle(cursor)
+            do throws(StorageError) {
+                try seek(cursor, to: first)
+                heads.append(Head(cursor: cursor))
+                settle(cursor)
+            } catch .wouldBlock {
+                // The other files ask for their blocks too, so that the disk reads them all at once.
+                isBlocked = true
+            }
         }
+        if isBlocked { throw .wouldBlock }
     }
 
     /// The stored term of the current posting; valid until `next`.

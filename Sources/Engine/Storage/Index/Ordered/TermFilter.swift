@@ -68,12 +68,19 @@ extension TableStore {
         guard !sstables.isEmpty, ranges.count <= 32, ranges.allSatisfy(terms.isOneKey) else { return postingSources }
         let hashes: [UInt64] = ranges.map { $0.lower.withView { TermFilter.hash(key: $0, index: index) } }
         var sources: [PostingSource] = memtablePostingSources
+        var isBlocked = false
         for sstable in sstables {
-            for hash in hashes where try sstable.reader.mayContain(term: hash, through: blocks) {
-                sources.append(.sstable(sstable.reader, blocks))
-                break
+            do throws(StorageError) {
+                for hash in hashes where try sstable.reader.mayContain(term: hash, through: blocks) {
+                    sources.append(.sstable(sstable.reader, blocks))
+                    break
+                }
+            } catch .wouldBlock {
+                // The other files ask for their pages too, so that the disk reads them all at once.
+                isBlocked = true
             }
         }
+        if isBlocked { throw .wouldBlock }
         return sources
     }
 }
