@@ -64,8 +64,6 @@ def test_a_build_that_has_joined_an_aborted_one_starts_over(db, pool):
     build = start_slow_build(pool, db.c, db.c)
     joined = pool.submit(db.c.create_index, "slow", unique=True)
     wait_for(lambda: len(builds(db.c)) == 2, "the second build")
-    # Few claims are left for its second try.
-    db.c.delete_many({"_id": {"$gt": 10}})
     abort(build, db.c)
     assert joined.result() == "slow_1"
     with pytest.raises(DuplicateKeyError):

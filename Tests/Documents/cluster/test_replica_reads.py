@@ -130,7 +130,8 @@ def test_replicas_read_no_more_documents_than_a_lone_node(db, cluster):
             collection.insert_many([each | {"part": 0} for part in range(4) for each in documents(random.Random(part), part)])
 
         def examined(collection, command):
-            return collection.database.command("explain", command, verbosity="executionStats")["executionStats"]["totalDocsExamined"]
+            explained = collection.database.command("explain", command, verbosity="executionStats")
+            return explained["executionStats"]["totalDocsExamined"]
 
         def is_as_cheap(command):
             if examined(both[1], command) <= examined(both[0], command) + 10 < 60:
