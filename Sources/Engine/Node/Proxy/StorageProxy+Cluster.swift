@@ -33,7 +33,7 @@ extension StorageProxy {
     package func replicaCount(of keyspace: String) -> Int? { node.coordinator?.view.placement(of: keyspace)?.factors.total }
 
     /// Whether some tokens of a keyspace have other replicas than the rest.
-    package func hasSeveralReplicaSets(in keyspace: String) -> Bool {
+    func hasSeveralReplicaSets(in keyspace: String) -> Bool {
         node.placement(of: keyspace)?.map.cut(KeyBounds(TokenRange.all), at: .min) != nil
     }
 

@@ -45,6 +45,9 @@ extension StorageProxy {
         return try result.get()
     }
 
+    /// Whether a scan of an index asks more shards than two reads by key do.
+    package var scansManyShards: Bool { !isAlone || node.shards.count > 2 }
+
     /// Whether this node has built an index.
     ///
     /// Only a hint for planning: `scanIndex` may still answer `notBuilt`.

@@ -7,8 +7,8 @@ internal import Node
 
 /// Answers an equality on a unique index with two reads by key: the term's claim, and the document that it names.
 ///
-/// A claim is only a hint. If its document has the term, no other one does. A missing or stale claim proves nothing, since a
-/// restore or a transaction may write a document before its claim, so the index is read then.
+/// A claim is only a hint, so its nearest replica is enough. If its document has the term, no other one does. A missing or stale
+/// claim proves nothing, since a restore or a transaction may write a document before its claim, so the index is read then.
 struct ClaimLookup {
     let plan: QueryPlan
     private let claim: Claim
@@ -16,11 +16,10 @@ struct ClaimLookup {
 
     /// Nil unless one of the plans is such an equality, and a scan of the index would cost more.
     ///
-    /// It does if it asks more than one replica set, or has to read the history for a transaction.
+    /// It does if it asks more than two shards, or has to read the history for a transaction.
     init?(among plans: [QueryPlan], of query: borrowing Query, in collection: Collection, _ operation: Operation) {
         guard !collection.uniqueIndexes.isEmpty, query.min == nil, query.max == nil,
-            operation.snapshot == nil
-                ? operation.proxy.hasSeveralReplicaSets(in: collection.table.keyspace) : operation.transaction != nil
+            operation.snapshot == nil ? operation.proxy.scansManyShards : operation.transaction != nil
         else { return nil }
         for plan in plans {
             guard let index = collection.uniqueIndexes.first(where: { $0.definition === plan.indexScan?.index }),
@@ -42,14 +41,14 @@ struct ClaimLookup {
             guard let id = await transaction.owners(of: [claim], in: collection, operation)[0] else { return nil }
             return try await transaction.snapshot.view(of: collection, operation).read(leading: [id], operation)[0].document
         }
-        func read(_ key: [UInt8], of table: TableSchema) async throws(DocumentError) -> DocumentRow {
-            try DocumentRow(await operation.read(leading: [key], of: table, at: scan.level, durable: operation.isDurable)[0])
-        }
         // The table of claims goes with its index, which may have been dropped since the planning.
-        guard let key = claim.row, let row = try? await read(key.key, of: key.table), let holder = Claims.Holder(row) else {
-            return nil
-        }
-        return try await read(DocumentRow.key(holder.owner), of: scan.table).document
+        guard let row = try? await Claims(collection: collection, operation: operation).read([claim], at: .one).first,
+            let holder = Claims.Holder(row)
+        else { return nil }
+        let key: [UInt8] = DocumentRow.key(holder.owner)
+        return try await DocumentRow(
+            operation.read(leading: [key], of: scan.table, at: scan.level, durable: operation.isDurable)[0]
+        ).document
     }
 
     /// The match, or none if the document fails the rest of the filter; nil if only the index can tell.
