@@ -37,6 +37,12 @@ def test_uncached_documents_are_read_only_if_they_are_returned_or_in_file_order(
     assert explained["totalKeysExamined"] < explained["nReturned"] / 2
 
 
+def test_batches_of_many_documents_end_near_a_megabyte_unless_the_client_sets_their_size(events):
+    sizes = [len(batch) for batch in events.find_raw_batches()]
+    assert 1_000_000 < max(sizes) < 1 << 20
+    assert [len(batch) for batch in events.find_raw_batches(batch_size=COUNT + 1)] == [sum(sizes)]
+
+
 @pytest.mark.parametrize("direction", [1, -1])
 def test_an_or_on_later_fields_of_an_index_jumps(db, direction):
     chance = random.Random(1)

@@ -14,6 +14,9 @@ final class Cursor: @unchecked Sendable {  // Owner: the task that took it from 
     /// So much of a command, and of a blocking stage, has no reservation of its own.
     private static let uncountedCommandSize: Int = 16 << 10
     private static let uncountedStageSize: Int = 64 << 10
+    /// A batch of many documents, for which the client has set no size, ends here. A longer one would save few round trips, and
+    /// each of its copies would need fresh pages of memory.
+    private static let defaultBatch: (countMin: Int, size: Int) = (1000, 1000 << 10)
 
     /// As replies show it.
     let namespace: String
@@ -76,6 +79,7 @@ final class Cursor: @unchecked Sendable {  // Owner: the task that took it from 
     @inline(__always)
     func prepare(count: Int, sizeMax: Int) async throws(DocumentError) -> Int {
         if buffer.isEmpty, count > 0, remaining > 0 { try await read(count: count, room: sizeMax) }
+        if count == .max, buffer.count >= Self.defaultBatch.countMin { return min(Self.defaultBatch.size, sizeMax) }
         // A large document must not be copied again for the few bytes behind it.
         return min(buffer.prefix(count).reduce(0) { $0 + $1.size + 8 }, max(1 << 20, (buffer.first?.size ?? 0) + 256))
     }
@@ -114,6 +118,11 @@ final class Cursor: @unchecked Sendable {  // Owner: the task that took it from 
             }
             let size: Int = reply.size + document.size
             guard added == 0 || size <= sizeMax else { return }
+            if size > Self.defaultBatch.size, added >= Self.defaultBatch.countMin, count == .max, mayShrink,
+                operation.service.quiesce.phase == .serving
+            {
+                return
+            }
             if size > reserved {
                 reserved = max(size, min(2 * reserved, sizeMax))
                 if added == 0 || !mayShrink {
