@@ -269,6 +269,18 @@ struct CompactionCase {
         #expect(reasons(isFlushed: false, age: 1024, size: 1 << 30) == [.tombstones])
     }
 
+    @Test func slicesMayBeLargerThanASixteenthButNotThanTheTarget() {
+        var conditions = CompactionConditions(space: TokenSpace([.all]), now: 0, graceHorizon: PurgeHorizon(0), flushSize: 1 << 20)
+        var settings = CompactionSettings(TableOptions())
+        let files = [SSTableFacts(number: 1, size: 1 << 30, tokens: .all)]
+        #expect(Levels(settings, conditions).sliceCount(for: files, of: files) == 16)
+        conditions.sliceSizeMin = 256 << 20
+        #expect(Levels(settings, conditions).sliceCount(for: files, of: files) == 4)
+        settings.targetSize = 128 << 20
+        settings.growth = 0
+        #expect(Levels(settings, conditions).sliceCount(for: files, of: files) == 8)
+    }
+
     /// A table of 90 days has 90 files that overlap, and writes must not wait for that to change.
     @Test func whatOptionsWantToBeApartIsNoBacklog() {
         let day: Int64 = 86_400

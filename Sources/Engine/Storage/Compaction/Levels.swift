@@ -228,7 +228,7 @@ package struct Levels: Sendable {
         let table = Double(all.reduce(0) { $0 + $1.size })
         let density = conditions.space.density(of: inputs.reduce(0) { $0 + $1.size }, in: tokens)
         let smallest = Double(settings.minSize)
-        let wanted = min(Double(settings.targetSize), max(smallest, table / 16))
+        let wanted = min(Double(settings.targetSize), max(smallest, Double(conditions.sliceSizeMin), table / 16))
         let base = Double(settings.baseSliceCount)
         guard density / base >= smallest else {
             return Levels.powerOfTwo(atMost: density / smallest)

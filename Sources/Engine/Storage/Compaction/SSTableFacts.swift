@@ -91,6 +91,8 @@ package struct CompactionConditions: Sendable {
     package var replacedShare: Double?
     /// The most bytes that a compaction may have now. While everything together has more, levels are merged.
     package var sizeMax = Int.max
+    /// The bytes that a slice should have even if that is more than a sixteenth of the table.
+    package var sliceSizeMin: Int = 0
 
     package init(
         space: TokenSpace,

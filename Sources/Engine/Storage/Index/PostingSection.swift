@@ -19,6 +19,8 @@ internal import Model
 enum PostingSection {
     /// The uncompressed size at which a block of postings is closed, in bytes.
     static let blockCount = 16_384
+    /// The same for a collection. Most of its scans need a few postings from every file, and each costs a whole block.
+    static let orderedBlockSize: Int = 4096
     /// The memory in which postings are sorted before they are written to temporary files, in bytes.
     static let sortMemory = 32 << 20
 }
@@ -99,7 +101,8 @@ final class PostingCollector {
         level: Int
     ) throws(StorageError) -> [Section] {
         defer { sorter.discard() }
-        let writer = PostingWriter(codec: codec, level: level)
+        let blockSize: Int = extracted.isEmpty ? PostingSection.blockCount : PostingSection.orderedBlockSize
+        let writer = PostingWriter(codec: codec, level: level, blockSize: blockSize)
         let start = output.offset
         var filter = TermFilter(indexes: extracted)
         try forEachPosting { (key, placeOffset) throws(StorageError) in
@@ -137,6 +140,7 @@ final class PostingCollector {
 private final class PostingWriter {
     private let codec: Codec
     private let level: Int
+    private let blockSize: Int
     private var data = BlockBuilder(
         restartInterval: SSTableFormat.dataRestartInterval,
         capacity: 2 * PostingSection.blockCount
@@ -148,7 +152,8 @@ private final class PostingWriter {
     private var scratch = ByteWriter(capacity: 64)
     private var counts: [(index: UInt32, postings: Int, terms: Int)] = []
 
-    init(codec: Codec, level: Int) {
+    init(codec: Codec, level: Int, blockSize: Int) {
+        self.blockSize = blockSize
         self.codec = codec
         self.level = level
         index = BlockIndexBuilder(codec: codec, level: level)
@@ -170,7 +175,7 @@ private final class PostingWriter {
         data.append(key: key, shared: shared, value: scratch.view)
         lastKey.truncate(to: shared)
         lastKey.append(key.dropFirst(shared))
-        if data.fill >= PostingSection.blockCount { try cutData(&output) }
+        if data.fill >= blockSize { try cutData(&output) }
     }
 
     private func count(_ key: ByteView, _ placeOffset: Int, _ shared: Int) {

@@ -205,6 +205,8 @@ extension ShardStore {
         conditions.memtableMinTimestamp = table.minTimestamps(oldestSegment: oldestLogSegment).write
         conditions.replacedShare = table.replacedShare
         conditions.sizeMax = compactionSizeMax
+        // A scan of an index seeks in every file, so a collection gets few of them while the disk has plenty of room.
+        if table.schema.collection != nil, !table.schema.indexes.isEmpty { conditions.sliceSizeMin = min(256 << 20, disk.free / 64) }
         return conditions
     }
 
