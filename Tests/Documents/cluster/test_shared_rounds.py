@@ -19,13 +19,13 @@ def shop(request):
 
 
 def test_the_events_of_ordered_batches_keep_their_order(shop):
-    keys = random.Random(1).sample(range(1000), 150)
+    keys = random.Random(1).sample(range(1000), 600)
     repeated = [keys[n % 7] for n in range(30)]
     shop.create_collection("c")
     with shop.c.watch() as stream:
         shop.c.insert_many({"_id": key, "n": 0} for key in keys)
-        shop.c.bulk_write([UpdateOne({"_id": key}, {"$inc": {"n": 1}}) for key in keys[::-5] + repeated])
-        expected = keys + keys[::-5] + repeated
+        shop.c.bulk_write([UpdateOne({"_id": key}, {"$inc": {"n": 1}}) for key in keys[::-20] + repeated])
+        expected = keys + keys[::-20] + repeated
         assert [next(stream)["documentKey"]["_id"] for _ in expected] == expected
 
 

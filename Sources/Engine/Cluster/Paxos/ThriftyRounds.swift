@@ -36,7 +36,7 @@ package struct ThriftyRounds: Hashable, Sendable {
 
         /// Makes the next operation a race if there has been none lately, and returns whether that is so.
         package mutating func callsForRace(at now: Int64) -> Bool {
-            guard lastWins.values.allSatisfy({ $0 < now - 100_000 }) else { return false }
+            guard lastWins.values.allSatisfy({ $0 < now - ThriftyRounds.racePause }) else { return false }
             countToRace = 1
             return true
         }
@@ -45,7 +45,9 @@ package struct ThriftyRounds: Hashable, Sendable {
     }
 
     /// This node needs no messages, so it is passed over only if it has not won for so many microseconds.
-    private static let localBonus: Int64 = 1_000_000
+    private static let localBonus: Int64 = 2_000_000
+    /// The microseconds between two races beside batches. A race costs more syncs than a whole batch.
+    private static let racePause: Int64 = 400_000
     /// One operation in so many commits at all replicas alike, which shows the fastest.
     private static let raceInterval: Int = 32
 

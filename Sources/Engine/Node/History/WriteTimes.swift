@@ -77,21 +77,30 @@ final class WriteTimes: @unchecked Sendable {  // The slots are atomic.
     func note(_ mutation: [UInt8], in tracked: TrackedKeyspace, lockTime: Int64? = nil) {
         let history = tracked.history.storageID
         let locks = lockTime == nil ? tracked.locks.storageID : nil
+        // All shards write the slots of a table, so its records share one write of them.
+        var run: (table: UUID, time: Int64)?
+        func endRun() {
+            guard let (table, time) = run.take() else { return }
+            raise(.anyRecord(in: tracked.history.id), to: time)
+            raise(.anyWrite(to: table), to: time)
+        }
+        defer { endRun() }
         // Storage refuses a malformed mutation.
         try? MutationReader.forEachEntry(of: mutation) { (storageID, key, fragment) throws(MalformedBytes) in
             guard storageID == history || storageID == locks, let value = try TrackedKeyspace.value(in: fragment) else { return }
             if storageID == history, let header = HistoryHeader(value) {
-                note(header, token: Key.token(of: key), in: tracked.history.id, at: lockTime ?? header.time)
+                let time: Int64 = lockTime ?? header.time
+                if run?.table != header.tableID { endRun() }
+                run = (header.tableID, max(run?.time ?? time, time))
+                note(header, token: Key.token(of: key), at: time)
             } else if storageID == locks, case .part(_, let part)? = try? LockRecord(decoding: value.array) {
                 note(part, in: tracked, lockTime: try RowFragment(fragment).base)
             }
         }
     }
 
-    private func note(_ header: HistoryHeader, token: Token, in history: UUID, at time: Int64) {
+    private func note(_ header: HistoryHeader, token: Token, at time: Int64) {
         let table = header.tableID
-        raise(.anyRecord(in: history), to: time)
-        raise(.anyWrite(to: table), to: time)
         raise(.document(token, of: table), to: time)
         if header.isVersion1 { raise(.version1Record(of: table), to: time) }
         guard header.kind != .insert else { return }

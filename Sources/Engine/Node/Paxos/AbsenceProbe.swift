@@ -23,20 +23,11 @@ private struct AbsenceProbe: Sendable {
         var chains: BatchChains = BatchChains(coordinator, shard, UpdateOptions())
         for index in indices { chains.add(index, at: partitions[index].withView { Key.token(of: $0) }, of: table) }
         if !chains.others.isEmpty { results.finish(chains.others[...]) { _ in false } }
-        for group in chains.groups {
-            for start in stride(from: 0, to: group.indices.count, by: PaxosBatch.countMax) {
-                ask(group.indices[start...].prefix(PaxosBatch.countMax), of: group, coordinator, shard, results)
-            }
-        }
+        for group in chains.batches { ask(group, coordinator, shard, results) }
     }
 
-    private func ask(
-        _ indices: ArraySlice<Int>,
-        of group: BatchChains.Group,
-        _ coordinator: Coordinator,
-        _ shard: Shard,
-        _ results: ShardedBatch<Bool>
-    ) {
+    private func ask(_ group: BatchChains.Group, _ coordinator: Coordinator, _ shard: Shard, _ results: ShardedBatch<Bool>) {
+        let indices: ArraySlice<Int> = group.indices[...]
         let timeout: UInt64 = proxy.limit(Self.timeout)
         let items: [PaxosBatch.Item] = indices.map {
             PaxosBatch.Item(TablePartition(table.storageID, partitions[$0]), ballot: Ballot(micros: 0, tag: 0))

@@ -52,6 +52,17 @@ struct BatchChains {
         if case let place?? = place { groups[place].indices.append(index) } else { others.append(index) }
     }
 
+    /// The groups, divided so that each fits into one batch.
+    var batches: [Group] {
+        groups.flatMap { group in
+            stride(from: 0, to: group.indices.count, by: PaxosBatch.countMax).map { start in
+                var batch: Group = group
+                batch.indices = Array(group.indices[start...].prefix(PaxosBatch.countMax))
+                return batch
+            }
+        }
+    }
+
     private mutating func findGroup(at token: Token, of table: TableSchema) -> Int? {
         guard
             let route = coordinator.paxosRoute(

@@ -67,7 +67,8 @@ final class BatchDriver<Update: PartitionUpdate>: @unchecked Sendable {  // Owne
         }
         others += chains.others
         let now: Int64 = Int64(coordinator.node.environment.clock.monotonicNanoseconds() / 1000)
-        for (place, group) in chains.groups.enumerated() {
+        // Ordered updates wait for each other's promises, so their batches run side by side.
+        for (place, group) in (source.order == nil ? chains.groups : chains.batches).enumerated() {
             let driver: BatchDriver = BatchDriver(source, coordinator, group)
             // A batch does not show which replicas are the fastest. A group's decision does, since it goes alone.
             if place == 0, !source.updates[first].managesLocks, !group.areFollowUps, shard.paxosStatistics.callsForRace(at: now) {

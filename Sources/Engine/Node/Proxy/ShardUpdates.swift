@@ -79,10 +79,10 @@ final class ShardUpdates<Update: PartitionUpdate>: @unchecked Sendable {  // Own
 
     private var coordinator: Coordinator? { proxy.coordinator(of: updates[0].table.keyspace, on: shard) }
 
-    /// Gives each update rounds of its own, a bounded number at a time.
+    /// Gives each update rounds of its own, a bounded number at a time. Ordered ones wait for each other, so all start.
     func runAlone(_ indices: ArraySlice<Int>, _ coordinator: Coordinator) {
         alone += indices
-        while runningCount < ShardedBatch<Update.Outcome>.concurrencyMax, let index = alone.popFirst() {
+        while order != nil || runningCount < ShardedBatch<Update.Outcome>.concurrencyMax, let index = alone.popFirst() {
             runningCount += 1
             var current: UpdateOptions = options
             // The batch must not wait for the same replica again and again.

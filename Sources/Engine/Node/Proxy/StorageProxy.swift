@@ -98,7 +98,7 @@ package struct StorageProxy: Sendable {
     ///
     /// In a cluster, all their first rounds must run at once.
     package static let orderedSizeMax: Int = 1 << 20
-    package var orderedCountMax: Int { isAlone ? 1024 : ShardedBatch<Void>.concurrencyMax }
+    package var orderedCountMax: Int { isAlone ? 1024 : 512 }
 }
 
 extension StorageProxy {

@@ -37,11 +37,24 @@ package struct TrackedKeyspace: Sendable {
     /// The row of a partition's lock, or with a suffix one of a `VersionedPartition`.
     func lockRow(of partition: TablePartition, suffix: [UInt8] = []) -> RowKey {
         var key: ByteWriter = ByteWriter(capacity: partition.key.count + 32)
-        key.append(partition.key)
-        key.append(Key.clustered)
-        (partition.storageID.bytes + suffix).withView { Key.appendComponent($0, type: .blob, descending: false, to: &key) }
-        key.append(Key.endRow)
+        partition.key.withView { Self.appendLockKey(of: $0, in: partition.storageID, suffix: suffix, to: &key) }
         return RowKey(locks, key.array)
+    }
+
+    private static func appendLockKey(of partition: ByteView, in table: UUID, suffix: [UInt8] = [], to key: inout ByteWriter) {
+        key.append(partition)
+        key.append(Key.clustered)
+        withUnsafeTemporaryAllocation(byteCount: 16 + suffix.count, alignment: 8) { name in
+            name.storeBytes(of: (table.high.bigEndian, table.low.bigEndian), as: (UInt64, UInt64).self)
+            name[16...].copyBytes(from: suffix)
+            Key.appendComponent(
+                ByteView(UnsafeRawBufferPointer(name)).prefix(16 + suffix.count),
+                type: .blob,
+                descending: false,
+                to: &key
+            )
+        }
+        key.append(Key.endRow)
     }
 
     /// The partition in which a group's outcome is decided.
@@ -74,20 +87,28 @@ package struct TrackedKeyspace: Sendable {
         return try bytes.map { (bytes) throws(MalformedBytes) in try LockRecord(decoding: bytes) }
     }
 
-    package func isLocked(_ table: TableSchema, partition: ByteView, on shard: Shard) throws(StorageError) -> Bool {
-        try isLocked(TablePartition(table.storageID, partition.array), .shard(shard))
+    /// - Parameters:
+    ///   - locks: a shard's rows of `$locks`.
+    ///   - key: is overwritten. Many calls share it, so that none allocates.
+    package static func isLocked(
+        _ partition: ByteView,
+        of table: TableSchema,
+        in locks: TableStore,
+        key: inout ByteWriter
+    ) throws(StorageError) -> Bool {
+        key.removeAll()
+        appendLockKey(of: partition, in: table.storageID, to: &key)
+        return holdsLock(try locks.get(key.view, partitionLength: partition.count))
     }
 
     private func isLocked(_ partition: TablePartition, _ lookup: RowLookup) throws(StorageError) -> Bool {
-        try lookup.withRow(lockRow(of: partition).key, partitionLength: partition.key.count, of: locks) { fragment in
-            // A damaged lock stays a lock.
-            do throws(MalformedBytes) {
-                guard let fragment else { return false }
-                return try Self.value(in: fragment) != nil
-            } catch {
-                return true
-            }
-        }
+        try lookup.withRow(lockRow(of: partition).key, partitionLength: partition.key.count, of: locks, Self.holdsLock)
+    }
+
+    private static func holdsLock(_ fragment: ByteView?) -> Bool {
+        guard let fragment else { return false }
+        // A damaged lock stays a lock.
+        do { return try value(in: fragment) != nil } catch { return true }
     }
 
     /// Runs the decision of an update, unless its partition is locked.

@@ -217,21 +217,26 @@ final class BulkInsert: LargeRowGate {
         let (store, tracked): (ShardStore, TrackedKeyspace?) = (shard.store, shard.tracking(of: collection.table))
         let rows: TableStore? = store.table(storageID: collection.table.storageID)
         let receipts: TableStore? = operation.retry == nil ? nil : store.table(storageID: collection.receipts.storageID)
-        var receiptKey: ByteWriter = ByteWriter(capacity: 128)
+        let locks: TableStore? = tracked.flatMap { store.table(storageID: $0.locks.storageID) }
+        let history: TableStore? = isProbe ? nil : tracked.flatMap { store.table(storageID: $0.history.storageID) }
+        var otherKey = ByteWriter(capacity: 128)
         var new: UInt64 = 0
         var failure: StorageError?
         for position in positions { withKey(at: position) { rows?.prefetch(new: $0, forWrite: !isProbe) } }
+        if let history { for position in positions { withKey(at: position, history.prefetch(_:)) } }
         for (bit, position) in positions.enumerated() {
             withKey(at: position) { key in
                 // It goes on after a lookup that must wait for the disk, so that the blocks are read together.
                 do throws(StorageError) {
                     let length: Int = Key.partitionLength(of: key)
-                    guard try rows?.get(key, partitionLength: length) == nil,
-                        try tracked?.isLocked(collection.table, partition: key.prefix(length), on: shard) != true
-                    else { return }
-                    receiptKey.removeAll()
-                    attempt(at: position)?.appendReceiptKey(besides: key, isInsert: true, to: &receiptKey)
-                    if try receipts?.get(receiptKey.view, partitionLength: length) == nil { new |= 1 << bit }
+                    guard try rows?.get(key, partitionLength: length) == nil else { return }
+                    if let locks, try TrackedKeyspace.isLocked(key.prefix(length), of: collection.table, in: locks, key: &otherKey)
+                    {
+                        return
+                    }
+                    otherKey.removeAll()
+                    attempt(at: position)?.appendReceiptKey(besides: key, isInsert: true, to: &otherKey)
+                    if try receipts?.get(otherKey.view, partitionLength: length) == nil { new |= 1 << bit }
                 } catch {
                     failure = failure ?? error
                 }
