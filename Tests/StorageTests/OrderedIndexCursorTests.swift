@@ -42,6 +42,20 @@ struct ByteTerms: TermExtractor {
     func isWholeKey(_ prefix: ByteView) -> Bool { prefix.count == 1 && prefix[0] < 200 }
 }
 
+/// Gives each byte of a cell a prefix of its own length, which some padding and the row's id follow.
+private struct SuffixedTerms: TermExtractor {
+    let padding: Int
+
+    static func prefix(_ value: UInt8) -> [UInt8] { Array(repeating: value, count: 10 * Int(value)) }
+
+    func extract(cell: ByteView, partitionKey: ByteView, into terms: inout TermList) {
+        for value in cell.buffer {
+            terms.bytes.append(Self.prefix(value) + Array(repeating: 7, count: padding))
+            terms.append(partitionKey)
+        }
+    }
+}
+
 @Suite("Index scans in term order")
 struct OrderedIndexCursorTests {
     private func makeStore(_ extractors: TermExtractorFactory? = ByteTerms.factory, cacheSize: Int = 4 << 20) -> TableStore {
@@ -128,6 +142,48 @@ struct OrderedIndexCursorTests {
     private func put(_ id: String, _ cell: [UInt8], at time: Int, in store: TableStore) throws {
         let fragment = TestEntries.value(cell, timestamp: Int64(time), isTombstone: cell.isEmpty)
         try store.apply(TestEntry(key: ByteTerms.key(id), value: fragment))
+    }
+
+    /// Cells have a few values, so a row is in several ranges. With the padding, some terms are overlong and others are not.
+    @Test("an interleaved scan gives the rows of its ranges by their suffixes", arguments: [0, PostingMerge.termLengthMax - 40])
+    func interleaving(padding: Int) throws {
+        var numbers = SeededNumbers(seed: 5)
+        let store = makeStore { _ in SuffixedTerms(padding: padding) }
+        var model: [String: [UInt8]] = [:]
+        let rowCount = padding == 0 ? 300 : 12
+        for write in 1...3 * rowCount {
+            let id = "\(1000 + Int.random(in: 0..<rowCount, using: &numbers))"
+            model[id] = (0..<Int.random(in: 0...3, using: &numbers)).map { _ in UInt8.random(in: 1...5, using: &numbers) }
+            try put(id, model[id] ?? [], at: write, in: store)
+            if write == rowCount || write == 2 * rowCount { try flush(store) { _ in SuffixedTerms(padding: padding) } }
+        }
+        let values: [UInt8] = [1, 2, 4, 5]
+        let prefixes = values.map(SuffixedTerms.prefix)
+        let ranges = prefixes.map { KeyBounds(lower: $0, upper: $0 + [0xFF]) }
+        let expected = model.filter { $0.value.contains(where: values.contains) }.keys.sorted().map(ByteTerms.key)
+        for (isReversed, rowsMax) in [(false, 1), (true, 1), (false, 7), (true, 1000)] {
+            var scan = try #require(
+                OrderedScan(index: 2, interleaving: ranges, prefixLengths: prefixes.map(\.count), isReversed: isReversed)
+            )
+            scan.rowsMax = rowsMax
+            #expect(try keys(scan, store, tokens: .all) == (isReversed ? expected.reversed() : expected))
+        }
+        #expect(OrderedScan(index: 2, interleaving: [ranges[0], ranges[0]], prefixLengths: [1, 1], isReversed: false) == nil)
+    }
+
+    @Test("an interleaved scan skips the stale postings of each range, and no live one between them")
+    func interleavedQueue() throws {
+        let store = makeStore()
+        for id in 100..<400 { try put("\(id)", [UInt8(1 + id % 3)], at: 1, in: store) }
+        for id in 100..<390 where id % 3 != 1 { try put("\(id)", [], at: 2, in: store) }
+        let ranges = [KeyBounds(lower: [1], upper: [2]), KeyBounds(lower: [3], upper: [4])]
+        var scan = try #require(OrderedScan(index: 2, interleaving: ranges, prefixLengths: [1, 1], isReversed: false))
+        scan.rowsMax = 1
+        for examined in [194, 3] {
+            guard case .page(let page) = try read(scan, store) else { throw StorageError.wouldBlock }
+            #expect(page.rows.map(\.key.array) == [ByteTerms.key("390")] && page.keysExamined == examined)
+        }
+        #expect(try keys(OrderedScan(index: 2), store, tokens: .all).count == 107)
     }
 
     @Test("a work queue skips its stale postings, and finds what is written among them", arguments: [false, true])

@@ -25,6 +25,8 @@ QUERIES = {
     "filter": lambda c, part: list(c.find({"part": part, "tag": {"$ne": 1}}).sort(ORDER).limit(3)),
     "costly filter": lambda c, part: list(c.find({"part": part, "$expr": COSTLY}).sort(ORDER).limit(2)),
     "or": lambda c, part: list(c.find({"part": part, "$or": [{"k": 3}, {"n": {"$lt": 200}}]}).sort(ORDER).hint(INDEX)),
+    "merge": lambda c, part: list(c.find({"part": part, "k": {"$in": [0, 1, 7]}}, batch_size=4).sort("n", -1).limit(30)),
+    "merge with a skip": lambda c, part: list(c.find({"part": part, "k": {"$in": list(range(8))}}).sort("n").skip(33).limit(5)),
     "distinct": lambda c, part: c.distinct("k", {"part": part}),
     "first": lambda c, part: list(
         c.aggregate([{"$match": {"part": part}}, {"$sort": dict(ORDER)}, {"$group": {"_id": "$k", "first": {"$first": "$$ROOT"}}}])
@@ -101,6 +103,21 @@ def test_index_scans_are_right_when_a_replica_is_stale_and_another_is_down(db, c
                     assert query(coordinator[db.name].c, part) == query(db.c, part), (name, part)
             assert list(second[db.name].c.find()) == list(db.c.find())
         client.drop_database(db.name)
+
+
+def test_a_unique_value_is_found_through_a_replica_whose_claims_are_stale(cluster):
+    fresh, stale, _ = cluster
+    with fresh.connect(w=3) as client:
+        users = client.stale_claims.users
+        users.create_index("name", unique=True)
+        users.insert_many({"_id": n, "name": name} for n, name in enumerate(["changed", "passed on", "deleted"]))
+        with without(stale, cluster), fresh.connect() as writer:
+            changes = [UpdateOne({"_id": 0}, {"$set": {"n": 1}}), UpdateOne({"_id": 1}, {"$set": {"name": "new"}})]
+            writer.stale_claims.users.bulk_write([*changes, DeleteOne({"_id": 2}), InsertOne({"_id": 3, "name": "passed on"})])
+        with stale.connect() as second:
+            expected = {"changed": [{"_id": 0, "n": 1}], "passed on": [{"_id": 3}], "new": [{"_id": 1}], "deleted": []}
+            assert {name: list(second.stale_claims.users.find({"name": name}, {"name": 0})) for name in expected} == expected
+        client.drop_database("stale_claims")
 
 
 def test_a_snapshot_finds_a_document_that_both_of_its_replicas_leave_out(cluster):

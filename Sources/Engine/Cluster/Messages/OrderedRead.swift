@@ -9,7 +9,9 @@ package import Model
 ///
 ///     body = timeout (varint) storage-id (16) index (4) reversed (1) single-key-fields (4) rows-max bytes-max (varints)
 ///            now (signed varint) after (length-prefixed) ranges tokens
-///            [ digest-column (4) digest-tokens [ is-count (1) skip-count (varint) program (length-prefixed) write-key (4)* ] ]
+///            [ digest-column (4) digest-tokens [ flags (1) prefix-length (varint)* skip-count (varint) program (length-prefixed)
+///            write-key (4)* ] ]
+///     flags = 01 is a count, 02 has a prefix length for each range
 package struct OrderedReadRequest: MessageBody {
     /// In microseconds.
     package var timeout: UInt64 = 0
@@ -31,8 +33,9 @@ package struct OrderedReadRequest: MessageBody {
     /// It must be empty below `ClusterFeature.readDigests`.
     package var digestTokens: [TokenRange] = []
     package var digestColumn: UInt32 = 0
-    /// These three need `ClusterFeature.replicaScans`. A count has no pages, and keeps the rows of `digestTokens` apart.
+    /// These four need `ClusterFeature.replicaScans`. A count has no pages, and keeps the rows of `digestTokens` apart.
     package var isCount: Bool = false
+    package var prefixLengths: [Int] = []
     package var skipCount: Int = 0
     package var program: [UInt8] = []
     /// As in `ClockMessage.writeTimes`, to be looked up after the read. They need `ClusterFeature.historyDeltas`.
@@ -57,12 +60,13 @@ package struct OrderedReadRequest: MessageBody {
         after.withView { writer.appendLengthPrefixed($0) }
         ranges.append(to: &writer)
         writer.append(ranges: tokens)
-        let isPlain: Bool = !isCount && skipCount == 0 && program.isEmpty && writeKeys.isEmpty
+        let isPlain: Bool = !isCount && prefixLengths.isEmpty && skipCount == 0 && program.isEmpty && writeKeys.isEmpty
         guard !digestTokens.isEmpty || !isPlain else { return }
         writer.appendBigEndian(digestColumn)
         writer.append(ranges: digestTokens)
         guard !isPlain else { return }
-        writer.append(isCount ? 1 : 0)
+        writer.append((isCount ? 1 : 0) | (prefixLengths.isEmpty ? 0 : 2))
+        for length in prefixLengths { writer.appendVarint(length) }
         writer.appendVarint(min(skipCount, rowsMax))
         program.withView { writer.appendLengthPrefixed($0) }
         for key in writeKeys { writer.appendBigEndian(key) }
@@ -84,7 +88,9 @@ package struct OrderedReadRequest: MessageBody {
         digestColumn = try reader.readBigEndian()
         digestTokens = try reader.readRanges()
         guard !reader.isAtEnd else { return }
-        isCount = try reader.readByte() != 0
+        let flags: UInt8 = try reader.readByte()
+        isCount = flags & 1 != 0
+        for range in ranges where flags & 2 != 0 { prefixLengths.append(try reader.readCount(max: range.lower.count)) }
         skipCount = try reader.readCount(max: Int(Int32.max))
         program = try reader.readLengthPrefixed().array
         while !reader.isAtEnd { writeKeys.append(try reader.readBigEndian()) }

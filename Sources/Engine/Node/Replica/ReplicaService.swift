@@ -119,7 +119,7 @@ final class ReplicaService: Sendable {
             case .orderedRead:
                 let request = try OrderedReadRequest(decoding: message.body)
                 let program: IndexProgram? = node.scanPrograms.loadForIndex(request.program, isReversed: request.isReversed)
-                read(request.localScan(program), terms(request.timeout)) {
+                read(try request.localScan(program), terms(request.timeout)) {
                     $0.map { OrderedReadAnswer($0, to: request, on: self.node) }.tell(as: .orderedReadAnswer, answer)
                 }
             case .nearest:

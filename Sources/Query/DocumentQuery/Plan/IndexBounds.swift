@@ -129,6 +129,13 @@ struct IndexBounds {
         part.isHashed ? KeyPattern.Part.hashed(key) : part.isDescending ? key.map(~) : key
     }
 
+    /// How many bytes the first fields take in a term; nil unless each has one value.
+    func prefixLength(ofFirst count: Int, in pattern: KeyPattern) -> Int? {
+        guard count <= fields.count, fields.prefix(count).allSatisfy(\.isPoint), !pattern.parts.contains(where: \.isWildcardPath)
+        else { return nil }
+        return zip(fields.prefix(count), pattern.parts).reduce(0) { $0 + stored($1.0.intervals[0].lower.prefix, as: $1.1).count }
+    }
+
     func ranges(in index: IndexDefinition) -> [TermRange] {
         let pattern = index.pattern
         var prefixes: [[UInt8]] = [[]]

@@ -132,6 +132,21 @@ struct IndexCandidate {
         return parts.isEmpty ? nil : parts
     }
 
+    /// For one of `sortedParts`, how many bytes of its terms precede the fields of the sort; nil unless those end the index.
+    func prefixLength(before sort: SortOrder) -> Int? {
+        let paths: [QueryPath] = sort.pattern.parts.map(\.path)
+        let parts =
+            pattern.parts
+            + (paths.last?.isID == true && pattern.parts.last?.path.isID != true ? IndexDefinition.id.pattern.parts : [])
+        guard let order, parts.suffix(paths.count).map(\.path) == paths,
+            // A field with one value in this part has no say in its direction, but it has in the merge.
+            zip(parts.suffix(paths.count), sort.pattern.parts).allSatisfy({
+                !$0.isHashed && ($0.isDescending != $1.isDescending) == order.isReversed
+            })
+        else { return nil }
+        return alternatives[0].prefixLength(ofFirst: parts.count - paths.count, in: pattern)
+    }
+
     /// Ranks the candidates before anything is known of the data. Higher is better; 0 is no better than a collection scan.
     func score(hasLimit: Bool) -> Int {
         let definition = index.definition

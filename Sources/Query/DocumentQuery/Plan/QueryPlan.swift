@@ -94,6 +94,8 @@ package final class QueryPlan: @unchecked Sendable {  // Owner: its query; nothi
     let sort: SortOrder?
     /// Whether the scans of a union prove the whole filter.
     package internal(set) var givesOnlyMatches: Bool = false
+    /// For each of `scans`, the bytes of its terms before the sort key; empty unless it merges parts of one index by those keys.
+    package internal(set) var prefixLengths: [Int] = []
     /// Whether the query prescribes it, so that no collection scan may take its place.
     var isForced: Bool = false
     /// Whether `min` and `max` prescribe its range.

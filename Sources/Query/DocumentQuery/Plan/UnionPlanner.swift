@@ -17,7 +17,13 @@ struct UnionPlanner {
     func merge(of candidate: IndexCandidate, _ filter: AnalyzedFilter, countMax: Int = scanCountMax) -> QueryPlan? {
         guard let sort, candidate.order == nil, let parts = candidate.sortedParts(for: sort, countMax: countMax) else { return nil }
         let keys: KeyAnalysis? = KeyAnalysis(candidate, conjuncts: filter.conjuncts, collator: analyzed.filter.collator)
-        return union(of: parts.map { [QueryPlan($0, filter: analyzed.filter, sort: sort, keys: keys)] }, isSorted: true)
+        let plan: QueryPlan = union(
+            of: parts.map { [QueryPlan($0, filter: analyzed.filter, sort: sort, keys: keys)] },
+            isSorted: true
+        )
+        let lengths: [Int] = parts.compactMap { $0.prefixLength(before: sort) }
+        if lengths.count == parts.count { plan.prefixLengths = lengths }
+        return plan
     }
 
     /// For each `$or` whose branches all have an index: a merge in the sort order if there is one, and a plain union.

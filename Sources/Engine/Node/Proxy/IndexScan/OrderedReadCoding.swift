@@ -15,6 +15,7 @@ extension OrderedReadRequest {
         bytesMax = scan.bytesMax
         after = scan.after ?? []
         isCount = scan.isCount
+        prefixLengths = scan.prefixLengths
         skipCount = scan.skipCount
     }
 
@@ -24,8 +25,12 @@ extension OrderedReadRequest {
         return place < digestTokens.count && digestTokens[place].contains(token)
     }
 
-    func localScan(_ program: IndexProgram?) -> LocalIndexScan {
-        var scan = OrderedScan(index: index, ranges: ranges, isReversed: isReversed)
+    func localScan(_ program: IndexProgram?) throws(MalformedBytes) -> LocalIndexScan {
+        let asked: OrderedScan? =
+            prefixLengths.isEmpty
+            ? OrderedScan(index: index, ranges: ranges, isReversed: isReversed)
+            : OrderedScan(index: index, interleaving: ranges, prefixLengths: prefixLengths, isReversed: isReversed)
+        guard var scan = asked else { throw MalformedBytes(offset: 0, expected: "ranges that can be interleaved") }
         scan.singleKeyFields = singleKeyFields
         scan.rowsMax = rowsMax
         scan.bytesMax = bytesMax

@@ -135,7 +135,8 @@ final class ReplicaIndexScan: FanOutQuery {
     }
 
     func readOwnPart(_ place: Int, of cover: ReplicaCover, _ terms: RequestTerms, done: @escaping @Sendable (IndexPage?) -> Void) {
-        fanOut.coordinator.replica.read(request(for: place, of: cover).localScan(program?.tests), terms) { result in
+        guard let local = try? request(for: place, of: cover).localScan(program?.tests) else { return done(nil) }
+        fanOut.coordinator.replica.read(local, terms) { result in
             if case .success(.page(let page)) = result { done(page) } else { done(nil) }
         }
     }

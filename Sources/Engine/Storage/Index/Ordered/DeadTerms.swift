@@ -61,7 +61,7 @@ extension [KeyBounds] {
     }
 }
 
-/// The stale postings and dead ranges that a scan has passed since its last live posting.
+/// The stale postings and dead ranges that a scan has passed since the last live posting of one of its ranges.
 struct DeadRun {
     /// Fewer stale postings are not worth a range.
     private static let countMin: Int = 16
@@ -71,29 +71,23 @@ struct DeadRun {
     private var lower: [UInt8] = []
     private var upper: [UInt8] = []
     private var count: Int = 0
-    /// Which of the scan's ranges the run is in.
-    ///
-    /// Nothing is known of the terms between those.
-    private(set) var rangeNumber: Int = 0
 
     var isEmpty: Bool { count == 0 }
 
-    mutating func add(_ term: ByteView, rangeNumber: Int, isReversed: Bool) {
+    mutating func add(_ term: ByteView, isReversed: Bool) {
         if isEmpty || isReversed { lower.refill(term) }
         if isEmpty || !isReversed {
             upper.refill(term)
             upper.append(0)
         }
         count += 1
-        self.rangeNumber = rangeNumber
     }
 
     /// A known range is worth noting again as soon as anything joins it.
-    mutating func add(_ known: KeyBounds, rangeNumber: Int) {
+    mutating func add(_ known: KeyBounds) {
         if isEmpty || known.lower.lexicographicallyPrecedes(lower) { lower = known.lower }
         if isEmpty || upper.lexicographicallyPrecedes(known.upper) { upper = known.upper }
         count += Self.countMin - 1
-        self.rangeNumber = rangeNumber
     }
 
     /// Ends the run, and gives its range if that is worth noting.

@@ -45,6 +45,9 @@ package final class OrderedIndexCursor: @unchecked Sendable {  // Owner: the sha
     /// The last term that is done with; empty before the first.
     private var position = ByteWriter(capacity: 64)
     private var deadRun = DeadRun()
+    /// The range of `deadRun`, and the runs of the other ranges of an interleaved scan.
+    private var rangeNumber: Int = 0
+    private var otherDeadRuns: [DeadRun]
     private var hasMetLivePosting = false
     private var work: Int = 0
     private var failureCount: Int = 0
@@ -71,6 +74,7 @@ package final class OrderedIndexCursor: @unchecked Sendable {  // Owner: the sha
         self.tokens = tokens
         self.secondaryTokens = secondaryTokens
         self.now = now
+        otherDeadRuns = Array(repeating: DeadRun(), count: scan.prefixLengths.count)
     }
 
     /// Makes `read` take these rows, which an earlier page gave without fragments. It drops those that have lost their term since.
@@ -100,25 +104,25 @@ package final class OrderedIndexCursor: @unchecked Sendable {  // Owner: the sha
         if givenRows != nil { return try takeGivenRows(source) }
         let ranges = withPosition { scan.rest(of: window, after: $0) }
         let sources = try table.postingSources(of: scan.index, in: scan.ranges, terms)
-        var postings = try PostingMerge(sources, index: scan.index, ranges: ranges, isReversed: scan.isReversed)
+        var postings = try PostingMerge(sources, of: scan, ranges: ranges)
         let dead = table.deadTerms.ranges(of: scan.index, at: now)
         // Only its terms tell at which of several postings in the scan a row belongs.
         let hasOnePosting: Bool = fields == 0 || (scan.ranges.count == 1 && terms.isOneKey(scan.ranges[0]))
         var currency: PostingCurrency?
         neededRows = neededRows(of: table, mayDefer: hasOnePosting)
         // A write may come before the next turn.
-        defer { endDeadRun(table) }
+        defer { endDeadRuns(table) }
         var batch = PostingBatch()
         var hasMore = try postings.next()
         while hasMore, !isFull {
-            if postings.term.count >= PostingMerge.termLengthMax {
+            enterRange(postings.rangeNumber, of: table)
+            if let shared = postings.overlongPart?.array {
                 if scan.grouping != nil, source.isMultikey { return .multikey(fields: fields) }
-                endDeadRun(table)
-                guard let goesOn = try takeOverlong(&postings, source) else { break }
+                endDeadRuns(table)
+                guard let goesOn = try takeOverlong(&postings, sharing: shared, source) else { break }
                 hasMore = goesOn
             } else if let place = dead.place(of: postings.term) {
-                if postings.rangeNumber != deadRun.rangeNumber { endDeadRun(table) }
-                deadRun.add(dead[place], rangeNumber: postings.rangeNumber)
+                deadRun.add(dead[place])
                 move(to: postings.term, source)
                 postings.skip(dead[place])
                 hasMore = try postings.next()
@@ -141,7 +145,7 @@ package final class OrderedIndexCursor: @unchecked Sendable {  // Owner: the sha
                     )
                     hasMore = try postings.next()
                 } while hasMore && isAdmitted && batch.count < batchSize
-                    && postings.term.count < PostingMerge.termLengthMax && dead.place(of: postings.term) == nil
+                    && postings.overlongPart == nil && dead.place(of: postings.term) == nil
                     && admits(postings.term)
                 // For a few rows it costs more than it saves.
                 let locates: Bool = batch.count >= (currency == nil ? 8 : 2) && hasOnePosting && scan.seen == nil
@@ -280,10 +284,11 @@ package final class OrderedIndexCursor: @unchecked Sendable {  // Owner: the sha
                 throw .wouldBlock
             }
             guard !isStopped else { return false }
-            if !isStale || batch.rangeNumber(number) != deadRun.rangeNumber { endDeadRun(source.table) }
+            enterRange(batch.rangeNumber(number), of: source.table)
             if isStale {
-                deadRun.add(batch.term(number), rangeNumber: batch.rangeNumber(number), isReversed: scan.isReversed)
+                deadRun.add(batch.term(number), isReversed: scan.isReversed)
             } else {
+                endDeadRun(source.table)
                 hasMetLivePosting = true
             }
         }
@@ -401,6 +406,26 @@ package final class OrderedIndexCursor: @unchecked Sendable {  // Owner: the sha
         source.table.blocks.release()
     }
 
+    /// A dead run stays within one range, since nothing is known of the terms between those.
+    private func enterRange(_ number: Int, of table: TableStore) {
+        guard number != rangeNumber else { return }
+        if scan.isInterleaved {
+            swap(&deadRun, &otherDeadRuns[rangeNumber])
+            swap(&deadRun, &otherDeadRuns[number])
+        } else {
+            endDeadRun(table)
+        }
+        rangeNumber = number
+    }
+
+    private func endDeadRuns(_ table: TableStore) {
+        endDeadRun(table)
+        for number in otherDeadRuns.indices where !otherDeadRuns[number].isEmpty {
+            enterRange(number, of: table)
+            endDeadRun(table)
+        }
+    }
+
     private func endDeadRun(_ table: TableStore) {
         if !deadRun.isEmpty, let range = deadRun.end() { table.deadTerms.add(range, of: scan.index, at: now) }
     }
@@ -445,16 +470,19 @@ package final class OrderedIndexCursor: @unchecked Sendable {  // Owner: the sha
     /// They are stored in token order, so their whole terms are extracted and sorted first.
     ///
     /// - Returns: whether postings follow the run; nil if the page ends within it.
-    private func takeOverlong(_ postings: inout PostingMerge, _ source: Source) throws(StorageError) -> Bool? {
-        let stored = postings.term.array
+    private func takeOverlong(
+        _ postings: inout PostingMerge,
+        sharing shared: [UInt8],
+        _ source: Source
+    ) throws(StorageError) -> Bool? {
         var rows: [(term: [UInt8], key: [UInt8])] = []
         var byteCount = 0
         // Rows from this term on are left to the next page.
         var limit: [UInt8]?
         let precedes = { [scan] (a: [UInt8], b: [UInt8]) in a.withView { a in b.withView { scan.precedes(a, $0) } } }
         var hasMore = true
-        while hasMore, stored.withView({ postings.term.equals($0) }) {
-            if isAsked(postings.place), let term = try wholeTerm(postings.place, source), term.starts(with: stored),
+        while hasMore, shared.withView({ postings.overlongPart?.equals($0) == true }) {
+            if isAsked(postings.place), let term = try wholeTerm(postings.place, source), term.starts(with: postings.term.buffer),
                 withPosition({ $0.map { position in term.withView { scan.precedes(position, $0) } } ?? true }),
                 limit.map({ precedes(term, $0) }) ?? true, source.windowEnd.map({ !precedes($0, term) }) ?? true
             {

@@ -6,6 +6,9 @@ package import Model
 /// Asks for the next page of an index with extracted terms, in term order.
 ///
 /// Each row comes once: at the first of its terms, in scan direction, that lies in `ranges`.
+///
+/// An *interleaved* scan orders the terms by their *suffixes*, which follow the prefix that each range fixes. It serves an `$in` on
+/// the first field with a sort on the second.
 package struct OrderedScan: Sendable {
     /// Decides whether a row belongs in the page.
     ///
@@ -17,13 +20,17 @@ package struct OrderedScan: Sendable {
 
     /// A page stays within a window of this many ranges.
     package static let windowSize: Int = 1024
+    /// The most ranges of an interleaved scan, since each has a cursor in every file, and the most bytes of a prefix.
+    package static let interleavingMax: (ranges: Int, prefix: Int) = (32, 4096)
 
     /// The index's id.
     package let index: UInt32
-    /// Ranges of terms as the extractor makes them, ascending, with a gap between any two.
+    /// Ranges of terms as the extractor makes them, ascending. Unless they are interleaved, there is a gap between any two.
     ///
     /// An empty `upper` is above every term.
-    package let ranges: [KeyBounds]
+    package private(set) var ranges: [KeyBounds]
+    /// For each range, the length of its prefix; empty unless the scan is interleaved.
+    package private(set) var prefixLengths: [Int] = []
     package let isReversed: Bool
     /// Resumes behind this position: `IndexPage.next`, or the `position` of any row.
     ///
@@ -62,8 +69,8 @@ package struct OrderedScan: Sendable {
     package var grouping: Grouping?
     /// Set it if the predicate alone decides and the order does not matter: rows may then come at stale postings.
     package var seen: SeenRows?
-    /// A hash of the index, the ranges and the direction.
-    let identity: UInt64
+    /// A hash of the index, the ranges and their order.
+    private(set) var identity: UInt64
 
     /// A scan of `ranges`, which may overlap and be in any order.
     package init(index: UInt32, ranges: [KeyBounds] = [KeyBounds(lower: [], upper: [])], isReversed: Bool = false) {
@@ -75,6 +82,24 @@ package struct OrderedScan: Sendable {
             }
         }
     }
+
+    /// An interleaved scan; nil unless the ranges are ascending, disjoint, and within `interleavingMax`.
+    ///
+    /// All terms of a range must start with its prefix.
+    package init?(index: UInt32, interleaving ranges: [KeyBounds], prefixLengths: [Int], isReversed: Bool) {
+        guard (1...Self.interleavingMax.ranges).contains(ranges.count), prefixLengths.count == ranges.count,
+            zip(ranges, prefixLengths).allSatisfy({ $1 <= min($0.lower.count, Self.interleavingMax.prefix) }),
+            zip(ranges, ranges.dropFirst()).allSatisfy({ !$0.endsAbove($1.lower) })
+        else { return nil }
+        self.init(index: index, ranges: ranges, isReversed: isReversed)
+        self.ranges = ranges
+        self.prefixLengths = prefixLengths
+        for (range, length) in zip(ranges, prefixLengths) {
+            identity = range.lower.withView { [identity] in FirstTerms.hash($0.prefix(length), after: identity) }
+        }
+    }
+
+    package var isInterleaved: Bool { !prefixLengths.isEmpty }
 
     private static func normalized(_ ranges: [KeyBounds]) -> [KeyBounds] {
         let isNormal: Bool = ranges.indices.allSatisfy {
@@ -95,7 +120,15 @@ package struct OrderedScan: Sendable {
     }
 
     /// Whether position `a` comes before position `b` in scan direction.
-    package func precedes(_ a: ByteView, _ b: ByteView) -> Bool { isReversed ? a.compare(b) > 0 : a.compare(b) < 0 }
+    package func precedes(_ a: ByteView, _ b: ByteView) -> Bool {
+        var order: Int = isInterleaved ? suffix(of: a).compare(suffix(of: b)) : 0
+        if order == 0 { order = a.compare(b) }
+        return isReversed ? order > 0 : order < 0
+    }
+
+    private func suffix(of term: ByteView) -> ByteView {
+        ranges.place(of: term).map { term.dropFirst(min(prefixLengths[$0], term.count)) } ?? term
+    }
 
     func contains(_ term: ByteView) -> Bool { ranges.place(of: term) != nil }
 
@@ -116,8 +149,9 @@ package struct OrderedScan: Sendable {
         return (window, start + window.count == ranges.count ? nil : window.last?.upper)
     }
 
-    /// What is left of a window behind a position, in scan direction.
+    /// What is left of a window behind a position, in scan direction. Interleaved ranges keep their places.
     package func rest(of ranges: [KeyBounds], after position: ByteView?) -> [KeyBounds] {
+        if isInterleaved { return position.map(interleavedRanges(after:)) ?? ranges }
         guard let position else { return isReversed ? ranges.reversed() : ranges }
         if isReversed {
             let count = ranges.prefixCount { range in range.lower.withView { $0.compare(position) < 0 } }
@@ -130,6 +164,19 @@ package struct OrderedScan: Sendable {
             rest[0] = KeyBounds(lower: position.array + [0], upper: first.upper)
         }
         return rest
+    }
+
+    private func interleavedRanges(after position: ByteView) -> [KeyBounds] {
+        let suffix: ByteView = suffix(of: position)
+        return zip(ranges, prefixLengths).map { range, length in
+            var bound = Array(range.lower.prefix(length))
+            bound += suffix.buffer
+            // The whole terms decide between equal suffixes.
+            let order: Int = bound.withView { $0.compare(position) }
+            if order < 0 || (order == 0 && !isReversed) { bound.append(0) }
+            if isReversed { return range.endsAbove(bound) ? KeyBounds(lower: range.lower, upper: bound) : range }
+            return range.lower.lexicographicallyPrecedes(bound) ? KeyBounds(lower: bound, upper: range.upper) : range
+        }
     }
 }
 

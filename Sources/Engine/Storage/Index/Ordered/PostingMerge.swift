@@ -6,6 +6,7 @@ internal import Model
 /// Iterates over the postings of one index in some term ranges, merged from all sources, forward or backward.
 ///
 /// A posting that several sources have comes once. A term that was cut comes if the whole one could be in a range.
+/// Each source has one cursor, or in an interleaved scan one for each range.
 /// Use it within one turn of the shard: the sources must not change.
 struct PostingMerge: ~Copyable {
     /// The most bytes of a term that a posting stores.
@@ -15,12 +16,20 @@ struct PostingMerge: ~Copyable {
     /// A cursor and its key, which is compared often.
     private struct Head {
         let cursor: PostingCursor
+        /// The range at which it starts, and in an interleaved scan stays.
+        let rangeNumber: Int
+        let prefixLength: Int
         var key: ByteView = .empty
+
+        /// The part of the key that gives the order.
+        var suffix: ByteView { key.dropFirst(min(PostingMerge.indexLength + prefixLength, key.count)) }
     }
 
     private let index: UInt32
     private let isReversed: Bool
-    /// In scan direction; those before `rangeNumber` are done.
+    private let isInterleaved: Bool
+    /// So many bytes of a term's suffix are stored in every range.
+    private let suffixLengthMax: Int
     private var ranges: [KeyBounds]
     private(set) var rangeNumber = 0
     /// The cursors that stand at a posting of the index, the next one last.
@@ -28,27 +37,34 @@ struct PostingMerge: ~Copyable {
     private var target = ByteWriter(capacity: 128)
     private var current = ByteWriter(capacity: 128)
     private var placeOffset = 0
+    private var prefixLength: Int = 0
 
     /// A merge that stands before its first posting.
     ///
-    /// `ranges` are in scan direction.
-    init(_ sources: [PostingSource], index: UInt32, ranges: [KeyBounds], isReversed: Bool) throws(StorageError) {
-        self.index = index
+    /// - Parameter ranges: from `OrderedScan.rest`.
+    init(_ sources: [PostingSource], of scan: OrderedScan, ranges: [KeyBounds]) throws(StorageError) {
         self.ranges = ranges
-        self.isReversed = isReversed
-        guard let first = ranges.first else { return }
-        heads.reserveCapacity(sources.count)
+        index = scan.index
+        isReversed = scan.isReversed
+        isInterleaved = scan.isInterleaved
+        suffixLengthMax = Self.termLengthMax - (scan.prefixLengths.max() ?? 0)
+        let starts: Range<Int> = isInterleaved ? ranges.indices : ranges.indices.prefix(1)
+        heads.reserveCapacity(sources.count * starts.count)
         var isBlocked = false
         for number in sources.indices {
-            let cursor = PostingCursor(sources[number])
-            cursor.number = number
-            do throws(StorageError) {
-                try seek(cursor, to: first)
-                heads.append(Head(cursor: cursor))
-                settle(cursor)
-            } catch .wouldBlock {
-                // The other files ask for their blocks too, so that the disk reads them all at once.
-                isBlocked = true
+            for start in starts {
+                let cursor = PostingCursor(sources[number])
+                cursor.number = number
+                do throws(StorageError) {
+                    try seek(cursor, to: ranges[start])
+                    heads.append(
+                        Head(cursor: cursor, rangeNumber: start, prefixLength: isInterleaved ? scan.prefixLengths[start] : 0)
+                    )
+                    settle(cursor)
+                } catch .wouldBlock {
+                    // The other cursors ask for their blocks too, so that the disk reads them all at once.
+                    isBlocked = true
+                }
             }
         }
         if isBlocked { throw .wouldBlock }
@@ -56,6 +72,10 @@ struct PostingMerge: ~Copyable {
 
     /// The stored term of the current posting; valid until `next`.
     var term: ByteView { current.view[Self.indexLength..<placeOffset - 1] }
+    /// Nil unless the term is so long that it, or others next to it, may have been cut. Those all have the same result.
+    var overlongPart: ByteView? {
+        term.count - prefixLength >= suffixLengthMax ? term.dropFirst(prefixLength).prefix(suffixLengthMax) : nil
+    }
     /// The key of its row.
     var place: ByteView { current.view.dropFirst(placeOffset) }
     /// Which of the sources has it.
@@ -70,12 +90,13 @@ struct PostingMerge: ~Copyable {
                 settle(cursor)
                 continue
             }
+            if isInterleaved { rangeNumber = head.rangeNumber }
             let offset = try cursor.placeOffset()
             let term = head.key[Self.indexLength..<offset - 1]
             let isBelow = ranges[rangeNumber].lower.withView { term.compare(Self.stored($0)) < 0 }
             let isAbove = !ranges[rangeNumber].endsAbove(term)
             if isReversed ? isBelow : isAbove {
-                rangeNumber += 1
+                if isInterleaved { heads.removeLast() } else { rangeNumber += 1 }
             } else if isBelow || isAbove {
                 try seek(cursor, to: ranges[rangeNumber])
                 settle(cursor)
@@ -83,6 +104,7 @@ struct PostingMerge: ~Copyable {
                 current.removeAll()
                 current.append(head.key)
                 placeOffset = offset
+                prefixLength = head.prefixLength
                 return true
             }
         }
@@ -136,7 +158,8 @@ struct PostingMerge: ~Copyable {
         var place: Int = heads.count - 1
         heads[place].key = key
         while place > 0 {
-            let order: Int = heads[place - 1].key.compare(key)
+            var order: Int = isInterleaved ? heads[place - 1].suffix.compare(heads[place].suffix) : 0
+            if order == 0 { order = heads[place - 1].key.compare(key) }
             guard isReversed ? order > 0 : order < 0 else { break }
             heads.swapAt(place - 1, place)
             place -= 1

@@ -40,6 +40,8 @@ final class IndexStream: PlanStream {
     private var request: OrderedScan?
     private let scan: ScanContext
     private var page: [Document]?
+    /// In an interleaved scan, the key of the last row.
+    private var lastKey: [UInt8] = []
     /// How many more documents the caller drops or counts, so that empty ones may stand for them. The terms must prove the filter.
     var skipCount: Int = 0
     /// Between how many streams the bytes of a page are divided.
@@ -77,6 +79,7 @@ final class IndexStream: PlanStream {
     @inline(__always)
     func take(_ result: OrderedScanResult, of asked: OrderedScan) async throws(DocumentError) -> IndexRefusal? {
         guard case .page(var page) = result else { return IndexRefusal(result, of: asked) }
+        if asked.isInterleaved { dropRepeats(from: &page) }
         let skipped: Int = min(skipCount, page.rows.count)
         skipCount -= skipped
         page.rows.removeFirst(skipped)
@@ -94,6 +97,14 @@ final class IndexStream: PlanStream {
         request?.singleKeyFields = 0
         request?.keysMax = max(asked.keysMax, min(asked.keysMax * 4, 2048))
         return nil
+    }
+
+    /// A document that a write has moved to another range, with the same sort key, would follow itself.
+    private func dropRepeats(from page: inout IndexPage) {
+        page.rows = page.rows.filter { row in
+            defer { lastKey.replaceSubrange(0..., with: row.key.buffer) }
+            return !lastKey.withView(row.key.equals)
+        }
     }
 
     func start(wanted: Int) async throws(DocumentError) -> IndexRefusal? {

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import BSON
+internal import Cluster
 internal import DocumentQuery
 internal import Model
 internal import Node
@@ -41,19 +42,34 @@ struct PlanOpener {
     /// For any plan but a scan of the collection. It has read nothing yet.
     @inline(__always)
     func stream(for plan: QueryPlan, _ scan: ScanContext) async throws(DocumentError) -> any PlanStream {
-        guard case .index(let access) = plan.access else { return try await lookupOrUnion(plan, scan) }
+        guard case .index(let access) = plan.access else {
+            if let merge = interleaved(plan, scan) { return merge }
+            return try await lookupOrUnion(plan, scan)
+        }
         if plan.mayBePartlyProven, fold?.onlyCounts == true, let parts = try await query.context.compute(plan.dividedByProof) {
             let proven: IndexStream = IndexStream(try await request(for: parts.proven), scan, appliesFilter: false)
             proven.skipCount = .max
             guard let rest = parts.rest else { return proven }
             return ChainedStream([proven, IndexStream(try await request(for: rest), scan, keys: rest.keyFilter)])
         }
-        var request: OrderedScan = try await request(for: access)
+        let request: OrderedScan = try await request(for: access)
         if let groups = access.groups {
             var whole: Query = query
             whole.grouped = nil
             return GroupScan(request, groups, scan, whole: QueryStream(whole, on: .collection(collection), operation))
         }
+        return stream(of: request, access, for: plan, scan)
+    }
+
+    /// For a plan that needs no other scan.
+    @inline(__always)
+    private func stream(
+        of request: OrderedScan,
+        _ access: DocumentQuery.IndexScan,
+        for plan: QueryPlan,
+        _ scan: ScanContext
+    ) -> any PlanStream {
+        var request: OrderedScan = request
         // The other plans also read in ways that bring no write times.
         if operation.snapshot != nil, !access.index.isID, plan.nearest == nil, let history = collection.history {
             request.writeKeys = { [index = access.index] in
@@ -70,6 +86,36 @@ struct PlanOpener {
         return stream
     }
 
+    /// Lets the shards merge the keys of a sorted merge, so that they read only the documents of the page; nil if they cannot.
+    private func interleaved(_ plan: QueryPlan, _ scan: ScanContext) -> (any PlanStream)? {
+        guard !plan.prefixLengths.isEmpty, operation.proxy.isEnabled(.replicaScans),
+            case let parts = plan.scans.compactMap(\.indexScan),
+            parts.count == plan.prefixLengths.count, parts.allSatisfy({ $0.ranges.count == 1 }),
+            let index = collection.index(named: parts[0].index.name)
+        else { return nil }
+        let ranges: [(bounds: KeyBounds, prefixLength: Int)] = zip(parts, plan.prefixLengths)
+            .map { (KeyBounds(lower: $0.ranges[0].lower, upper: $0.ranges[0].upper), $1) }
+            .sorted { $0.bounds.lower.lexicographicallyPrecedes($1.bounds.lower) }
+        var requests: [OrderedScan] = []
+        for start in stride(from: 0, to: ranges.count, by: OrderedScan.interleavingMax.ranges) {
+            let group = ranges[start...].prefix(OrderedScan.interleavingMax.ranges)
+            guard
+                var request = OrderedScan(
+                    index: index.schema.id,
+                    interleaving: group.map(\.bounds),
+                    prefixLengths: group.map(\.prefixLength),
+                    isReversed: parts[0].isReversed
+                )
+            else { return nil }
+            request.singleKeyFields = parts.reduce(0) { $0 | $1.singleValuedFields }
+            requests.append(request)
+        }
+        // All parts have the same tests of their keys.
+        guard requests.count > 1 else { return stream(of: requests[0], parts[0], for: plan, scan) }
+        let streams: [IndexStream] = requests.map { IndexStream($0, scan, appliesFilter: false, keys: parts[0].keyFilter) }
+        return union(of: streams, isReversed: parts[0].isReversed, for: plan, scan)
+    }
+
     private func lookupOrUnion(_ plan: QueryPlan, _ scan: ScanContext) async throws(DocumentError) -> any PlanStream {
         var (streams, isReversed): ([any PlanStream], Bool) = ([], false)
         for branch in plan.scans {
@@ -79,6 +125,10 @@ struct PlanOpener {
             isReversed = access.isReversed
         }
         guard case .union = plan.access else { return streams[0] }
+        return union(of: streams, isReversed: isReversed, for: plan, scan)
+    }
+
+    private func union(of streams: [any PlanStream], isReversed: Bool, for plan: QueryPlan, _ scan: ScanContext) -> UnionStream {
         let union: UnionStream =
             UnionStream(streams, order: plan.isSorted ? query.sort : nil, isReversed: isReversed, scan, query.context)
         union.appliesFilter = !plan.givesOnlyMatches
