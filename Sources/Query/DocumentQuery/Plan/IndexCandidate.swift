@@ -179,7 +179,9 @@ struct IndexCandidate {
         guard singleValued != 0 else { return .ids([]) }
         // An array could still match, and only a scan finds out whether there is one. No term lies in this range.
         let nothing = TermRange(lower: [0], upper: [1])
-        return .index(IndexScan(index: index.definition, ranges: [nothing], isReversed: false, singleValuedFields: singleValued))
+        return .index(
+            IndexScan(index: index.definition, ranges: [nothing], isReversed: isReversed, singleValuedFields: singleValued)
+        )
     }
 
     /// Scans from the key `min` up to but not including the key `max`.

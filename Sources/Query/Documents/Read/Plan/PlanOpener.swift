@@ -110,7 +110,7 @@ struct PlanOpener {
             request.singleKeyFields = parts.reduce(0) { $0 | $1.singleValuedFields }
             requests.append(request)
         }
-        // All parts have the same tests of their keys.
+        // All parts have the same direction, and the same tests of their keys.
         guard requests.count > 1 else { return stream(of: requests[0], parts[0], for: plan, scan) }
         let streams: [IndexStream] = requests.map { IndexStream($0, scan, appliesFilter: false, keys: parts[0].keyFilter) }
         return union(of: streams, isReversed: parts[0].isReversed, for: plan, scan)
