@@ -10,9 +10,6 @@ import Synchronization
 ///
 /// Nobody waits long for an update, because that may itself be waiting for the partitions of this call. Those behind it are *postponed*.
 final class TimestampOrder: Sendable {
-    /// How long the replicas' promises are waited for, in nanoseconds.
-    private static let patience: UInt64 = 200_000_000
-
     private struct State {
         var hasReported: [Bool]
         var missingCount: Int
@@ -26,10 +23,13 @@ final class TimestampOrder: Sendable {
     }
 
     private let node: Node
+    /// How long the replicas' promises are waited for, in nanoseconds.
+    private let patience: UInt64
     private let state: Mutex<State>
 
     init(count: Int, on node: Node) {
         self.node = node
+        patience = max(200_000_000, UInt64(count) * 1_500_000)
         state = Mutex(State(hasReported: Array(repeating: false, count: count), missingCount: count))
     }
 
@@ -54,7 +54,7 @@ final class TimestampOrder: Sendable {
             state.waiting.append((shard, resume))
             return !isPatient && state.missingCount > 0 && !exchange(&state.hasTimer, with: true)
         }
-        if needsTimer { shard.executor.schedule(after: Self.patience) { [self] in open(isOverdue: true) } }
+        if needsTimer { shard.executor.schedule(after: patience) { [self] in open(isOverdue: true) } }
         open(isOverdue: false)
     }
 
