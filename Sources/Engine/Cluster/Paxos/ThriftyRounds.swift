@@ -46,7 +46,7 @@ package struct ThriftyRounds: Hashable, Sendable {
 
     /// This node needs no messages, so it is passed over only if it has not won for so many microseconds.
     private static let localBonus: Int64 = 2_000_000
-    /// The microseconds between two races beside batches. A race costs more syncs than a whole batch.
+    /// Batches probe for the fastest replicas at most once in so many microseconds, since a probe costs extra syncs.
     private static let racePause: Int64 = 400_000
     /// One operation in so many commits at all replicas alike, which shows the fastest.
     private static let raceInterval: Int = 32

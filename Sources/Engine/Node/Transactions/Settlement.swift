@@ -103,7 +103,7 @@ extension StorageProxy {
         let clock: any Clock = node.environment.clock
         var end: UInt64 = clock.monotonicNanoseconds() + limit(Self.lockTimeout)
         var resolveAt: UInt64 = clock.monotonicNanoseconds() + Self.lockPatience
-        // An ordered call wastes the promises of all updates behind a late one, so its repetitions are short.
+        // One late update makes an ordered call retry all later ones, so each retry takes a limited number.
         let countMax: Int = options.isOrdered ? ShardedBatch<Void>.concurrencyMax : .max
         while case let open = outcomes.indices.filter({ outcomes[$0].isLocked }).prefix(countMax), !open.isEmpty,
             clock.monotonicNanoseconds() < end

@@ -139,7 +139,7 @@ struct IndexCandidate {
             pattern.parts
             + (paths.last?.isID == true && pattern.parts.last?.path.isID != true ? IndexDefinition.id.pattern.parts : [])
         guard let order, parts.suffix(paths.count).map(\.path) == paths,
-            // A field with one value in this part has no say in its direction, but it has in the merge.
+            // `order` ignores the direction of a field with one value, but that value may differ between the parts.
             zip(parts.suffix(paths.count), sort.pattern.parts).allSatisfy({
                 !$0.isHashed && ($0.isDescending != $1.isDescending) == order.isReversed
             })

@@ -99,10 +99,10 @@ final class IndexStream: PlanStream {
         return nil
     }
 
-    /// A document that a write has moved to another range, with the same sort key, would follow itself.
+    /// A document that a write has moved to another range, with the same sort key, would be returned twice in a row.
     private func dropRepeats(from page: inout IndexPage) {
         page.rows = page.rows.filter { row in
-            defer { lastKey.replaceSubrange(0..., with: row.key.buffer) }
+            defer { lastKey.refill(row.key) }
             return !lastKey.withView(row.key.equals)
         }
     }
