@@ -28,6 +28,7 @@ QUERIES = {
     "merge": lambda c, part: list(c.find({"part": part, "k": {"$in": [0, 1, 7]}}, batch_size=4).sort("n", -1).limit(30)),
     "merge with a skip": lambda c, part: list(c.find({"part": part, "k": {"$in": list(range(8))}}).sort("n").skip(33).limit(5)),
     "distinct": lambda c, part: c.distinct("k", {"part": part}),
+    "distinct of another field": lambda c, part: c.distinct("tag", {"part": part, "n": {"$lt": 100}}),
     "first": lambda c, part: list(
         c.aggregate([{"$match": {"part": part}}, {"$sort": dict(ORDER)}, {"$group": {"_id": "$k", "first": {"$first": "$$ROOT"}}}])
     ),
@@ -103,6 +104,30 @@ def test_index_scans_are_right_when_a_replica_is_stale_and_another_is_down(db, c
                     assert query(coordinator[db.name].c, part) == query(db.c, part), (name, part)
             assert list(second[db.name].c.find()) == list(db.c.find())
         client.drop_database(db.name)
+
+
+def test_a_fold_notices_a_replica_that_has_the_same_keys_and_an_old_version(cluster):
+    fresh, stale, _ = cluster
+    with fresh.connect(w=3) as client:
+        posts = client.stale_folds.posts
+        posts.create_index("topic")
+        posts.insert_many({"_id": n, "topic": n if n < 3 else int(n >= 100), "tag": "old"} for n in range(600))
+        with without(stale, cluster), fresh.connect() as writer:
+            writer.stale_folds.posts.update_many({"_id": {"$lt": 3}}, {"$set": {"tag": "new"}})
+        with stale.connect() as second:
+            shop = second.stale_folds
+            assert shop.posts.distinct("tag", {"topic": 0}) == ["new", "old"]
+            assert shop.posts.count_documents({"topic": 1, "tag": "old"}) == 500
+            assert shop.posts.distinct("tag", {"$expr": {"$gt": ["$topic", {"$strLenBytes": "x"}]}}) == ["new", "old"]
+            # Those reads have repaired the replica.
+            pipeline = [{"$match": {"topic": 1}}, {"$group": {"_id": None, "tag": {"$min": "$tag"}}}]
+            wait_for(
+                lambda: shop.command("aggregate", "posts", pipeline=pipeline, explain=True)["stages"][1].get("onShards"),
+                "a group that runs on the replicas",
+            )
+            assert list(shop.posts.aggregate(pipeline)) == [{"_id": None, "tag": "new"}]
+            assert shop.posts.count_documents({"topic": 1, "tag": "old"}) == 500
+        client.drop_database("stale_folds")
 
 
 def test_a_unique_value_is_found_through_a_replica_whose_claims_are_stale(cluster):

@@ -50,6 +50,44 @@ def test_groups_of_the_shards_merge_as_if_the_documents_came_in_order(db):
     assert db.command("aggregate", "c", pipeline=[{"$group": {"_id": "$a"} | OUTPUTS}], explain=True)["stages"][1]["onShards"]
 
 
+def test_totals_of_an_index_range_are_those_of_its_documents(db):
+    fill(db.c, 1000)
+    db.c.create_index([("n", -1), ("_id", 1)])
+    group = {"$group": {"_id": None} | {name: OUTPUTS[name] for name in ["median", "sum", "avg", "min", "max", "count", "mixed"]}}
+    for condition in [{"b": {"$ne": 1}}, {"a.y": 1}, {"_id": {"$lt": 500}}, {"a": "missing"}, {}]:
+        match = {"$match": {"n": {"$gt": 0.5}} | condition}
+        # A limit keeps the group from the shards.
+        assert encoded(db.c.aggregate([match, group])) == encoded(db.c.aggregate([match, {"$limit": 1000}, group])), match
+    wait_for(
+        lambda: db.command("aggregate", "c", pipeline=[match, group], explain=True)["stages"][1].get("onShards"),
+        "a group that runs on the shards",
+    )
+
+
+def test_a_total_of_an_index_range_takes_variables_and_large_documents_and_reports_errors(db):
+    db.c.create_index("k")
+    db.c.insert_many({"_id": n, "k": n % 2, "text": "x" * (300_000 if n == 99 else 1)} for n in range(1000))
+
+    def total(k, term):
+        pipeline = [{"$match": {"k": k}}, {"$group": {"_id": None, "total": {"$sum": term}}}]
+        return db.c.aggregate(pipeline, let={"step": 3}).next()["total"]
+
+    assert total(0, "$$step") == 1500
+    assert total(1, {"$strLenBytes": "$text"}) == 300_499
+    with pytest.raises(OperationFailure, match="zero"):
+        total(0, {"$divide": [1, "$_id"]})
+
+
+def test_distinct_values_of_the_shards_are_those_of_all_documents(db):
+    fill(db.c, 300)
+    db.c.create_index([("n", -1)])
+    db.create_collection("one_by_one", viewOn="c", pipeline=[{"$limit": 999}])
+    conditions = [{}, {"b": 1}, {"n": {"$gt": 0.5}}, {"n": {"$gt": 0.5}, "b": {"$ne": 1}}]
+    for condition, path in itertools.product(conditions, ["a", "a.y", "a.0", "a.y.1", "a.", "m", "_id", "missing"]):
+        found, expected = encoded({"values": each.distinct(path, condition)} for each in (db.c, db.one_by_one))
+        assert found == expected, (condition, path)
+
+
 def test_comparisons_of_stored_bytes_agree_with_the_general_filter(db):
     fill(db.c, 100)
     for number, value in enumerate(VALUES):

@@ -11,7 +11,7 @@ package import Model
 ///            now (signed varint) after (length-prefixed) ranges tokens
 ///            [ digest-column (4) digest-tokens [ flags (1) prefix-length (varint)* skip-count (varint) program (length-prefixed)
 ///            write-key (4)* ] ]
-///     flags = 01 is a count, 02 has a prefix length for each range
+///     flags = 01 is a count, 02 has a prefix length for each range, 04 is a fold
 package struct OrderedReadRequest: MessageBody {
     /// In microseconds.
     package var timeout: UInt64 = 0
@@ -33,8 +33,9 @@ package struct OrderedReadRequest: MessageBody {
     /// It must be empty below `ClusterFeature.readDigests`.
     package var digestTokens: [TokenRange] = []
     package var digestColumn: UInt32 = 0
-    /// These four need `ClusterFeature.replicaScans`. A count has no pages, and keeps the rows of `digestTokens` apart.
+    /// These five need `ClusterFeature.replicaScans`. A count has no pages, and keeps the rows of `digestTokens` apart.
     package var isCount: Bool = false
+    package var isFold: Bool = false
     package var prefixLengths: [Int] = []
     package var skipCount: Int = 0
     package var program: [UInt8] = []
@@ -65,7 +66,7 @@ package struct OrderedReadRequest: MessageBody {
         writer.appendBigEndian(digestColumn)
         writer.append(ranges: digestTokens)
         guard !isPlain else { return }
-        writer.append((isCount ? 1 : 0) | (prefixLengths.isEmpty ? 0 : 2))
+        writer.append((isCount ? 1 : 0) | (prefixLengths.isEmpty ? 0 : 2) | (isFold ? 4 : 0))
         for length in prefixLengths { writer.appendVarint(length) }
         writer.appendVarint(min(skipCount, rowsMax))
         program.withView { writer.appendLengthPrefixed($0) }
@@ -90,6 +91,7 @@ package struct OrderedReadRequest: MessageBody {
         guard !reader.isAtEnd else { return }
         let flags: UInt8 = try reader.readByte()
         isCount = flags & 1 != 0
+        isFold = flags & 5 == 5
         for range in ranges where flags & 2 != 0 { prefixLengths.append(try reader.readCount(max: range.lower.count)) }
         skipCount = try reader.readCount(max: Int(Int32.max))
         program = try reader.readLengthPrefixed().array
@@ -106,7 +108,8 @@ package struct OrderedReadRequest: MessageBody {
 /// The highest bit of the status tells whether there are times.
 ///
 /// In `digestTokens`, the fragment is the byte 255 and a digest (8). That of a skipped row may be empty. In place of rows a count
-/// has two tallies, the second for `digestTokens`, each of a number (varint) and a digest (8).
+/// has two tallies, the second for `digestTokens`, each of a number (varint) and a digest (8). A fold adds its outputs, each
+/// length-prefixed.
 package struct OrderedReadAnswer: MessageBody {
     package enum Status: UInt8, Sendable {
         case page = 0

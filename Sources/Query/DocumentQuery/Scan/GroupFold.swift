@@ -10,38 +10,59 @@ package protocol FoldableStream: DocumentStream {
     func start(folding fold: GroupFold) async throws(DocumentError) -> Bool
 }
 
-/// A `$group` that each shard can run over its own documents, in any order.
+/// A `$group` or a `distinct` that each shard can run over its own documents, in any order.
 package struct GroupFold: Sendable {
-    let stage: GroupStage
+    fileprivate enum Kind {
+        case group(GroupStage)
+        case distinct(path: String, QueryContext)
+    }
+
+    fileprivate let kind: Kind
+
+    private var stage: GroupStage? { if case .group(let stage) = kind { stage } else { nil } }
 
     /// Nil if an accumulator needs the documents in order.
     init?(_ stage: GroupStage) {
         guard stage.fields.definitions.allSatisfy({ !$0.needsOrder || (try? $0.make(.null))?.retention != nil }) else { return nil }
-        self.stage = stage
+        kind = .group(stage)
     }
 
+    /// Its output is documents with the same distinct values as its input.
+    package init(distinct path: String, context: QueryContext) { kind = .distinct(path: path, context) }
+
     /// Parses a `source`.
-    package init(_ source: Document, context: QueryContext) throws(DocumentError) {
-        guard let fold = GroupFold(try withDocumentError { try GroupStage(.document(source), context) }) else {
+    package init(_ source: Value, context: QueryContext) throws(DocumentError) {
+        if let path = source.asString {
+            self = GroupFold(distinct: path, context: context)
+            return
+        }
+        guard let fold = GroupFold(try withDocumentError { try GroupStage(source, context) }) else {
             throw DocumentError(.badValue, "this $group needs its documents in order")
         }
         self = fold
     }
 
-    /// The operand of `$group`; nil if the stage was derived from another one.
-    package var source: Value? { stage.source }
+    /// The operand of `$group` or the path of `distinct`; nil if the stage was derived from another one.
+    package var source: Value? { if case .distinct(let path, _) = kind { .string(path) } else { stage?.source } }
 
     /// Whether it only reads a few fields, so that it takes little time for a small document.
     package var isSimple: Bool {
+        guard let stage else { return true }
         let nodes: [ExpressionNode] =
             (stage.keyPaths.isEmpty ? [stage.key] : []) + stage.fields.definitions.map(\.argument)
         return nodes.count + stage.keyPaths.count <= 16
             && nodes.allSatisfy { $0.plainPath != nil || $0.isConstant && ValueLimits.shallowSize(of: $0.constant) < 256 }
     }
 
+    package var isDistinct: Bool { stage == nil }
+
+    /// Whether it makes one group of all documents.
+    package var isTotal: Bool { stage?.key.isConstant == true }
+
     /// Whether its result depends on nothing but the number of documents.
     package var onlyCounts: Bool {
-        stage.key.isConstant
+        guard let stage else { return false }
+        return stage.key.isConstant
             && stage.fields.definitions.allSatisfy {
                 $0.argument.constant?.type == .int32 && (try? $0.make(.null) as? SumAccumulator)?.isAverage == false
             }
@@ -50,9 +71,9 @@ package struct GroupFold: Sendable {
     /// If `onlyCounts`, the partial group of so many documents.
     package func partial(counting count: Int) -> Document {
         var builder: DocumentBuilder = DocumentBuilder()
-        builder.append("", stage.key.constant ?? .null)
+        builder.append("", stage?.key.constant ?? .null)
         builder.append("", .binary(subtype: 0, []))
-        for definition in stage.fields.definitions {
+        for definition in stage?.fields.definitions ?? [] {
             var summation: Summation = Summation()
             let step: Int = Int(definition.argument.constant?.asExactInt64 ?? 0)
             let (total, overflows): (Int, Bool) = step.multipliedReportingOverflow(by: count)
@@ -65,27 +86,48 @@ package struct GroupFold: Sendable {
 
 /// The groups of some of a collection's documents.
 package final class PartialGroups {
-    private let table: GroupTable
+    private enum State {
+        case groups(GroupTable)
+        case distinct(PartialDistinct)
+    }
+
+    private let state: State
     private let lease: MemoryLease
 
     /// - Parameters:
     ///   - fold: what to compute.
     ///   - share: into how many such parts the scan is divided. Together they take a quarter of a stage's memory.
     package init(_ fold: GroupFold, share: Int) {
-        table = GroupTable(fold.stage, isPositioned: true)
-        lease = MemoryLease("$group", fold.stage.context, limit: min(fold.stage.context.memoryMax / 4 / share, 8 << 20))
+        switch fold.kind {
+        case .group(let stage):
+            state = .groups(GroupTable(stage, isPositioned: true))
+            lease = MemoryLease("$group", stage.context, limit: min(stage.context.memoryMax / 4 / share, 8 << 20))
+        case .distinct(let path, let context):
+            state = .distinct(PartialDistinct(path: path))
+            lease = MemoryLease("distinct", context, limit: min(context.memoryMax / 4 / share, 1 << 20))
+        }
     }
 
     /// Adds a document, which may be borrowed; false if the groups must be drained now.
     package func add(_ document: Document) throws(DocumentError) -> Bool {
-        do { try table.add(document) } catch { throw DocumentError(wrapping: error) }
-        return lease.allows(table.size)
+        switch state {
+        case .groups(let table):
+            do { try table.add(document) } catch { throw DocumentError(wrapping: error) }
+            return lease.allows(table.size)
+        case .distinct(let values):
+            try values.add(document)
+            return lease.allows(values.size)
+        }
     }
 
     /// Takes out all groups, for the stage to merge.
     package func drain() throws(DocumentError) -> [Document] {
-        defer { table.removeAll() }
-        return try withDocumentError { try (0..<table.count).map(table.partial) }
+        switch state {
+        case .groups(let table):
+            defer { table.removeAll() }
+            return try withDocumentError { try (0..<table.count).map(table.partial) }
+        case .distinct(let values): return values.drain()
+        }
     }
 }
 

@@ -84,7 +84,7 @@ final class QueryStream: FoldableStream {
         guard input == nil else { return isFolded }
         if query.sort == nil, query.skip == 0, query.limit == nil, operation.snapshot == nil { self.fold = fold }
         try await open(wanted: query.end ?? .max)
-        if !(input is TokenScan || input is IndexCount) { self.fold = nil }
+        if !(input is TokenScan || input is IndexCount || (input as? PlanTrial)?.isFolded == true) { self.fold = nil }
         return isFolded
     }
 
@@ -219,7 +219,7 @@ final class QueryStream: FoldableStream {
             }
             let (plan, scan): (QueryPlan, ScanContext) = (winner?.plan ?? plans[0], winner?.scan ?? opener.newScan())
             (self.plan, self.scan) = (plan, scan)
-            if let winner, winner.stream != nil { return use(winner, of: plan, in: collection, scan) }
+            if let winner, winner.stream != nil || winner.isFolded { return use(winner, of: plan, in: collection, scan) }
             if refusal == nil {
                 if case .collection = plan.access { return try await scanAll(collection, by: plan, scan, wanted: wanted) }
                 let stream: any PlanStream = try await opener.stream(for: plan, scan)

@@ -7,7 +7,7 @@ internal import Environment
 internal import Node
 internal import Storage
 
-/// The part of a query that replicas run: a document `{v, now, collation, filter}` with a `group`, or with `keys` and `groups`.
+/// The part of a query that replicas run: a document `{v, now, collation, filter}` with some of `group`, `keys` and `groups`.
 ///
 /// It has no variables, so a filter or group that uses one stays on the coordinator, as does one that is bound to an index.
 struct ReplicaProgram {
@@ -27,14 +27,29 @@ struct ReplicaProgram {
             case .date(let now) = fields["now"]
         else { return nil }
         self.fields = fields
-        operation = Operation(service, timeLimit: 2_000_000_000)
+        operation = Self.pageOperation(service)
         context = operation.context
         context.now = now
-        // A page ends between two rows, and only a row that takes a slice of its own makes this node refuse it.
-        _ = operation.addShardTime(-Int(Work.slice))
         guard let collation = fields["collation"]?.asDocument else { return }
         guard let collator = try? Collation.parse(collation) else { return nil }
         context.collator = collator
+    }
+
+    private static func pageOperation(_ service: DocumentService) -> Operation {
+        let operation = Operation(service, timeLimit: 2_000_000_000)
+        // A page ends between two rows, and only a row that takes a slice of its own makes this node refuse it.
+        _ = operation.addShardTime(-Int(Work.slice))
+        return operation
+    }
+
+    /// Nil if parsing fails or takes too long.
+    private var parsed: (filter: Filter, fold: GroupFold?)? {
+        guard let source = fields["filter"]?.asDocument else { return nil }
+        return try? operation.attempt { () throws(DocumentError) in
+            let fold: GroupFold? =
+                if let group = fields["group"], group.type != .null { try GroupFold(group, context: context) } else { nil }
+            return (try Filter(source, context: context), fold)
+        }
     }
 
     private static func bytes(_ context: QueryContext, _ parts: Document) -> [UInt8] {
@@ -55,14 +70,7 @@ struct ReplicaProgram {
         return program.count <= sizeMax.collection && ReplicaProgram(program, scan.operation.service)?.sink != nil ? program : []
     }
 
-    var sink: DocumentSink? {
-        guard let source = fields["filter"]?.asDocument else { return nil }
-        return try? operation.attempt { () throws(DocumentError) in
-            let fold: GroupFold? =
-                if let group = fields["group"]?.asDocument { try GroupFold(group, context: context) } else { nil }
-            return DocumentSink(try Filter(source, context: context), fold, share: 2, operation)
-        }
-    }
+    var sink: DocumentSink? { parsed.map { DocumentSink($0.filter, $0.fold, share: 2, operation) } }
 
     // MARK: Scans of an index
 
@@ -79,13 +87,27 @@ struct ReplicaProgram {
         return bytes(context, parts)
     }
 
+    /// What a replica needs to group the matches; nil if it cannot.
+    static func of(_ filter: Filter, _ fold: GroupFold, keys: KeyFilter?, _ context: QueryContext) -> [UInt8]? {
+        guard let group = fold.source, filter.source.size + (group.asDocument?.size ?? 0) <= sizeMax.index else { return nil }
+        let keys: Value = keys.map { .document($0.source) } ?? .null
+        return bytes(context, ["filter": .document(filter.source), "keys": keys, "group": group])
+    }
+
+    static func foldMaker(_ filter: Filter, _ fold: GroupFold, _ service: DocumentService) -> IndexProgram.FoldMaker {
+        { DocumentSink(filter, fold, share: service.node.shards.count, pageOperation(service)) }
+    }
+
     func indexProgram(isReversed: Bool) -> IndexProgram {
         var program: IndexProgram = IndexProgram()
         program.termTest = fields["keys"]?.asDocument.flatMap(KeyFilter.init(source:))?.termTest(isReversed: isReversed)
         program.grouping = fields["groups"]?.asDocument.flatMap(KeyGroups.init(source:))?.grouping
-        guard let source = fields["filter"]?.asDocument,
-            let filter = try? operation.attempt({ () throws(DocumentError) in StoredFilter(try Filter(source, context: context)) })
-        else { return program }
+        guard let parsed else { return program }
+        if let fold = parsed.fold {
+            program.makeFold = Self.foldMaker(parsed.filter, fold, operation.service)
+            return program
+        }
+        let filter = StoredFilter(parsed.filter)
         // The coordinator tests the rows again, and reports an error only if the newest version has it too.
         program.predicate = { _, fragment in
             guard let bytes = DocumentRow.bytes(in: fragment) else { return false }

@@ -106,9 +106,9 @@ final class ScanContext: Sendable {
 
     /// Reads a page of an index.
     @inline(__always)
-    func read(_ request: OrderedScan) async throws(DocumentError) -> OrderedScanResult {
+    func read(_ request: OrderedScan, makeFold: IndexProgram.FoldMaker? = nil) async throws(DocumentError) -> OrderedScanResult {
         try await operation.reading { (proxy) throws(ProxyError) in
-            try await proxy.scanIndex(request, of: table, at: level, durable: operation.isDurable)
+            try await proxy.scanIndex(request, of: table, at: level, durable: operation.isDurable, makeFold: makeFold)
         }
     }
 

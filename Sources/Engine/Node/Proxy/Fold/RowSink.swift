@@ -23,6 +23,10 @@ package protocol ScanProgram: RowSink {
 
 /// What a replica applies to a page of an index, as in `OrderedScan`. It may leave out only rows that the coordinator would.
 package struct IndexProgram: Sendable {
+    /// Makes the program for one turn of one shard.
+    package typealias FoldMaker = @Sendable () -> any ScanProgram
+
+    package var makeFold: FoldMaker?
     package var predicate: OrderedScan.Predicate?
     package var termTest: TermTest?
     package var grouping: OrderedScan.Grouping?

@@ -13,6 +13,9 @@ internal import Storage
 struct LocalIndexScan: Sendable {
     typealias Outcome = Result<OrderedScanResult, ProxyError>
 
+    /// How many nanoseconds a fold or a replica's count may take, well below the coordinator's patience.
+    static let countTimeMax: UInt64 = 250_000_000
+
     let scan: OrderedScan
     let storageID: UUID
     /// The rows to read, ascending; nil for all.
@@ -29,6 +32,9 @@ struct LocalIndexScan: Sendable {
     var countEnd: UInt64 = 0
     /// False if each shard reads all its rows in the turn in which it finds them.
     var mayDeferRows: Bool = true
+    var makeFold: IndexProgram.FoldMaker?
+    /// The column whose versions a fold tallies; nil if no other replica is compared.
+    var digestColumn: UInt32?
 
     /// Starts the read.
     ///
@@ -58,8 +64,14 @@ struct LocalIndexScan: Sendable {
     /// Reads a shard's page, or as many turns of a count as there is time for.
     private func read(_ part: OrderedScan, on shard: Shard, counted: IndexPage, done: @escaping @Sendable (Outcome) -> Void) {
         guard part.isCount else { return read(part, on: shard, done: done) }
-        read(part, on: shard) { outcome in
-            guard case .success(.page(let page)) = outcome else { return done(outcome) }
+        let fold: FoldTurn? = part.isFold ? FoldTurn(self) : nil
+        var turn: OrderedScan = part
+        if let fold { turn.sink = { fold.take(term: $0, key: $1, fragment: $2) } }
+        read(turn, on: shard) { outcome in
+            guard case .success(.page(var page)) = outcome else { return done(outcome) }
+            guard fold?.finish(into: &page) != false, counted.folds.reduce(0, { $0 + $1.count }) <= part.bytesMax else {
+                return done(.success(.page(.failedFold)))
+            }
             var sum: IndexPage = IndexPage(merging: [counted, page], of: part)
             guard let next = page.next, shard.store.monotonicNanoseconds < countEnd else { return done(.success(.page(sum))) }
             var rest: OrderedScan = part
@@ -165,10 +177,20 @@ struct LocalIndexScan: Sendable {
         }
         var page = IndexPage(merging: pages, of: scan)
         guard multikey == 0 else { return .success(.multikey(fields: multikey | page.multikeyFields)) }
+        if scan.isFold, page.next != nil { return .success(.page(.failedFold)) }
         if scan.isCount { page.nextInShards = pages.map(\.next) }
         if let grouping = scan.grouping { page.removeRepeatedGroups(grouping) }
         page.truncate(to: scan)
         return .success(.page(page))
+    }
+}
+
+extension IndexPage {
+    /// Any `next` tells that a fold is incomplete.
+    static var failedFold: IndexPage {
+        var page = IndexPage()
+        page.next = [0]
+        return page
     }
 }
 

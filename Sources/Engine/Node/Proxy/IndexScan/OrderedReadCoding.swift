@@ -15,14 +15,9 @@ extension OrderedReadRequest {
         bytesMax = scan.bytesMax
         after = scan.after ?? []
         isCount = scan.isCount
+        isFold = scan.isFold
         prefixLengths = scan.prefixLengths
         skipCount = scan.skipCount
-    }
-
-    fileprivate func wantsDigest(of key: ByteView) -> Bool {
-        let token: Token = Key.token(of: key)
-        let place: Int = digestTokens.prefixCount { $0.last < token }
-        return place < digestTokens.count && digestTokens[place].contains(token)
     }
 
     func localScan(_ program: IndexProgram?) throws(MalformedBytes) -> LocalIndexScan {
@@ -36,11 +31,15 @@ extension OrderedReadRequest {
         scan.bytesMax = bytesMax
         scan.after = after.isEmpty ? nil : after
         scan.isCount = isCount
+        scan.isFold = isFold
         scan.skipCount = skipCount
         scan.predicate = isCount ? nil : program?.predicate
         scan.termTest = program?.termTest
         scan.grouping = program?.grouping
-        return LocalIndexScan(scan: scan, storageID: storageID, tokens: tokens, secondaryTokens: digestTokens, now: now)
+        var local = LocalIndexScan(scan: scan, storageID: storageID, tokens: tokens, secondaryTokens: digestTokens, now: now)
+        local.makeFold = program?.makeFold
+        local.digestColumn = digestColumn
+        return local
     }
 }
 
@@ -72,10 +71,11 @@ extension OrderedReadAnswer {
                 writer.appendVarint(tally.count)
                 writer.appendBigEndian(tally.digest)
             }
+            for output in page.folds { output.withView { writer.appendLengthPrefixed($0) } }
             for row in page.rows {
                 writer.appendLengthPrefixed(row.position)
                 writer.appendLengthPrefixed(row.key)
-                if row.hasFragment, request.wantsDigest(of: row.key),
+                if row.hasFragment, request.digestTokens.holds(row.key),
                     let digest = CellDigest.of(row.fragment, column: request.digestColumn)
                 {
                     CellDigest.appendLengthPrefixed(digest, to: &writer)
@@ -105,6 +105,7 @@ extension OrderedReadAnswer {
             if status == .count {
                 page.tally = try TermTally(from: &reader)
                 page.secondaryTally = try TermTally(from: &reader)
+                while !reader.isAtEnd { page.folds.append(try reader.readLengthPrefixed().array) }
             }
             while !reader.isAtEnd {
                 let position = try reader.readLengthPrefixed()
@@ -128,9 +129,6 @@ extension TermTally {
 }
 
 extension ReplicaService {
-    /// How many nanoseconds a count may take, well below the coordinator's patience.
-    private static let countTimeMax: UInt64 = 250_000_000
-
     /// Reads a page of an index for a coordinator.
     ///
     /// On any thread.
@@ -141,7 +139,7 @@ extension ReplicaService {
     ) {
         var scan: LocalIndexScan = scan
         scan.deadline = terms.deadline
-        scan.countEnd = node.environment.clock.monotonicNanoseconds() + Self.countTimeMax
+        scan.countEnd = node.environment.clock.monotonicNanoseconds() + LocalIndexScan.countTimeMax
         scan.start(on: node) { [self, scan] outcome in
             // Afterwards, since rows may have moved while the shards were reading.
             if let failure = staleness(of: terms) { return done(.failure(failure)) }

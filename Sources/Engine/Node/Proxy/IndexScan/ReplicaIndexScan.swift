@@ -97,7 +97,10 @@ final class ReplicaIndexScan: FanOutQuery {
     var acceptsUnbuiltIndex: Bool { scan.after == nil }
 
     /// Call it on the owner's executor.
-    func start() { fanOut.start(self) }
+    func start() {
+        guard !scan.isFold || program?.tests.makeFold != nil else { return completion(.success(.page(.failedFold))) }
+        fanOut.start(self)
+    }
 
     /// A snapshot needs the `WriteTimes` of a majority from after all reads. If that is this node and one other, which reads last,
     /// its answer can bring them along.
@@ -143,7 +146,7 @@ final class ReplicaIndexScan: FanOutQuery {
 
     /// This node alone answers for all tokens, so its shards can apply the predicate.
     func readHere(_ view: ClusterView) {
-        let local = LocalIndexScan(scan: scan, storageID: table.storageID, now: now)
+        let local = LocalIndexScan(scan: scan, storageID: table.storageID, now: now, makeFold: program?.tests.makeFold)
         fanOut.coordinator.replica.read(local, RequestTerms(epoch: view.epoch, deadline: fanOut.deadline)) { [self] result in
             fanOut.owner.run { [self] _ in
                 switch result {
@@ -205,6 +208,7 @@ final class ReplicaIndexScan: FanOutQuery {
         var expected: TermTally = TermTally()
         expected.add(page.tally, times: replicaCount - 1)
         guard page.next == nil, page.secondaryTally == expected, scan.termTest == nil || program?.tests.termTest != nil else {
+            guard !scan.isFold else { return completion(.success(.page(.failedFold))) }
             return restart(with: Self.positions(insteadOfCounting: scan))
         }
         page.divideWork(among: replicaCount)

@@ -10,12 +10,15 @@ extension StorageProxy {
     /// At `quorum` it finds every row whose write a quorum acknowledged before the call. A scan without ranges reads nothing,
     /// and tells whether enough replicas have built the index and which fields are multikey.
     ///
-    /// - Parameter durable: on a lone node, waits until what was read is durable.
+    /// - Parameters:
+    ///   - durable: on a lone node, waits until what was read is durable.
+    ///   - makeFold: on a lone node, takes the place of the scan's program.
     package func scanIndex(
         _ scan: OrderedScan,
         of table: TableSchema,
         at level: Consistency,
         durable: Bool = false,
+        makeFold: IndexProgram.FoldMaker? = nil,
         completion: @escaping @Sendable (Result<OrderedScanResult, ProxyError>) -> Void
     ) {
         let owner = node.shards.first { $0.executor.isCurrent } ?? node.shards[0]
@@ -24,6 +27,8 @@ extension StorageProxy {
                 let now = node.environment.clock.secondsSinceEpoch()
                 var local = LocalIndexScan(scan: scan, storageID: table.storageID, now: now, isDurable: durable, gate: gate)
                 local.deadline = deadline
+                local.makeFold = makeFold
+                if scan.isFold { local.countEnd = min(shard.store.monotonicNanoseconds + LocalIndexScan.countTimeMax, deadline) }
                 return local.start(on: node, completion: completion)
             }
             if let refusal = refusal(ofScanning: table, on: shard) { return completion(.failure(refusal)) }
@@ -37,10 +42,11 @@ extension StorageProxy {
         _ scan: OrderedScan,
         of table: TableSchema,
         at level: Consistency,
-        durable: Bool = false
+        durable: Bool = false,
+        makeFold: IndexProgram.FoldMaker? = nil
     ) async throws(ProxyError) -> OrderedScanResult {
         let result: Result<OrderedScanResult, ProxyError> = await withUnsafeContinuation { continuation in
-            scanIndex(scan, of: table, at: level, durable: durable) { continuation.resume(returning: $0) }
+            scanIndex(scan, of: table, at: level, durable: durable, makeFold: makeFold) { continuation.resume(returning: $0) }
         }
         return try result.get()
     }

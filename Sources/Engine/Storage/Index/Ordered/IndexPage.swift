@@ -61,9 +61,9 @@ package struct TermTally: Sendable, Equatable {
         digest &+= other.digest &* UInt64(times)
     }
 
-    mutating func add(term: ByteView) {
+    package mutating func add(term: ByteView, version: UInt64 = 0) {
         count += 1
-        digest &+= Checksum.xxh3(term, seed: 0)
+        digest &+= Checksum.xxh3(term, seed: version)
     }
 }
 
@@ -83,6 +83,8 @@ package struct IndexPage: Sendable {
     package var tally: TermTally = TermTally()
     /// The same for the rows that another node counts too; they are not in `tally`.
     package var secondaryTally: TermTally = TermTally()
+    /// The outputs of a fold, in any order.
+    package var folds: [[UInt8]] = []
     /// Where each shard resumes a count, since none waits for another; nil for one that is done.
     package var nextInShards: [[UInt8]?] = []
     /// The live rows that were found by them, before the predicate.
@@ -110,6 +112,7 @@ package struct IndexPage: Sendable {
             multikeyFields |= page.multikeyFields
             isInterrupted = isInterrupted || page.isInterrupted
             rows += page.rows
+            if scan.isFold { folds += page.folds }
             guard let end = page.next else { continue }
             if next?.withView({ known in end.withView { scan.precedes($0, known) } }) ?? true { next = end }
         }

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import Bytes
+package import Bytes
 package import Model
 
 /// Reads one page of an `OrderedScan` from one shard.
@@ -159,7 +159,7 @@ package final class OrderedIndexCursor: @unchecked Sendable {  // Owner: the sha
     }
 
     private func neededRows(of table: TableStore, mayDefer: Bool) -> Range<Int> {
-        guard !scan.isCount else { return 0..<0 }
+        guard !scan.isCount else { return scan.isFold ? 0..<Int.max : 0..<0 }
         guard mayDefer, let eagerCount = scan.eagerCount else { return scan.skipCount..<Int.max }
         let isCostly: Bool = table.exceedsCache || table.meanRowSize > Self.eagerRowSizeMax
         return scan.skipCount..<max(isCostly ? 0 : eagerCount, scan.skipCount)
@@ -383,6 +383,10 @@ package final class OrderedIndexCursor: @unchecked Sendable {  // Owner: the sha
 
     private func add(_ term: ByteView, key: ByteView, fragment: ByteView, expecting: Int) {
         page.rowsExamined += 1
+        if let sink = scan.sink {
+            if !sink(term, key, fragment) { work += Self.pageWorkMax }
+            return
+        }
         guard scan.predicate?(key, fragment) ?? true else { return }
         if let length = scan.grouping?(term, fragment) { givenGroup.refill(term.prefix(length)) }
         give(term, key: key, fragment: page.rows.count < scan.skipCount ? .empty : fragment, expecting: expecting)
@@ -390,7 +394,7 @@ package final class OrderedIndexCursor: @unchecked Sendable {  // Owner: the sha
 
     private func give(_ term: ByteView, key: ByteView, fragment: ByteView, expecting: Int) {
         guard !scan.isCount else {
-            return Self.holds(secondaryTokens, key) ? page.secondaryTally.add(term: term) : page.tally.add(term: term)
+            return secondaryTokens.holds(key) ? page.secondaryTally.add(term: term) : page.tally.add(term: term)
         }
         if page.rows.isEmpty {
             page.rows.reserveCapacity(expecting)
@@ -431,14 +435,7 @@ package final class OrderedIndexCursor: @unchecked Sendable {  // Owner: the sha
     }
 
     /// Whether a row is among `tokens`.
-    private func isAsked(_ key: ByteView) -> Bool { Self.holds(tokens, key) }
-
-    private static func holds(_ tokens: [TokenRange], _ key: ByteView) -> Bool {
-        guard key.count >= 8 else { return false }
-        let token = Key.token(of: key)
-        let place = tokens.prefixCount { $0.last < token }
-        return place < tokens.count && tokens[place].contains(token)
-    }
+    private func isAsked(_ key: ByteView) -> Bool { tokens.holds(key) }
 
     /// A row, valid until the next call.
     private func row(_ key: ByteView, _ source: Source) throws(StorageError) -> ByteView? {
@@ -508,5 +505,15 @@ package final class OrderedIndexCursor: @unchecked Sendable {  // Owner: the sha
             }
         }
         return limit == nil && !isStopped ? hasMore : nil
+    }
+}
+
+extension [TokenRange] {
+    /// Whether these ascending ranges contain the token of a row.
+    package func holds(_ key: ByteView) -> Bool {
+        guard key.count >= 8 else { return false }
+        let token = Key.token(of: key)
+        let place = prefixCount { $0.last < token }
+        return place < count && self[place].contains(token)
     }
 }

@@ -18,6 +18,9 @@ package struct OrderedScan: Sendable {
     /// Gives the length of the prefix that the terms of a row's group share; nil if the row cannot stand for its group.
     package typealias Grouping = @Sendable (_ term: ByteView, _ fragment: ByteView) -> Int?
 
+    /// Consumes a row in place of the page, on its shard. False ends the page behind it.
+    package typealias Sink = @Sendable (_ term: ByteView, _ key: ByteView, _ fragment: ByteView) -> Bool
+
     /// A page stays within a window of this many ranges.
     package static let windowSize: Int = 1024
     /// The most ranges of an interleaved scan, since each has a cursor in every file, and the most bytes of a prefix.
@@ -57,6 +60,10 @@ package struct OrderedScan: Sendable {
     package var eagerCount: Int?
     /// Whether rows may be left out, and added to `IndexPage.tally`. There must be no predicate.
     package var isCount: Bool = false
+    /// Whether such a count passes its rows to the fold of `program`. It cannot resume: a page with a `next` has failed.
+    package var isFold: Bool = false
+    /// In a fold, one shard's consumer for one page.
+    package var sink: Sink?
     /// Makes what replicas need to apply `predicate`, `termTest` and `grouping` themselves; it may give nil.
     package var program: (@Sendable () -> [UInt8]?)?
     /// Makes the keys for `IndexPage.writeTimes`, if a snapshot wants those.

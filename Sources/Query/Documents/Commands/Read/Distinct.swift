@@ -5,12 +5,14 @@ internal import DocumentQuery
 
 /// The distinct values at a path, in BSON's order.
 enum Distinct {
+    /// No index has so long a path, and it is not worth sending to replicas.
+    private static let pathSizeMax: Int = 16 << 10
+
     static func query(_ invocation: Invocation) throws(DocumentError) -> Query {
         let arguments = invocation.arguments
         var query = try Query(filter: arguments.document("query"), hint: arguments.body["hint"], context: try invocation.context())
         query.needsOrder = false
-        // No index has so long a path.
-        if let key = try arguments.string("key"), key.utf8.count < 16 << 10 { query.grouped = GroupedPath(distinct: key) }
+        if let key = try arguments.string("key"), key.utf8.count < pathSizeMax { query.grouped = GroupedPath(distinct: key) }
         return query
     }
 
@@ -21,6 +23,7 @@ enum Distinct {
         guard !key.utf8.contains(0) else { throw DocumentError(31032, "distinct.key cannot contain NUL") }
         let query: Query = try await invocation.parse { () throws(DocumentError) in try Self.query(invocation) }
         let stream: QueryStream = QueryStream(query, on: source, named: namespace, invocation.operation)
+        if key.utf8.count < pathSizeMax { _ = try await stream.start(folding: GroupFold(distinct: key, context: query.context)) }
         return try await stream.distinctValues(at: key, context: query.context)
     }
 }

@@ -137,7 +137,7 @@ struct PlanOpener {
     }
 
     @inline(__always)
-    private func request(for access: DocumentQuery.IndexScan) async throws(DocumentError) -> OrderedScan {
+    func request(for access: DocumentQuery.IndexScan) async throws(DocumentError) -> OrderedScan {
         guard let index = collection.index(named: access.index.name) else { throw IndexRefusal.error }
         func make() -> OrderedScan { index.request(for: access.ranges, isReversed: access.isReversed, of: query) }
         var request: OrderedScan =

@@ -49,6 +49,7 @@ struct PlanRace {
             if isPaged { keepOneOrder() }
             chooseLeader(goal: query.end)
         }
+        if opener.fold != nil { try await foldLeader() }
         var size: Int = 0
         while !isDecided(enough: enough), size < opener.operation.pageSize {
             let number: Int = outsider ?? leader
@@ -69,9 +70,19 @@ struct PlanRace {
         return .won(trials[leader], rejected: rejected)
     }
 
+    private mutating func foldLeader() async throws(DocumentError) {
+        let trial: PlanTrial = trials[leader]
+        guard let fold = IndexFold(trial, opener) else { return }
+        if costs.isEmpty {
+            await estimate()
+            if trial.keyCount > PlanTrial.collectionStartCost { chooseLeader(goal: nil) }
+        }
+        if trial === trials[leader] { try await fold.run() }
+    }
+
     private func isDecided(enough: Int) -> Bool {
         let trial: PlanTrial = trials[leader]
-        return trial.isCollectionScan || trial.isCount
+        return trial.isCollectionScan || trial.isCount || trial.isFolded
             || trial.found.count >= min(trial.plan.isSorted ? enough : .max, Self.foundMax)
     }
 

@@ -23,7 +23,7 @@ final class PlanTrial: DocumentStream {
     /// Of the first page of a scan.
     private static let startCost: Double = 8
     /// Up to here an index keeps its query, since it gives its first documents sooner and leaves the caches alone.
-    private static let collectionStartCost: Double = 4096
+    static let collectionStartCost: Double = 4096
     /// A union remembers its documents, and more would take too much memory.
     private static let unionKeysMax: Double = 2_000_000
 
@@ -35,6 +35,8 @@ final class PlanTrial: DocumentStream {
     /// Nil before its first turn.
     var stream: (any PlanStream)?
     var found: [Document] = []
+    /// Whether `found` has the partial groups of all matches.
+    var isFolded: Bool = false
 
     init(_ plan: QueryPlan, _ scan: ScanContext, isCount: Bool) { (self.plan, self.scan, self.isCount) = (plan, scan, isCount) }
 
