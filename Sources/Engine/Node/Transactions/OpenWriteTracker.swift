@@ -215,16 +215,33 @@ final class OpenWriteTracker: @unchecked Sendable {  // Owner: the shard's execu
 
     // MARK: Settling
 
-    /// The partitions whose first open write is at least `age` nanoseconds old, after those of dropped tables were released.
+    private static func isOverdue(_ write: OpenWrites.Write, openedBy time: UInt64) -> Bool {
+        write.coordinator == nil || write.since + (write.isHome ? TransactionRegistry.finishDelay : 0) <= time
+    }
+
+    /// The overdue writes with the least and the greatest ballot of each coordinator. If those are running, so are all others.
+    private func overdueExtremes(openedBy time: UInt64) -> [OpenWrites.Write] {
+        var extremes: [(least: OpenWrites.Write, greatest: OpenWrites.Write)] = []
+        for list in keyspaces.values.lazy.flatMap(\.partitions.values) where Self.isOverdue(list[0], openedBy: time) {
+            let write: OpenWrites.Write = list[0]
+            guard write.coordinator != nil else { return [write] }
+            guard let index = extremes.firstIndex(where: { $0.least.coordinator == write.coordinator }) else {
+                extremes.append((write, write))
+                continue
+            }
+            if write.ballot < extremes[index].least.ballot { extremes[index].least = write }
+            if write.ballot > extremes[index].greatest.ballot { extremes[index].greatest = write }
+        }
+        return extremes.flatMap { [$0.least, $0.greatest] }.sorted { $0.ballot < $1.ballot }
+    }
+
+    /// The partitions whose first open write was opened by a monotonic time, after those of dropped tables were released.
     ///
     /// So are those of ranges that this node has lost: their new owners have copied them, and no release comes here any more.
-    func overdue(age: UInt64, _ shard: Shard, _ node: Node) -> [Settlement.Candidate] {
-        let now: UInt64 = node.environment.clock.monotonicNanoseconds()
+    func overdue(openedBy time: UInt64, _ shard: Shard, _ node: Node) -> [Settlement.Candidate] {
         var found: [Settlement.Candidate] = []
         for (keyspace, writes) in keyspaces.sorted(by: { $0.key < $1.key }) {
-            let old = writes.partitions.filter { _, list in
-                list[0].coordinator == nil || list[0].since + age + (list[0].isHome ? TransactionRegistry.finishDelay : 0) <= now
-            }
+            let old = writes.partitions.filter { _, list in Self.isOverdue(list[0], openedBy: time) }
             let owned: [TokenRange] = (old.isEmpty ? nil : node.coordinator?.view.rangesKept(of: keyspace)) ?? [.all]
             for (partition, list) in old.sorted(by: { $0.key < $1.key }) {
                 let token: Token = partition.key.withView { Key.token(of: $0) }
@@ -255,10 +272,18 @@ final class OpenWriteTracker: @unchecked Sendable {  // Owner: the shard's execu
             guard !isSettling, now >= settleAt else { return }
             let grace: UInt64 = keyspaces.values.reduce(0) { $0 + UInt64($1.partitions.count) } * Self.patiencePerWrite
             settleAt = now + grace
-            guard case let candidates = overdue(age: Self.patience + grace, shard, node), !candidates.isEmpty else { return }
+            let time: UInt64 = now - min(now, Self.patience + grace)
+            guard case let extremes = overdueExtremes(openedBy: time), !extremes.isEmpty else { return }
             isSettling = true
             Task(executorPreference: shard.executor) { [self] in
-                await Settlement(node.proxy).run(candidates)
+                let settlement = Settlement(node.proxy)
+                // Listing the partitions of a large commit in every sweep would cost more than the commit itself.
+                if await !settlement.areRunning(extremes) {
+                    let candidates: [Settlement.Candidate] = await withUnsafeContinuation { continuation in
+                        shard.run { continuation.resume(returning: self.overdue(openedBy: time, $0, node)) }
+                    }
+                    await settlement.run(candidates)
+                }
                 shard.executor.execute { [self] in isSettling = false }
             }
         }

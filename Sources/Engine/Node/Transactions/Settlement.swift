@@ -16,25 +16,36 @@ final class Settlement {
         var write: OpenWrites.Write?
     }
 
-    /// A coordinator that has taken this many microseconds is not asked any more. It gets more for each open write.
+    /// A coordinator that has taken this many microseconds is not asked any more.
     private static let durationMax: Int64 = 60_000_000
-    private static let durationPerWrite: Int64 = 4000
+    /// For each open write of this node, a commit may take so many more microseconds, and its coordinator may be silent for so many.
+    static let durationPerWrite: Int64 = 4000
+    private static let silencePerWrite: Int64 = 500
+    private static let silenceMax: Int64 = 5_000_000
     private static let batchSize: Int = 256
 
     private let proxy: StorageProxy
+    /// On the monotonic clock.
+    private let begun: UInt64
     private var oldestStarts: [NodeID: Int64] = [:]
-    private var durationMax: Int64 = Settlement.durationMax
+    private var knownWriteCount: Int64?
 
-    init(_ proxy: StorageProxy) { self.proxy = proxy }
+    init(_ proxy: StorageProxy) {
+        self.proxy = proxy
+        begun = proxy.node.environment.clock.monotonicNanoseconds()
+    }
+
+    /// Whether the coordinators of all these writes may still be at work on them.
+    func areRunning(_ writes: [OpenWrites.Write]) async -> Bool {
+        for write in writes where await !isRunning(write) { return false }
+        return true
+    }
 
     /// Whatever fails keeps its open writes, and so is tried again.
     func run(_ candidates: [Candidate]) async {
-        durationMax = Self.durationMax + Int64(candidates.count) * Self.durationPerWrite
         var abandoned: [String: [Candidate]] = [:]
         for candidate in candidates {
-            if let write = candidate.write, let id = write.coordinator, await isRunning(Int64(write.ballot.micros), on: id) {
-                continue
-            }
+            if let write = candidate.write, await isRunning(write) { continue }
             abandoned[candidate.table.keyspace, default: []].append(candidate)
         }
         for (keyspace, candidates) in abandoned.sorted(by: { $0.key < $1.key }) {
@@ -78,13 +89,39 @@ final class Settlement {
         }
     }
 
+    private func isRunning(_ write: OpenWrites.Write) async -> Bool {
+        guard let id = write.coordinator else { return false }
+        return await isRunning(Int64(write.ballot.micros), on: id)
+    }
+
     /// Whether a node may still be at work on what it began at `start`, by its wall clock.
     private func isRunning(_ start: Int64, on id: NodeID) async -> Bool {
         if proxy.node.environment.planted.contains(.resolveWithoutAsking) { return false }
-        if oldestStarts[id] == nil { oldestStarts[id] = await proxy.oldestStart(of: id) }
+        if oldestStarts[id] == nil { oldestStarts[id] = await oldestStart(of: id) }
         guard let oldest = oldestStarts[id], oldest <= start else { return false }
-        let now: Int64 = proxy.node.environment.clock.microsecondsSinceEpoch()
-        return abs(now - start) < durationMax
+        let excess: Int64 = abs(proxy.node.environment.clock.microsecondsSinceEpoch() - start) - Self.durationMax
+        guard excess >= 0 else { return true }
+        return await excess < writeCount() * Self.durationPerWrite
+    }
+
+    /// `ClockAnswer.oldestStart` of a node; `.max` if it does not answer.
+    ///
+    /// A large commit keeps its coordinator busy, and is costly to repeat. So with many open writes, a silent node is asked again.
+    private func oldestStart(of id: NodeID) async -> Int64 {
+        let node: Node = proxy.node
+        guard id.uuid != node.hostID else { return node.transactions.oldestStart }
+        while let coordinator = node.coordinator, coordinator.isReachable(id), !node.transactions.isStopped {
+            if let answer = await coordinator.clocks(ofResponsive: [id])[id] { return answer.oldestStart }
+            let silence: Int64 = Int64((node.environment.clock.monotonicNanoseconds() - begun) / 1000)
+            guard await silence < min(writeCount() * Self.silencePerWrite, Self.silenceMax) else { break }
+            await proxy.backOff(attempt: .max)
+        }
+        return .max
+    }
+
+    private func writeCount() async -> Int64 {
+        if knownWriteCount == nil { knownWriteCount = Int64(await proxy.node.openWriteCount()) }
+        return knownWriteCount ?? 0
     }
 }
 

@@ -12,6 +12,9 @@ extension StorageProxy {
     /// How long a close waits for open writes, in nanoseconds.
     static let closeTimeout: UInt64 = 10_000_000_000
 
+    /// While this node has so many open writes, a close that has timed out is repeated.
+    private static let largeCommitCount: Int = 256
+
     /// How long a caller waits for the close of another, which may have a later deadline.
     private static let sharingTimeout: UInt64 = 40_000_000
 
@@ -30,6 +33,25 @@ extension StorageProxy {
     ///
     /// Every replica's clock rises to `time`, so it must be one that `currentTime` has reached.
     package func close(_ time: Int64, in keyspace: String) async throws(ProxyError) {
+        let start: UInt64 = node.environment.clock.monotonicNanoseconds()
+        var patience: UInt64 = 0
+        while true {
+            do {
+                return try await closeOnce(time, in: keyspace)
+            } catch {
+                guard error.kind == .timeout, !node.transactions.isStopped else { throw error }
+                // A large commit is no fault. It is waited for about as long as settlements leave it alone.
+                let count: Int = await node.openWriteCount()
+                if count >= Self.largeCommitCount {
+                    patience = max(patience, 2 * Self.closeTimeout + UInt64(count) * UInt64(Settlement.durationPerWrite) * 1000)
+                }
+                guard node.environment.clock.monotonicNanoseconds() < min(start + patience, deadline) else { throw error }
+                await backOff(attempt: .max)
+            }
+        }
+    }
+
+    private func closeOnce(_ time: Int64, in keyspace: String) async throws(ProxyError) {
         guard let tracked = TrackedKeyspace(keyspace, in: node.schema) else { throw .tableDropped }
         guard node.transactions.closedTime(of: tracked) < time else { return }
         // Callers that come during a round share the next. Their later messages and syncs then fall together too.
@@ -108,12 +130,6 @@ extension StorageProxy {
         }
         return answers.values.lazy.map(\.clock).max()
     }
-
-    /// `ClockAnswer.oldestStart` of a node; `.max` if it does not answer.
-    func oldestStart(of id: NodeID) async -> Int64 {
-        guard id.uuid != node.hostID else { return node.transactions.oldestStart }
-        return await node.coordinator?.clocks(ofResponsive: [id])[id]?.oldestStart ?? .max
-    }
 }
 
 extension Coordinator {
@@ -176,7 +192,7 @@ extension Node {
             shard.executor.execute { [self] in
                 shard.openWrites.load(shard, self) { [self] in
                     guard proxy.isAlone else { return gate.finish() }
-                    let candidates: [Settlement.Candidate] = shard.openWrites.overdue(age: 0, shard, self)
+                    let candidates: [Settlement.Candidate] = shard.openWrites.overdue(openedBy: .max, shard, self)
                     Task(executorPreference: shard.executor) { [self] in
                         await Settlement(proxy).run(candidates)
                         gate.finish()
