@@ -118,7 +118,7 @@ def test_a_fold_notices_a_replica_that_has_the_same_keys_and_an_old_version(clus
             shop = second.stale_folds
             assert shop.posts.distinct("tag", {"topic": 0}) == ["new", "old"]
             assert shop.posts.count_documents({"topic": 1, "tag": "old"}) == 500
-            assert shop.posts.distinct("tag", {"$expr": {"$gt": ["$topic", {"$strLenBytes": "x"}]}}) == ["new", "old"]
+            assert shop.posts.distinct("tag", {"$expr": {"$gt": ["$topic", {"$strLenBytes": "x"}]}}) == ["new"]
             # Those reads have repaired the replica.
             pipeline = [{"$match": {"topic": 1}}, {"$group": {"_id": None, "tag": {"$min": "$tag"}}}]
             wait_for(
