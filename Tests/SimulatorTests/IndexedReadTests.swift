@@ -66,6 +66,13 @@ final class SmallCluster {
         awaitAll()
     }
 
+    /// Starts a node again without anything that it has not synced.
+    func cutPower(of node: Int) throws {
+        world.machines[node].crash(.none)
+        try start(world.machines[node])
+        awaitAll()
+    }
+
     /// Asks a node until it answers.
     @discardableResult
     func ask(

@@ -151,6 +151,12 @@ final class Operation: MeteredRequest {
 
     func noteWrite() { written.store(true, ordering: .relaxed) }
 
+    /// Also wakes the change streams that may see the write.
+    func noteWrite(to collection: Collection) {
+        noteWrite()
+        if collection.history != nil { service.changeFeeds.noteWrite(in: collection.namespace.database) }
+    }
+
     /// Notes a table in which a retryable write records its attempt.
     func noteRetryRecords(in table: TableSchema) {
         guard retry != nil else { return }

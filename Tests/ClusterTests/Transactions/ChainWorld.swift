@@ -5,8 +5,8 @@ import Model
 
 /// A counter on three replicas. A chain from replica 0 to replica 1 increments it, and so does a rival with plain rounds.
 ///
-/// A replica loses what it has not synced when it crashes, and the chain's coordinator crashes with replica 0. No two increments
-/// may ever be visible with the same count, and none that was visible may be lost.
+/// A replica loses what it has not synced when it crashes, and the chain's coordinator crashes with replica 0 unless it is remote.
+/// No two increments may ever be visible with the same count, and none that was visible may be lost.
 struct ChainWorld: ExplorableWorld {
     enum Bug: CaseIterable {
         /// A proposal leaves the node before the own promise is durable.
@@ -86,6 +86,8 @@ struct ChainWorld: ExplorableWorld {
     private static let batchBallot = Ballot(micros: 20, tag: 1)
 
     private let bug: Bug?
+    /// Whether the coordinator of the batch is no replica.
+    private let isRemote: Bool
     /// Whether the proposal may go to all replicas while the own one is slow, which makes a much larger world.
     private let widens: Bool
     private var replicas = Array(repeating: Replica(), count: 3)
@@ -104,11 +106,12 @@ struct ChainWorld: ExplorableWorld {
     private var seen: [UInt8: UInt8] = [:]
     private(set) var violation: String?
 
-    init(isBatch: Bool, isRivalLater: Bool, widens: Bool = false, bug: Bug? = nil) {
+    init(isBatch: Bool, isRemote: Bool = false, isRivalLater: Bool, widens: Bool = false, bug: Bug? = nil) {
         (self.bug, self.widens, rival) = (bug, widens, Proposer(wall: isRivalLater ? 30 : 10))
+        self.isRemote = isRemote
         startRival()
         if isBatch {
-            batch = BatchProposer(count: 1)
+            batch = BatchProposer(count: 1, isRemote: isRemote)
             sendBatch()
         } else {
             var proposer = Proposer(wall: 20)
@@ -139,7 +142,7 @@ struct ChainWorld: ExplorableWorld {
         case .sync(let index): sync(index)
         case .crash(let index):
             replicas[index] = Replica(current: replicas[index].durable, durable: replicas[index].durable)
-            guard index == 0 else { return }
+            guard index == 0, !isRemote else { return }
             (chain, batch, held) = (nil, nil, [])
             flights.removeAll { $0.replica == 0 }
         case .widen: if let (request, ids) = rounds.widen() { send(request, to: ids) }
@@ -188,7 +191,7 @@ struct ChainWorld: ExplorableWorld {
     }
 
     private mutating func deliver(_ flight: Flight) {
-        if batch != nil, flight.replica == 0, !flight.isFinal { return takeOwnStep(flight.request) }
+        if batch != nil, !isRemote, flight.replica == 0, !flight.isFinal { return takeOwnStep(flight.request) }
         var answer = serve(flight.request, at: flight.replica, isFinal: flight.isFinal)
         switch (flight.request, answer) {
         case (.prepare, .promised) where flight.replica == 0 && rounds.hasVolatilePromise,
@@ -276,6 +279,7 @@ struct ChainWorld: ExplorableWorld {
         switch answer {
         case .promised(_, let promise) where promise.accepted == nil: bug == .batchWithoutDigest ? 1 : promise.digest.high
         case .accepted, .committed: 1
+        case .declined where batch?.next?.round == .accept: BatchProposer.declined
         default: 0
         }
     }
@@ -286,16 +290,18 @@ struct ChainWorld: ExplorableWorld {
 
     private mutating func vote(_ answer: PaxosAnswer, from index: Int) {
         let vote = digest(of: answer)
+        if batch?.next?.round == .read, case .promised(_, let promise) = answer { batchValue = [promise.read[0] + 1, 20] }
         if batch?.take([vote]).outcome == .applied { acknowledge() }
         sendBatch()
     }
 
     private mutating func sendBatch() {
-        guard let (round, isOwn) = batch?.next else { return }
+        if isRemote, batch?.next?.round == .propose { _ = batch?.take([1]) }
+        guard let (round, isHead) = batch?.next else { return }
         let vote = batchVote
         let request: PaxosRequest =
-            round == .prepare ? .prepare(vote.ballot, isRead: false) : round == .commit ? .commit(vote) : .propose(vote)
-        flights.append(Flight(request: request, replica: isOwn ? 0 : 1, concludes: round == .conclude, isFinal: round == .commit))
+            round.promises ? .prepare(vote.ballot, isRead: false) : round == .commit ? .commit(vote) : .propose(vote)
+        flights.append(Flight(request: request, replica: isHead ? 0 : 1, concludes: round == .conclude, isFinal: round == .commit))
     }
 
     private mutating func acknowledge() {

@@ -58,6 +58,18 @@ import Testing
         #expect(explorer.stateCount > 100)
     }
 
+    @Test(arguments: [false, true])
+    func aBatchWithARemoteHeadLosesNoWrite(isRivalLater: Bool) {
+        let explorer = Explorer(ChainWorld(isBatch: true, isRemote: true, isRivalLater: isRivalLater), faults: 2)
+        #expect(explorer.counterexample == nil)
+        #expect(explorer.stateCount > 100)
+    }
+
+    @Test(arguments: [ChainWorld.Bug.batchWithoutDigest, .concludeBeforeAcceptSync])
+    func aBugOfARemoteHeadIsFound(bug: ChainWorld.Bug) {
+        #expect(Explorer(ChainWorld(isBatch: true, isRemote: true, isRivalLater: false, bug: bug), faults: 2).counterexample != nil)
+    }
+
     @Test(arguments: ChainWorld.Bug.allCases)
     func aBugOfChainsIsFound(bug: ChainWorld.Bug) {
         let world = ChainWorld(

@@ -11,7 +11,7 @@ package import Model
 ///     change  = flags (1) [storage-id (16) index-fence (varint)] [ballot (16)]
 ///     flags   = 01 has another table than the item before, 02 has another ballot, 04 is final
 ///
-/// The part in brackets, which has a `change` for each item, needs `ClusterFeature.mixedBatches`.
+/// The part in brackets, which has a `change` for each item, needs `ClusterFeature.mixedBatches`. So do `read` and `accept`.
 package struct PaxosBatch: MessageBody {
     package enum Round: UInt8, Sendable {
         case prepare = 1
@@ -25,6 +25,12 @@ package struct PaxosBatch: MessageBody {
         case probe
         /// Ends the open writes of the items' ballots. It has no payloads and no answer.
         case release
+        /// A prepare whose answer is `PaxosRows`. It and `accept` are for a coordinator that is no replica.
+        case read
+        /// A proposal that no other replica has accepted yet.
+        case accept
+
+        package var promises: Bool { self == .prepare || self == .read }
     }
 
     package struct Item: Sendable {
@@ -151,5 +157,26 @@ package struct PaxosVotes: MessageBody {
         var votes: [UInt64] = []
         while !reader.isAtEnd { votes.append(try reader.readBigEndian()) }
         self.votes = votes
+    }
+}
+
+/// The answer to `PaxosBatch.Round.read`: the rows of the promises, as a length-prefixed mutation, and then the votes.
+package struct PaxosRows: MessageBody {
+    package let rows: [UInt8]
+    package let promises: PaxosVotes
+
+    package init(_ rows: [UInt8], promises: PaxosVotes) {
+        self.rows = rows
+        self.promises = promises
+    }
+
+    package func append(to writer: inout ByteWriter) {
+        rows.withView { writer.appendLengthPrefixed($0) }
+        promises.append(to: &writer)
+    }
+
+    package init(from reader: inout ByteReader) throws(MalformedBytes) {
+        rows = try reader.readLengthPrefixed().array
+        promises = try PaxosVotes(from: &reader)
     }
 }

@@ -3,9 +3,9 @@
 internal import Bytes
 internal import Cluster
 internal import Environment
-package import Model
+internal import Model
 
-/// Asks this node's replica and a partner, which are a majority, whether they have rows of many documents.
+/// Asks the head and the partner of a chain, which are a majority, whether they have rows of many documents.
 ///
 /// It takes one message where reads at `QUORUM` take one for each document.
 private struct AbsenceProbe: Sendable {
@@ -33,12 +33,16 @@ private struct AbsenceProbe: Sendable {
             PaxosBatch.Item(TablePartition(table.storageID, partitions[$0]), ballot: Ballot(micros: 0, tag: 0))
         }
         let batch: PaxosBatch = PaxosBatch(.probe, items, timeout: timeout / 1000)
-        coordinator.runLocally(batch, group.view, owner: shard, timeout: timeout) { own in
-            guard let own, own.contains(1) else { return results.finish(indices) { _ in false } }
-            coordinator.send(batch, to: group.partner, group.view, owner: shard) { other in
-                results.finish(indices) { own[$0] == 1 && other?.count == own.count && other?[$0] == 1 }
+        let askPartner: @Sendable ([UInt64]?) -> Void = { first in
+            guard let first, first.count == indices.count, first.contains(1) else { return results.finish(indices) { _ in false } }
+            coordinator.send(batch, to: group.chain.partner, group.view, owner: shard) { second in
+                results.finish(indices) { first[$0] == 1 && second?.count == first.count && second?[$0] == 1 }
             }
         }
+        guard group.isRemote else {
+            return coordinator.runLocally(batch, group.view, owner: shard, timeout: timeout, done: askPartner)
+        }
+        coordinator.send(batch, to: group.chain.head, group.view, owner: shard, done: askPartner)
     }
 }
 
@@ -46,7 +50,7 @@ extension StorageProxy {
     /// For each partition of a collection, whether a majority is known to have neither its document nor a tombstone.
     ///
     /// False says nothing, and is the answer wherever the replicas form no chain.
-    package func areAbsent(_ partitions: [[UInt8]], from table: TableSchema) async -> [Bool] {
+    func areAbsent(_ partitions: [[UInt8]], from table: TableSchema) async -> [Bool] {
         await withUnsafeContinuation { continuation in
             ShardedBatch<Bool>(count: partitions.count) { continuation.resume(returning: $0) }
                 .start(on: node, keyAt: { partitions[$0] }, AbsenceProbe(partitions: partitions, table: table, proxy: self).start)

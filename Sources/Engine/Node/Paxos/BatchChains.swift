@@ -6,15 +6,22 @@ internal import Model
 
 /// Groups the items of a request by the chain of replicas that can take them in a `PaxosBatch`.
 struct BatchChains {
+    struct Chain: Equatable, Sendable {
+        let head: NodeID
+        let partner: NodeID
+        let spare: NodeID
+    }
+
     struct Group: Sendable {
         /// That of the first item, and unless the group `isMixed` of all.
         let table: TableSchema
         let view: ClusterView
-        let partner: NodeID
-        let spare: NodeID
+        let chain: Chain
         let areFollowUps: Bool
         var indices: [Int] = []
 
+        /// Whether this node is no replica of the items.
+        var isRemote: Bool { chain.head != view.local }
         var isMixed: Bool { view.featureLevel >= ClusterFeature.mixedBatches.level }
     }
 
@@ -75,13 +82,12 @@ struct BatchChains {
             // Another thread may have changed the ring since the first item.
             route.view.placement(of: table.keyspace)?.map === placement?.map,
             route.savesSyncs(of: table, at: options.commit, on: shard),
-            let (partner, spare) = route.chain(silent: silent, on: shard)
+            let chain = route.chain(silent: silent, on: shard)
         else { return nil }
-        let new: Group = Group(table: table, view: route.view, partner: partner, spare: spare, areFollowUps: isFollowUp)
-        guard new.isMixed || shard.trackedKeyspaces[table.keyspace] == nil else { return nil }
+        let new: Group = Group(table: table, view: route.view, chain: chain, areFollowUps: isFollowUp)
+        guard new.isMixed || shard.trackedKeyspaces[table.keyspace] == nil && !new.isRemote else { return nil }
         let place: Int? = groups.firstIndex {
-            ($0.isMixed || $0.table === table) && $0.view === new.view
-                && ($0.partner, $0.spare, $0.areFollowUps) == (partner, spare, new.areFollowUps)
+            ($0.isMixed || $0.table === table) && $0.view === new.view && $0.chain == chain && $0.areFollowUps == isFollowUp
         }
         if place == nil { groups.append(new) }
         return place ?? groups.count - 1
@@ -90,10 +96,21 @@ struct BatchChains {
 
 extension Coordinator {
     /// `done` gets the votes on the executor of `owner`, or nil after a failure or a timeout.
-    func send(_ batch: PaxosBatch, to id: NodeID, _ view: ClusterView, owner: Shard, done: @escaping @Sendable ([UInt64]?) -> Void)
-    {
-        let round: Round = Round(of: [id], view, self, owner: owner) { answers in
-            done(answers[id].flatMap { $0.message.kind == .paxosAnswer ? try? PaxosVotes(decoding: $0.message.body).votes : nil })
+    ///
+    /// - Parameter takeRows: gets the rows of the round `read` before that, and returns whether they are well-formed.
+    func send(
+        _ batch: PaxosBatch,
+        to id: NodeID,
+        _ view: ClusterView,
+        owner: Shard,
+        takeRows: (@Sendable ([UInt8]) -> Bool)? = nil,
+        done: @escaping @Sendable ([UInt64]?) -> Void
+    ) {
+        let round = Round(of: [id], view, self, owner: owner) { [hasRows = batch.round == .read] answers in
+            guard let message = answers[id]?.message, message.kind == .paxosAnswer else { return done(nil) }
+            guard hasRows else { return done(try? PaxosVotes(decoding: message.body).votes) }
+            guard let answer = try? PaxosRows(decoding: message.body), takeRows?(answer.rows) == true else { return done(nil) }
+            done(answer.promises.votes)
         }
         round.ask(.paxosBatch, batch.bytes, timeout: batch.timeout * 1000)
     }

@@ -10,7 +10,7 @@ internal import Storage
 final class BatchDriver<Update: PartitionUpdate>: @unchecked Sendable {  // Owner: the shard's executor.
     /// The bytes of a batch's values. A value that does not fit goes alone.
     private static var sizeMax: Int { 4 << 20 }
-    /// How long the partner's promises and its other votes are waited for, in nanoseconds. The updates then go alone.
+    /// How long another replica's promises and its other votes are waited for, in nanoseconds. The updates then go alone.
     private static var prepareTimeout: UInt64 { 500_000_000 }
     private static var partnerTimeout: UInt64 { 1_000_000_000 }
 
@@ -33,6 +33,8 @@ final class BatchDriver<Update: PartitionUpdate>: @unchecked Sendable {  // Owne
 
     private var proposer: BatchProposer = BatchProposer(count: 0)
     private var members: [Member] = []
+    /// The rows that a remote head has sent with its promises.
+    private var remoteRows: WrittenRows = WrittenRows()
     private var size: Int = 0
     /// In a tracked keyspace: the own replica's open write, and the batch's number in `TransactionRegistry`.
     private var opened: (write: OpenWrites.Write, registration: UInt64)?
@@ -74,7 +76,11 @@ final class BatchDriver<Update: PartitionUpdate>: @unchecked Sendable {  // Owne
             if place == 0, !source.updates[first].managesLocks, !group.areFollowUps, shard.paxosStatistics.callsForRace(at: now) {
                 others.append(driver.waiting.removeFirst())
             }
-            if driver.waiting.count > 1 || group.areFollowUps { driver.startBatch() } else { others += driver.waiting }
+            if driver.waiting.count > 1 || group.areFollowUps && !group.isRemote {
+                driver.startBatch()
+            } else {
+                others += driver.waiting
+            }
         }
         return others.sorted()[...]
     }
@@ -99,7 +105,7 @@ final class BatchDriver<Update: PartitionUpdate>: @unchecked Sendable {  // Owne
             let member: Member? = group.areFollowUps ? followUp(index, wall: wall) : write(index, ballot, &keys)
             if let member { members.append(member) } else { alone.append(index) }
         }
-        proposer = BatchProposer(count: members.count, areFollowUps: group.areFollowUps)
+        proposer = BatchProposer(count: members.count, areFollowUps: group.areFollowUps, isRemote: group.isRemote)
         source.runAlone(alone[...], coordinator)
         proceed()
     }
@@ -110,7 +116,7 @@ final class BatchDriver<Update: PartitionUpdate>: @unchecked Sendable {  // Owne
         guard var rows = try? update.rowKeys(), shard.paxosQueues.enterIfFree(item.partition) else { return nil }
         if let write = opened?.write, let tracked = shard.tracking(of: update.table) {
             // Closes wait from now on, so the timestamp need only be above the clock as it is now.
-            shard.openWrites.open(write, in: item.partition, of: update.table.keyspace, shard, node)
+            if !group.isRemote { shard.openWrites.open(write, in: item.partition, of: update.table.keyspace, shard, node) }
             if !update.managesLocks { rows.append(tracked.lockRow(of: item.partition)) }
         }
         keys.removeAll()
@@ -136,7 +142,7 @@ final class BatchDriver<Update: PartitionUpdate>: @unchecked Sendable {  // Owne
         return Member(index: index, item: item, decision: followUp.decision)
     }
 
-    /// Decides on the own replica's rows, if they are still those that the partner has. It may be called again.
+    /// Decides on the head's rows, if they are still those that the partner has. It may be called again.
     private func value(at offset: Int, digest: UInt64) -> [UInt8]? {
         guard offset < proposer.open.count, digest == proposer.votes[offset] else { return nil }
         let position: Int = proposer.open[offset]
@@ -151,14 +157,15 @@ final class BatchDriver<Update: PartitionUpdate>: @unchecked Sendable {  // Owne
     private func decide(_ member: Member) -> UpdateDecision<Update.Value>? {
         let update: Update = source.updates[member.index]
         let wall: Int64 = node.clock.limiting(Int64(member.item.ballot.micros))
+        let rows: RowLookup = group.isRemote ? .overlay(.fragments([:]), remoteRows) : .shard(shard)
         guard opened != nil, let tracked = shard.tracking(of: update.table) else {
-            return try? update.decide(.shard(shard), timestamp: wall)
+            return try? update.decide(rows, timestamp: wall)
         }
         guard source.order?.isPostponed(member.index) != true else { return nil }
         let planted: PlantedBugs = node.environment.planted
         let timestamp: Int64 =
             planted.contains(.promiseWithoutClock) ? wall : max(source.order?.timestamp(of: member.index) ?? wall, clock + 1)
-        guard let decision = try? tracked.decide(update, .shard(shard), timestamp: timestamp, wallTime: wall, planted: planted)
+        guard let decision = try? tracked.decide(update, rows, timestamp: timestamp, wallTime: wall, planted: planted)
         else { return nil }
         time = max(time, TrackedKeyspace.latestTimestamp(in: decision.mutation, of: update.table))
         node.clock.raise(to: time)
@@ -166,30 +173,41 @@ final class BatchDriver<Update: PartitionUpdate>: @unchecked Sendable {  // Owne
     }
 
     private func proceed() {
-        guard let (round, isOwn) = proposer.next else { return startBatch() }
+        guard let (round, isHead) = proposer.next else { return startBatch() }
         if proposer.isCompleting { commitAtSpare() }
-        switch (round, isOwn) {
+        switch (round, isHead) {
         case (.propose, _):
-            guard let order = source.order, opened != nil else { return runLocally(round) }
+            guard let order = source.order, opened != nil else { return propose() }
             let wall: Int64 = node.clock.limiting(Int64(members[0].item.ballot.micros))
-            order.arrive(proposer.open.map { members[$0].index }, clock: max(clock, wall), on: shard) { [self] in runLocally(round)
-            }
-        case (_, true): runLocally(round)
+            order.arrive(proposer.open.map { members[$0].index }, clock: max(clock, wall), on: shard) { [self] in propose() }
+        case (.commit, true) where group.isRemote && proposer.isCompleting: commitAtRemoteHead()
+        case (_, true): if group.isRemote { ask(group.chain.head, round) } else { runLocally(round) }
         case (.conclude, _) where time != 0:
             // A majority's clocks must cover a write before it is visible.
             node.clock.raise(to: time) { [self] failure in
-                shard.run { [self] _ in if failure == nil { askPartner(round) } else { take(nil) } }
+                shard.run { [self] _ in if failure == nil { ask(group.chain.partner, round) } else { take(nil) } }
             }
-        default: askPartner(round)
+        default: ask(group.chain.partner, round)
         }
     }
 
-    private func askPartner(_ round: PaxosBatch.Round) {
-        let limit: UInt64 = round == .prepare ? Self.prepareTimeout : Self.partnerTimeout + UInt64(size) * 500
+    /// - Parameter decided: with a remote head, the votes of the earlier turns. Decisions may take long.
+    private func propose(decided: [UInt64] = []) {
+        guard group.isRemote else { return runLocally(.propose) }
+        let next: Range<Int> = (decided.count..<proposer.open.count).prefix(PaxosBatchStep.runLength)
+        let votes: [UInt64] = decided + next.map { value(at: $0, digest: proposer.votes[$0]) == nil ? 0 : 1 }
+        if votes.count == proposer.open.count { take(votes) } else { shard.executor.yield { [self] in propose(decided: votes) } }
+    }
+
+    private func ask(_ replica: NodeID, _ round: PaxosBatch.Round) {
+        let limit: UInt64 = round.promises ? Self.prepareTimeout : Self.partnerTimeout + UInt64(size) * 500
         let batch: PaxosBatch = batch(round, timeout: source.proxy.limit(limit))
-        coordinator.send(batch, to: group.partner, group.view, owner: shard) { [self] votes in
+        coordinator.send(batch, to: replica, group.view, owner: shard) { [self] rows in
+            remoteRows = WrittenRows()
+            return remoteRows.add(rows)
+        } done: { [self] votes in
             var votes: [UInt64]? = votes
-            if round == .prepare, opened != nil { clock = max(clock, Int64(clamping: min(votes?.popLast() ?? 0, .max / 4))) }
+            if round.promises, opened != nil { clock = max(clock, Int64(clamping: min(votes?.popLast() ?? 0, .max / 4))) }
             take(votes)
         }
     }
@@ -216,9 +234,9 @@ final class BatchDriver<Update: PartitionUpdate>: @unchecked Sendable {  // Owne
     private func batch(_ round: PaxosBatch.Round, of positions: [Int]? = nil, timeout: UInt64) -> PaxosBatch {
         let items: [PaxosBatch.Item] = (positions ?? proposer.open).map { position in
             var item: PaxosBatch.Item = members[position].item
-            guard round != .prepare, round != .propose else { return item }
+            guard !round.promises, round != .propose else { return item }
             item.payload = members[position].decision?.mutation ?? []
-            guard round != .conclude else { return item }
+            guard round != .conclude, round != .accept else { return item }
             item.indexFence = .max
             item.isFinal = group.isMixed && proposer.isCompleting && members[position].decision?.leavesLock == false
             return item
@@ -229,18 +247,37 @@ final class BatchDriver<Update: PartitionUpdate>: @unchecked Sendable {  // Owne
         return batch
     }
 
+    /// The values are decided, so the head gets hints if it misses them, and the client need not wait for it.
+    private func commitAtRemoteHead() {
+        let batch: PaxosBatch = batch(.commit, timeout: source.proxy.limit(Self.partnerTimeout + UInt64(size) * 500))
+        let finish = Once<[UInt64]?> { [self] in take($0) }
+        coordinator.send(batch, to: group.chain.head, group.view, owner: shard) { [self] votes in
+            if votes == nil { Self.keepHints(batch.items.filter(\.isFinal), for: group.chain.head, coordinator) }
+            finish.call(votes)
+        }
+        guard let limit = source.options.commitTimeout, limit / 1000 < batch.timeout else { return }
+        shard.executor.schedule(after: limit) { [self] in
+            if !finish.isOver { missesWriteConcern = true }
+            finish.call(nil)
+        }
+    }
+
+    private static func keepHints(_ items: [PaxosBatch.Item], for replica: NodeID, _ coordinator: Coordinator) {
+        for item in items {
+            coordinator.hints.keep(item.payload, for: replica, since: Int64(item.ballot.micros / 1_000_000)) { _ in }
+        }
+    }
+
     /// The spare gets no lock, only the write that ends it.
     private func commitAtSpare() {
         let positions: [Int] = proposer.open.filter { members[$0].decision?.leavesLock == false }
         guard !positions.isEmpty else { return }
         let batch: PaxosBatch = batch(.unawaitedCommit, of: positions, timeout: coordinator.options.writeTimeout)
-        let keepHints: @Sendable ([UInt64]?) -> Void = { [coordinator, spare = group.spare] votes in
-            for item in batch.items where votes == nil {
-                coordinator.hints.keep(item.payload, for: spare, since: Int64(item.ballot.micros / 1_000_000)) { _ in }
-            }
+        let keepHints: @Sendable ([UInt64]?) -> Void = { [coordinator, spare = group.chain.spare] votes in
+            if votes == nil { Self.keepHints(batch.items, for: spare, coordinator) }
         }
-        guard coordinator.isReachable(group.spare) else { return keepHints(nil) }
-        coordinator.send(batch, to: group.spare, group.view, owner: shard, done: keepHints)
+        guard coordinator.isReachable(group.chain.spare) else { return keepHints(nil) }
+        coordinator.send(batch, to: group.chain.spare, group.view, owner: shard, done: keepHints)
     }
 
     private func take(_ votes: [UInt64]?) {
@@ -275,8 +312,9 @@ final class BatchDriver<Update: PartitionUpdate>: @unchecked Sendable {  // Owne
             return item.isFinal && members[position].decision?.leavesLock != false ? nil : item
         }
         for item in items { shard.openWrites.release(item, shard, node) }
-        guard !items.isEmpty, !group.areFollowUps else { return }
+        let others: [NodeID] = (group.isRemote ? [group.chain.head] : []) + (group.areFollowUps ? [] : [group.chain.partner])
+        guard !items.isEmpty, !others.isEmpty else { return }
         let batch: PaxosBatch = PaxosBatch(.release, items, timeout: coordinator.options.writeTimeout / 1000)
-        coordinator.send(InternodeMessage(.paxosBatch, epoch: 0, body: batch.bytes), to: group.partner, group.view)
+        for id in others { coordinator.send(InternodeMessage(.paxosBatch, epoch: 0, body: batch.bytes), to: id, group.view) }
     }
 }

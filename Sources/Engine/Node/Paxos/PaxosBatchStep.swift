@@ -22,6 +22,7 @@ final class PaxosBatchStep: Sendable {
     private struct Run: Sendable {
         let votes: [UInt64]
         let mutation: [UInt8]
+        let rows: [UInt8]
         let timing: WriteTiming
         /// The write that each promise opens, and their partitions.
         let opened: (write: OpenWrites.Write, keyspace: String, partitions: [TablePartition])?
@@ -34,6 +35,8 @@ final class PaxosBatchStep: Sendable {
         /// The decided values or the open writes, which the states follow in the end.
         var record: [UInt8] = []
         var row: ByteWriter = ByteWriter(capacity: 1024)
+        /// What the round `read` sends back. It is not written.
+        var found: MutationWriter = MutationWriter(capacity: 0)
     }
 
     /// What the items of one table share.
@@ -46,8 +49,12 @@ final class PaxosBatchStep: Sendable {
     }
 
     /// A run starts again when its blocks have come from the disk.
-    private static let runLength: Int = 64
+    static let runLength: Int = 64
+    /// The round `read` refuses an item with more bytes of rows, so that its answer stays small.
+    private static let sentRowsSizeMax: Int = 16 << 10
 
+    /// In the round `read`, the rows that were found, as a mutation.
+    let rows: Collected<[UInt8]>?
     private let batch: PaxosBatch
     private let terms: RequestTerms
     private let service: ReplicaService
@@ -57,13 +64,14 @@ final class PaxosBatchStep: Sendable {
 
     init(_ batch: PaxosBatch, _ terms: RequestTerms, _ service: ReplicaService, isOwn: Bool = false, proposal: Proposal? = nil) {
         (self.batch, self.terms, self.service, self.isOwn, self.proposal) = (batch, terms, service, isOwn, proposal)
+        rows = batch.round == .read ? Collected([]) : nil
     }
 
     private var node: Node { service.node }
 
     /// On any thread.
     func start(done: @escaping @Sendable (Result<PaxosVotes, RequestFailure>) -> Void) {
-        let tellsClock: Bool = batch.round == .prepare && batch.coordinator != nil && !isOwn
+        let tellsClock: Bool = batch.round.promises && batch.coordinator != nil && !isOwn
         let votes: ShardedBatch<Vote> = ShardedBatch(count: batch.items.count) { [node] votes in
             done(
                 Result { () throws(RequestFailure) in
@@ -90,6 +98,7 @@ final class PaxosBatchStep: Sendable {
             switch result {
             case .failure(let failure): votes.finish(indices) { _ in .failure(failure) }
             case .success(let run):
+                rows?.change { $0 += run.rows }
                 if let (write, keyspace, partitions) = run.opened {
                     for partition in partitions { shard.openWrites.open(write, in: partition, of: keyspace, shard, node) }
                 }
@@ -116,6 +125,8 @@ final class PaxosBatchStep: Sendable {
         on shard: Shard,
         done: @escaping @Sendable (RequestFailure?) -> Void
     ) {
+        // A value is declined for good only once the rival's promise is durable.
+        if mutation.isEmpty, batch.round == .accept { return shard.store.whenDurable { done($0.map { RequestFailure($0) }) } }
         guard !mutation.isEmpty else { return done(nil) }
         mutation.withView { view in
             shard.store.write(view, atOnce: true, timing: timing) { [self] error in
@@ -164,7 +175,11 @@ final class PaxosBatchStep: Sendable {
             if item.partition.storageID != table.schema.storageID || item.indexFence < table.schema.nextIndexID {
                 table = try self.table(of: item, on: shard)
             }
-            if !isOwn, batch.round.commits, let refusal = ReplicaService.refusal(of: item.payload, on: shard) { throw refusal }
+            if !isOwn, batch.round.commits || batch.round == .accept,
+                let refusal = ReplicaService.refusal(of: item.payload, on: shard)
+            {
+                throw refusal
+            }
             key.removeAll(keepingCapacity: true)
             key += item.partition.key
             key += table.suffix
@@ -197,12 +212,18 @@ final class PaxosBatchStep: Sendable {
             case .unawaitedCommit where shard.store.syncsInGroups: .unhurried
             default: .prompt
             }
-        return Run(votes: votes, mutation: plan.record, timing: timing, opened: opening.map { ($0, table.schema.keyspace, opened) })
+        return Run(
+            votes: votes,
+            mutation: plan.record,
+            rows: plan.found.bytes.array,
+            timing: timing,
+            opened: opening.map { ($0, table.schema.keyspace, opened) }
+        )
     }
 
-    /// The write that a partner's promises open in a tracked keyspace. All items of a prepare have one ballot.
+    /// The write that the promises to another node open in a tracked keyspace. All items of a prepare have one ballot.
     private func opening() -> OpenWrites.Write? {
-        guard batch.round == .prepare, !isOwn, let coordinator = batch.coordinator else { return nil }
+        guard batch.round.promises, !isOwn, let coordinator = batch.coordinator else { return nil }
         return node.newOpenWrite(batch.items[0].ballot, of: coordinator)
     }
 
@@ -240,13 +261,13 @@ final class PaxosBatchStep: Sendable {
             key.withView { writer.add(key: $0, value: row.view) }
         }
         switch batch.round {
-        case .prepare, .propose:
+        case .prepare, .read, .propose:
             // Nobody inquires about the values of a batch, but its promise vouches for the last commit.
             if let commit = stored.committed { shard.recentProposals.note(commit) }
             // A lock holds until a later decision, whatever the rows say, and only `PaxosDriver` knows that.
             guard stored.accepted == nil, table.tracked?.isLock(stored.committed?.value.bytes ?? []) != true,
                 var next = PaxosAcceptor.prepare(item.ballot, isRead: false, state: stored, floor: floor).state,
-                let digest = try digest(ofRows: item, after: stored.committed?.ballot, on: shard)
+                let digest = try digest(ofRows: item, after: stored.committed?.ballot, on: shard, &plan)
             else { return 0 }
             if let proposal {
                 guard let value = proposal.value(index, digest),
@@ -260,6 +281,14 @@ final class PaxosBatchStep: Sendable {
             add(next, to: &plan.states, &plan.row)
             shard.openPromises.note(next, of: item.partition)
             return digest
+        case .accept:
+            let transition: PaxosTransition = PaxosAcceptor.propose(vote(for: item.payload), state: stored, floor: floor)
+            if case .declined = transition.answer { return BatchProposer.declined }
+            guard let next = transition.state else { return 0 }
+            if let tracked = table.tracked { node.writeTimes.note(item.payload, in: tracked) }
+            add(next, to: &plan.states, &plan.row)
+            shard.openPromises.note(next, of: item.partition)
+            return 1
         case .conclude:
             guard let next = PaxosAcceptor.propose(vote(for: item.payload), state: stored, floor: floor).state else { return 0 }
             add(next, to: &plan.interim, &plan.row)
@@ -276,9 +305,15 @@ final class PaxosBatchStep: Sendable {
         return 1
     }
 
-    /// Never 0; nil if the rows are not of the item's partition, or of no table here.
-    private func digest(ofRows item: PaxosBatch.Item, after commit: Ballot?, on shard: Shard) throws(StorageError) -> UInt64? {
+    /// Never 0; nil if the rows are not of the item's partition, of no table here, or too large to send.
+    private func digest(
+        ofRows item: PaxosBatch.Item,
+        after commit: Ballot?,
+        on shard: Shard,
+        _ plan: inout Plan
+    ) throws(StorageError) -> UInt64? {
         let partition: [UInt8] = item.partition.key
+        let sizeMax: Int = plan.found.bytes.count + Self.sentRowsSizeMax
         return try item.payload.withView { (view) throws(StorageError) in
             var (reader, digest): (MutationReader, UInt64) = (MutationReader(view), commit.map { $0.micros ^ $0.tag } ?? 0)
             while let group = try? reader.nextGroup() {
@@ -286,7 +321,12 @@ final class PaxosBatchStep: Sendable {
                     let key = try? reader.nextEntry().key,
                     key.count > partition.count, partition.withView({ key.hasPrefix($0) })
                 else { return nil }
-                digest = Checksum.xxh3(try table.get(key, partitionLength: partition.count) ?? .empty, seed: digest)
+                let fragment: ByteView? = try table.get(key, partitionLength: partition.count)
+                digest = Checksum.xxh3(fragment ?? .empty, seed: digest)
+                guard batch.round == .read, let fragment else { continue }
+                guard plan.found.bytes.count + key.count + fragment.count <= sizeMax else { return nil }
+                plan.found.begin(table: group.storageID)
+                plan.found.add(key: key, value: fragment)
             }
             return max(digest, 1)
         }

@@ -52,13 +52,15 @@ final class PaxosRoute: Sendable {
             && view.featureLevel >= ClusterFeature.chainedRounds.level
     }
 
-    /// The partner and the spare, if there are three replicas, at most one is down, and this node is not the slowest of them.
-    func chain(silent: [NodeID], on shard: Shard) -> (NodeID, NodeID)? {
+    /// Nil unless there are three replicas, at most one is down, and this node is not the slowest of them.
+    func chain(silent: [NodeID], on shard: Shard) -> BatchChains.Chain? {
         guard isThrifty, request.commitTargets.count + dead.count == 3, participants.count == 3, dead.count <= 1,
-            request.alive[0] == view.local,
             let spare = dead.first ?? rounds(silent: silent, savesSyncs: false, on: shard).spares.first, spare != view.local
         else { return nil }
-        return (request.alive[request.alive[1] == spare ? 2 : 1], spare)
+        // Sorted, so that all ranges of the same replicas have one chain.
+        let pair: [NodeID] = request.alive.filter { $0 != spare }.sorted()
+        let head: Int = pair.firstIndex(of: view.local) ?? 0
+        return BatchChains.Chain(head: pair[head], partner: pair[1 - head], spare: spare)
     }
 
     func rounds(silent: [NodeID], savesSyncs: Bool, on shard: Shard) -> ThriftyRounds {

@@ -44,6 +44,8 @@ package struct UpdateResult<Value: Sendable>: Sendable {
     package let value: Value
     /// Set if the write is applied, but fewer replicas than `UpdateOptions.commit` confirmed it in time.
     package internal(set) var unconfirmed: ProxyError?
+    /// The mutation, if it may not be durable yet (`UpdateOptions.isRedoable`).
+    package internal(set) var unsynced: [UInt8] = []
     /// The ballot under which Paxos has committed the write.
     var ballot: Ballot?
 }
@@ -80,8 +82,10 @@ package struct UpdateOptions: Equatable, Sendable {
     /// Those behind one that must wait fail with `ProxyError.locked`, but one that is refused later loses its place. A call has at most
     /// `StorageProxy.orderedCountMax` updates.
     package var isOrdered: Bool = false
-    /// On a lone node, reports a write before it is durable. Only for one that a start after a crash would make again.
-    var isRedoable: Bool = false
+    /// Lets a lone node report a write before it is durable.
+    ///
+    /// A start after a crash must make it again, or the writes that depend on it must have it as `PartitionUpdate.carried`.
+    package var isRedoable: Bool = false
 
     package init() {}
 }
@@ -108,6 +112,10 @@ package protocol PartitionUpdate: Sendable {
     var followUp: FollowUp<Value>? { get }
     /// The mutation that it stores in a lock, if it is that step of a group.
     var lockedMutation: [UInt8] { get }
+    /// The `UpdateResult.unsynced` of the writes that it depends on. Its log record repeats them, so that one sync covers all.
+    ///
+    /// If it has any, it fails with `ProxyError.staleSchema` on a node that has joined a cluster since.
+    var carried: [UInt8] { get }
 
     /// All rows that `decide` may look at.
     func rowKeys() throws(Failure) -> [RowKey]
@@ -135,6 +143,7 @@ extension PartitionUpdate {
     package var managesLocks: Bool { false }
     package var followUp: FollowUp<Value>? { nil }
     package var lockedMutation: [UInt8] { [] }
+    package var carried: [UInt8] { [] }
 
     package func decide(_ lookup: RowLookup, timestamp: Int64, wallTime: Int64) throws(Failure) -> UpdateDecision<Value> {
         try decide(lookup, timestamp: timestamp)
@@ -156,6 +165,7 @@ package struct CompareAndSet<Value: Sendable>: PartitionUpdate {
     package var gate: (any LargeRowGate)?
     /// If this is the latest timestamp in the first row, `decide` gets the large values of that write empty, which saves a copy.
     package var knownTimestamp: Int64?
+    package var carried: [UInt8] = []
     /// Set by the steps of groups: the table whose partition's lock is among the rows.
     var lockedTable: TableSchema?
     package internal(set) var followUp: FollowUp<Value>?

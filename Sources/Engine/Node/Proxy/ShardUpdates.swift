@@ -26,6 +26,7 @@ final class ShardUpdates<Update: PartitionUpdate>: @unchecked Sendable {  // Own
     private struct Chunk: Sendable {
         var results: [UpdateResult<Update.Value>] = []
         var mutation: [UInt8] = []
+        var carried: [UInt8] = []
         var viewChanges: ViewChanges?
         /// The latest timestamp of a tracked write; 0 if there is none.
         var trackedTime: Int64 = 0
@@ -59,7 +60,6 @@ final class ShardUpdates<Update: PartitionUpdate>: @unchecked Sendable {  // Own
     let shard: Shard
     let proxy: StorageProxy
     /// Set these before `start`. `home` is another shard that waits for the result, which a sync can then tell directly.
-    var logging: UpdateLogging = .plain
     var home: Int?
     var order: TimestampOrder?
     /// On a lone node, the clock from which closes wait for the updates of `order`.
@@ -101,8 +101,13 @@ final class ShardUpdates<Update: PartitionUpdate>: @unchecked Sendable {  // Own
     }
 
     func start(_ indices: ArraySlice<Int>) {
-        if logging != .plain, coordinator != nil { return fail(indices, .staleSchema) }
-        if let coordinator { return runAlone(BatchDriver.start(indices, of: self, coordinator), coordinator) }
+        if let coordinator {
+            guard indices.allSatisfy({ updates[$0].carried.isEmpty }) else {
+                for index in indices { order?.skip(index) }
+                return fail(indices, .staleSchema)
+            }
+            return runAlone(BatchDriver.start(indices, of: self, coordinator), coordinator)
+        }
         // The store cannot delay a write that must follow its read, so backpressure is applied before the read.
         let delay = options.queues ? shard.store.writeDelay : 0
         guard delay > 0 else { return runInOrder(indices) }
@@ -222,8 +227,11 @@ final class ShardUpdates<Update: PartitionUpdate>: @unchecked Sendable {  // Own
                 prefetch(indices.dropFirst().prefix(KeyRead.prefetchCount))
                 throw error
             }
-            if !chunk.results.isEmpty, chunk.mutation.count + decision.mutation.count > sizeMax { break }
-            chunk.results.append(UpdateResult(isApplied: !decision.mutation.isEmpty, value: decision.value))
+            let size: Int = chunk.mutation.count + chunk.carried.count + decision.mutation.count + update.carried.count
+            if !chunk.results.isEmpty, size > sizeMax { break }
+            let unsynced: [UInt8] = options.isRedoable ? decision.mutation : []
+            chunk.results.append(UpdateResult(isApplied: !decision.mutation.isEmpty, value: decision.value, unsynced: unsynced))
+            if !update.carried.isEmpty { chunk.carried += update.carried }
             if tracked != nil, !update.managesLocks { chunk.hasPlainWrites = true }
             if !update.managesLocks || !update.isDeletion { chunk.endsLocks = false }
             if let tracked {
@@ -276,11 +284,10 @@ final class ShardUpdates<Update: PartitionUpdate>: @unchecked Sendable {  // Own
         // What the updates read may not be durable yet, and nobody may hear of it before it is.
         guard !chunk.mutation.isEmpty else { return shard.store.whenDurable { report($0.map { .storage($0) }) } }
         shard.store.noteConditionalWrite()
-        let copy: [UInt8] = if case .withCopy(let copy) = logging { copy } else { [] }
+        let copy: [UInt8] = chunk.carried
         let changes: ViewChanges? = chunk.viewChanges
-        let isUnsynced: Bool = logging == .unsynced || options.isRedoable
-        let timing: WriteTiming = isUnsynced ? .unsynced : .prompt
-        let home: Int? = isUnsynced ? nil : home
+        let timing: WriteTiming = options.isRedoable ? .unsynced : .prompt
+        let home: Int? = options.isRedoable ? nil : home
         let needsSync: Bool = options.durable && !options.isRedoable && !shard.store.syncsInGroups
         chunk.mutation.withView { view in
             shard.store.write(view, atOnce: true, usesReserve: chunk.endsLocks, copy: copy, changes, for: home, timing: timing) {

@@ -87,9 +87,12 @@ package struct StorageProxy: Sendable {
     ) {
         let batch = ShardedBatch<Update.Outcome>(count: updates.count, completion: completion)
         let order: TimestampOrder? = options.isOrdered && updates.count > 1 ? TimestampOrder(count: updates.count, on: node) : nil
+        let isSingle: Bool = updates.count == 1 && !updates[0].managesLocks && updates[0].table.collection != nil
+        let caller: Int? = isSingle ? node.shards.firstIndex { $0.executor.isCurrent } : nil
         batch.start(on: node, keyAt: { updates[$0].partition }) { indices, shard, batch in
             let run: ShardUpdates = ShardUpdates(updates, options: options, batch: batch, shard: shard, proxy: self)
             run.order = order
+            run.home = caller == shard.index ? nil : caller
             run.start(indices[...])
         }
     }

@@ -133,7 +133,11 @@ final class ReplicaService: Sendable {
                 let batch: PaxosBatch = try PaxosBatch(decoding: message.body)
                 var terms: RequestTerms = terms(batch.timeout)
                 terms.kind = .paxos
-                PaxosBatchStep(batch, terms, self).start { $0.tell(as: .paxosAnswer, answer) }
+                let step = PaxosBatchStep(batch, terms, self)
+                step.start { [rows = step.rows] votes in
+                    guard let rows else { return votes.tell(as: .paxosAnswer, answer) }
+                    votes.map { PaxosRows(rows.value, promises: $0) }.tell(as: .paxosAnswer, answer)
+                }
             case .clock: serve(try ClockMessage(decoding: message.body), epoch: message.epoch, answer: answer)
             case .intent: serve(try IntentMessage(decoding: message.body), answer: answer)
             case .survey:

@@ -63,9 +63,9 @@ struct ChangeUpdate: Sendable {
 
     private let target: Target
     /// Used if the document's version is still the same.
-    var plan: PlannedChange? { didSet { (isClaimed, duplicate) = (false, nil) } }
-    /// Whether this node holds the claims for the terms that `plan` gains.
-    var isClaimed: Bool = false
+    var plan: PlannedChange? { didSet { (takenClaims, duplicate) = (nil, nil) } }
+    /// Set once this node holds the claims for the terms that `plan` gains: the mutations of those that may not be durable yet.
+    var takenClaims: [UInt8]?
     /// Set if a term of `plan` belongs to another document.
     ///
     /// It is the outcome unless a receipt or a new version says otherwise.
@@ -92,7 +92,7 @@ struct ChangeUpdate: Sendable {
 
     var change: DocumentChange { target.change }
     var key: [UInt8] { target.rows[0].key }
-    var needsClaims: Bool { !isClaimed && plan?.gained.isEmpty == false }
+    var needsClaims: Bool { takenClaims == nil && plan?.gained.isEmpty == false }
 
     /// The version whose document need not be copied.
     private var knownVersion: Int64? { plan?.version }
@@ -108,6 +108,7 @@ struct ChangeUpdate: Sendable {
         }
         update.gate = plan == nil && failure == nil ? target : target.operation
         update.knownTimestamp = knownVersion
+        update.carried = takenClaims ?? []
         return update
     }
 
@@ -268,10 +269,14 @@ extension RowMutation {
         guard let origin = row.origin, let insert = Attempt(origin: origin.attempt),
             timestamp - origin.timestamp < Int64(Attempt.lifetime) * 1_000_000
         else { return }
-        let receipt: Document = Receipt(number: insert.id.number, result: .success(WriteResult(count: 1))).document
         // With the insert's timestamp, it does not replace the receipt of a later insert of that session that failed.
         let own: Int64 = exchange(&timestamp, with: origin.timestamp)
-        put(receipt, at: insert.receiptKey(besides: key, isInsert: true), in: collection.receipts, lifetime: Attempt.lifetime)
+        putReceipt(ofInsert: insert, besides: key, in: collection)
         timestamp = own
+    }
+
+    mutating func putReceipt(ofInsert insert: Attempt, besides key: [UInt8], in collection: Collection) {
+        let receipt: Document = Receipt(number: insert.id.number, result: .success(WriteResult(count: 1))).document
+        put(receipt, at: insert.receiptKey(besides: key, isInsert: true), in: collection.receipts, lifetime: Attempt.lifetime)
     }
 }

@@ -75,12 +75,6 @@ struct Claims {
         var held: [Claim: Document] = [:]
     }
 
-    private final class Written: Sendable {
-        let mutation: [UInt8]
-
-        init(_ mutation: [UInt8]) { self.mutation = mutation }
-    }
-
     /// The most claims that are taken or released at once.
     static let batchMax: Int = 1024
     /// Documents up to this size are read together.
@@ -93,14 +87,14 @@ struct Claims {
     ///
     /// Returns for each nil, or error 11000 if another document has the term. After a batch with such an error, the other claims
     /// of that owner are left out.
-    func take(_ requests: [Request]) async throws(DocumentError) -> [DocumentError?] {
+    func take(_ requests: [Request], carry: Carrier? = nil) async throws(DocumentError) -> [DocumentError?] {
         var errors = [DocumentError?](repeating: nil, count: requests.count)
         guard !operation.service.planted.contains(.skipUniqueClaim) else { return errors }
         var failed: Set<[UInt8]> = []
         for start in stride(from: 0, to: requests.count, by: Self.batchMax) {
             if start > 0 { try operation.checkDeadline() }
             let batch: [Int] = requests[start...].prefix(Self.batchMax).indices.filter { !failed.contains(requests[$0].owner) }
-            for (index, keyValue) in try await take(batch, of: requests) {
+            for (index, keyValue) in try await take(batch, of: requests, carry) {
                 let shown: Document? = operation.mayRead(collection.namespace) ? keyValue : nil
                 errors[index] = .duplicateKey(shown, requests[index].claim.index.definition, collection.namespace)
                 failed.insert(requests[index].owner)
@@ -109,35 +103,18 @@ struct Claims {
         return errors
     }
 
-    /// On a lone node, claims terms for a new document without waiting for a sync.
-    ///
-    /// - Returns: the mutation that the document's log record must repeat; nil if a term has a claim, or `take` must do it.
-    func takeFree(_ claims: [Claim], for owner: [UInt8]) async -> [UInt8]? {
-        let holder: Document = Holder.document(owner: owner, version: 0)
-        var copy: [UInt8] = []
-        for claim in claims {
-            guard let row = claim.row, !claim.index.awaitsRebuild else { return nil }
-            let update: CompareAndSet<StorageProxy.Boxed> = CompareAndSet([row]) { fragments, timestamp in
-                guard let found = try? DocumentRow(fragments[0]), found.document == nil else { return .keep(Written([])) }
-                var mutation: RowMutation = RowMutation(timestamp: timestamp)
-                mutation.put(holder, at: row.key, in: row.table)
-                let written: Written = Written(mutation.bytes)
-                return .write(written.mutation, written)
-            }
-            let outcome = await operation.proxy.compareAndSet(local: update, options: UpdateOptions(), logging: .unsynced)
-            guard case .success(let result) = outcome, result.isApplied else { return nil }
-            copy += unsafeDowncast(result.value as AnyObject, to: Written.self).mutation
-        }
-        return copy
-    }
-
     /// Returns the duplicates among the requests at some positions, with their values.
-    private func take(_ positions: [Int], of requests: [Request]) async throws(DocumentError) -> [(Int, Document)] {
+    private func take(
+        _ positions: [Int],
+        of requests: [Request],
+        _ carry: Carrier?
+    ) async throws(DocumentError) -> [(Int, Document)] {
         var duplicates: [(Int, Document)] = []
         var stale: [Int: Int64] = [:]
         var (open, waits) = (positions, 0)
         while !open.isEmpty {
-            let holders = try await operation.perform(open.compactMap { taking(requests[$0], stale: stale[$0]) })
+            let steps: [RowUpdate<Holder?>] = open.compactMap { taking(requests[$0], stale: stale[$0]) }
+            let holders = try await operation.perform(steps, carry: carry.map { [open] carry in { carry(open[$0], $1) } })
             let contested: [(index: Int, holder: Holder)] = zip(open, holders).compactMap { index, holder in
                 holder.map { (index, $0) }
             }

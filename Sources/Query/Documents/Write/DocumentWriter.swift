@@ -10,7 +10,7 @@ internal import Node
 
 /// Applies changes to the documents of one collection, as many together as do not depend on each other.
 ///
-/// Each change is one compare-and-set, after claims if it gains terms of unique indexes.
+/// A batch is read, decided, claimed and written, each step for all its changes at once. A single write is a batch of one.
 final class DocumentWriter {
     enum Outcome: Sendable {
         case done(WriteResult)
@@ -34,8 +34,8 @@ final class DocumentWriter {
 
     private(set) var collection: Collection
     private let operation: Operation
-    /// Whether the next change is known to need a plan.
-    private var needsPlan: Bool = false
+    /// A document that gains more terms waits for the sync of their claims, instead of repeating them in its log record.
+    private static let carriedClaimsMax: Int = 16
     static let batchMax = 1024
     /// The bytes of old and new documents at which a batch ends.
     private static let batchSizeMax = 32 << 20
@@ -95,47 +95,6 @@ final class DocumentWriter {
         _ = try await apply(failing, isOrdered: false)
     }
 
-    /// Applies one change.
-    ///
-    /// The usual case takes one compare-and-set and none of the bookkeeping of a batch.
-    func apply(_ change: DocumentChange) async throws(DocumentError) -> Outcome {
-        try await operation.awaitIntents(on: CollectionOfOne(change.id), in: collection.table)
-        short: if collection.uniqueIndexes.isEmpty || change.isInsert, collection.validator == nil, collection.isWritable,
-            operation.service.node.proxy.isAlone, collection.capped == nil
-        {
-            try operation.checkDeadline()
-            var (update, logging): (ChangeUpdate, UpdateLogging) = (ChangeUpdate(change, in: collection, operation), .plain)
-            if !collection.uniqueIndexes.isEmpty {
-                guard let plan = update.planAsNew(), let copy = await claims.takeFree(plan.gained, for: change.id) else {
-                    break short
-                }
-                (update.isClaimed, logging) = (true, .withCopy(copy))
-            }
-            switch await operation.proxy.compareAndSet(
-                local: update.compareAndSet,
-                options: operation.updateOptions,
-                logging: logging
-            )
-            {
-            case .success(let result):
-                if result.isApplied { noteWrite() }
-                if let outcome = outcome(of: result) {
-                    if let plan = update.plan, !outcome.isDone { await claims.releaseUnused(plan.gained, of: change.id) }
-                    return outcome
-                }
-                needsPlan = true
-            case .failure(.locked) where logging != .plain: break
-            case .failure(.largeRow(let size)):
-                try await operation.waitForTurn(size: size)
-                needsPlan = size > ChangeUpdate.decidedSizeMax
-            case .failure(let error):
-                if error.mayHaveWritten { operation.noteWrite() }
-                try error.checkRepeatable(failures: 1, hasAttempt: change.attempt != nil)
-            }
-        }
-        return try await apply([change], isOrdered: true)[0]
-    }
-
     private var claims: Claims { Claims(collection: collection, operation: operation) }
 
     /// Paxos may leave an outcome open.
@@ -158,20 +117,19 @@ final class DocumentWriter {
         options.isOrdered = isOrdered && collection.history != nil
         let sizeMax: Int = options.isOrdered ? StorageProxy.orderedSizeMax : Self.batchSizeMax
         var updates = batch(of: options.isOrdered ? changes.prefix(operation.proxy.orderedCountMax) : changes)
-        updates[0].needsPlan = exchange(&self.needsPlan, with: false)
         let (isUnique, isInsert) = (!collection.uniqueIndexes.isEmpty, changes[changes.startIndex].isInsert)
         let planted = operation.service.planted
         let needsPlan = updates.count > 1 ? isOrdered || isUnique || !isInsert : isUnique && isInsert
         // Earlier releases do not renew the tombstone that makes such a claim stale.
         let mayGuess: Bool = needsPlan && updates.count == 1 && operation.proxy.isEnabled(.guessedInserts)
-        let guess: PlannedChange? = mayGuess && !updates[0].needsPlan ? updates[0].planAsNew() : nil
+        let guess: PlannedChange? = mayGuess ? updates[0].planAsNew() : nil
         if needsPlan && guess == nil || planted.contains(.skipDocumentCondition) {
             try await plan(&updates, isOrdered: isOrdered, sizeMax: sizeMax)
         }
         var outcomes = [Outcome?](repeating: nil, count: updates.count)
         var rounds = 0
         while outcomes.contains(where: { $0 == nil }) {
-            if rounds > 1 { try await operation.backOff(attempt: rounds - 1) }
+            if rounds > 2 { try await operation.backOff(attempt: rounds - 2) }
             rounds += 1
             do throws(DocumentError) {
                 for index in updates.indices where updates[index].needsPlan { try await planOffShard(&updates[index]) }
@@ -383,8 +341,12 @@ final class DocumentWriter {
         for index in collection.uniqueIndexes where index.awaitsRebuild && requests.contains(where: { $0.claim.index === index }) {
             try await operation.waitForRebuild(of: index, in: collection)
         }
-        let errors = try await claims.take(requests)
-        for index in owners { updates[index].isClaimed = true }
+        guard !requests.isEmpty else { return }
+        // The group of a capped collection carries nothing.
+        let carries: Bool = collection.capped == nil && updates.allSatisfy { $0.plan?.gained.count ?? 0 <= Self.carriedClaimsMax }
+        var unsynced: [[UInt8]] = Array(repeating: [], count: updates.count)
+        let errors = try await claims.take(requests, carry: carries ? { [owners] in unsynced[owners[$0]] += $1 } : nil)
+        for index in owners { updates[index].takenClaims = unsynced[index] }
         for case (let index, let error?) in zip(owners, errors) where index < updates.count && updates[index].duplicate == nil {
             updates[index].duplicate = error
             // Changes that were sent already must keep their place.
@@ -407,7 +369,7 @@ final class DocumentWriter {
         var lost: [Claims.Request] = []
         defer { if !lost.isEmpty { claims.release(lost) } }
         let results = await operation.gatedProxy.compareAndSet(boxed: open.map { updates[$0].compareAndSet }, options: options)
-        if results.contains(where: \.mayHaveWritten) { noteWrite() }
+        if results.contains(where: { $0.mayHaveWritten }) { operation.noteWrite(to: collection) }
         var refusedSize: Int = 0
         for (index, result) in zip(open, results) {
             updates[index].wasSent = true
@@ -420,37 +382,23 @@ final class DocumentWriter {
                 try error.checkRepeatable(failures: updates[index].failures, hasAttempt: updates[index].change.attempt != nil)
                 if error.isOfOldSchema { stale = error }
             case .success(let update):
-                outcomes[index] = outcome(of: update)
+                if let error = update.unconfirmed { operation.note(unconfirmed: error) }
                 switch ChangeUpdate.verdict(of: update) {
                 case .decided(let plan):
+                    outcomes[index] = .done(plan.result)
                     for claim in plan.lost {
                         lost.append(Claims.Request(claim: claim, owner: updates[index].change.id, version: plan.version))
                     }
                 case .needsClaims(let plan): updates[index].plan = plan
                 case .needsPlan: updates[index].needsPlan = true
-                case .repeated, .stopped, .failed: break
+                case .repeated(let result): outcomes[index] = .repeated(result)
+                case .stopped: outcomes[index] = .stopped
+                case .failed(let error): outcomes[index] = .failed(error)
                 }
             }
         }
         if let stale { throw DocumentError(.queryPlanKilled, stale.description) }
         if refusedSize > 0 { try await operation.waitForTurn(size: refusedSize) }
-    }
-
-    private func noteWrite() {
-        operation.noteWrite()
-        if collection.history != nil { operation.service.changeFeeds.noteWrite(in: collection.namespace.database) }
-    }
-
-    /// Nil if the change needs claims or a plan first.
-    private func outcome(of update: UpdateResult<StorageProxy.Boxed>) -> Outcome? {
-        if let error = update.unconfirmed { operation.note(unconfirmed: error) }
-        return switch ChangeUpdate.verdict(of: update) {
-        case .decided(let plan): .done(plan.result)
-        case .repeated(let result): .repeated(result)
-        case .needsClaims, .needsPlan: nil
-        case .stopped: .stopped
-        case .failed(let error): .failed(error)
-        }
     }
 
     /// Takes the collection's current definition.

@@ -173,9 +173,7 @@ final class StatementBatch {
         guard !changes.isEmpty else { return }
         // A statement on many documents ends at its first failure, also in an unordered command.
         let stopsAtFailure: Bool = isOrdered || round.contains { $0.changes.count > 1 }
-        var rest: ArraySlice<DocumentWriter.Outcome> =
-            changes.count == 1
-            ? [try await writer.apply(changes[0])] : try await writer.apply(changes, isOrdered: stopsAtFailure)[...]
+        var rest: ArraySlice<DocumentWriter.Outcome> = try await writer.apply(changes, isOrdered: stopsAtFailure)[...]
         for pending in round where !pending.changes.isEmpty && !rest.isEmpty {
             var outcomes: [DocumentWriter.Outcome] = Array(rest.prefix(pending.changes.count))
             rest = rest.dropFirst(outcomes.count)

@@ -57,9 +57,8 @@ struct StatementRunner {
         }
         operation.noteRetryRecords(in: collection.table)
         let writer: DocumentWriter = DocumentWriter(collection, operation)
-        if documents.count == 1, let change = try? change(0) { return [try await writer.apply(change).checkedResult()] }
         var outcomes: [Outcome] = []
-        while documents.count - outcomes.count >= BulkInsert.countMin {
+        while documents.count - outcomes.count >= InsertBatch.countMin {
             try operation.checkDeadline()
             let start: Int = outcomes.count
             let rest = (start..<documents.count).lazy.map { try? stored($0) }
@@ -81,16 +80,21 @@ struct StatementRunner {
             try await writer.skip((outcomes.count..<documents.count).lazy.compactMap { try? change($0) })
             return outcomes
         }
-        var batch = Batch(runner: self, collection: writer.collection)
-        for position in outcomes.count..<documents.count {
-            do throws(DocumentError) {
-                batch.add(try change(position))
-            } catch {
-                batch.add(error)
-                if isOrdered { break }
-            }
+        var changes: [DocumentChange] = []
+        var refusals: [(position: Int, error: DocumentError)] = []
+        for position in outcomes.count..<documents.count where !isOrdered || refusals.isEmpty {
+            do throws(DocumentError) { changes.append(try change(position)) } catch { refusals.append((position, error)) }
         }
-        return batch.isEmpty ? outcomes : try await outcomes + batch.run()
+        var applied: ArraySlice<Outcome> = try await apply(changes, with: writer)[...]
+        for (position, error) in refusals where !isOrdered || !applied.contains(where: \.isFailure) {
+            while outcomes.count < position, let outcome = applied.popFirst() { outcomes.append(outcome) }
+            outcomes.append(.failure(error))
+        }
+        return outcomes.isEmpty ? Array(applied) : outcomes + applied
+    }
+
+    private func apply(_ changes: [DocumentChange], with writer: DocumentWriter) async throws(DocumentError) -> [Outcome] {
+        try await writer.apply(changes, isOrdered: isOrdered).map { (outcome) throws(DocumentError) in try outcome.checkedResult() }
     }
 
     private func ensure() async throws(DocumentError) -> Collection { try await catalog.ensure(namespace, for: operation) }
@@ -130,7 +134,11 @@ struct StatementRunner {
         {
             change.attempt = attempt(0)
             operation.noteRetryRecords(in: collection.receipts)
-            return [withholdingValues(try await DocumentWriter(collection, operation).apply(change).checkedResult())]
+            return [
+                withholdingValues(
+                    try await DocumentWriter(collection, operation).apply([change], isOrdered: false)[0].checkedResult()
+                )
+            ]
         }
         var outcomes: [Outcome] = []
         while outcomes.count < statements.count {
@@ -176,20 +184,20 @@ struct StatementRunner {
         on collection: Collection
     ) async throws(DocumentError) -> [Outcome] {
         operation.noteRetryRecords(in: collection.receipts)
-        var batch = Batch(runner: self, collection: collection)
+        var changes: [DocumentChange] = []
         for (position, parsed) in zip(statements.indices, statements) {
             guard let statement = try? parsed.get(), var change = direct(statement) else { break }
             if collection.isPlaceholder, statement.upsert != nil { break }
             change.attempt = attempt(position)
-            batch.add(change)
+            changes.append(change)
         }
         let outcomes: [Outcome]
-        if batch.isEmpty {
+        if changes.isEmpty {
             let queried = StatementBatch(pending(statements, on: collection), isOrdered: isOrdered, on: collection, operation)
             outcomes = try await queried.run()
             if queried.hasUnrecordedFailure { return outcomes }
         } else {
-            outcomes = try await batch.run()
+            outcomes = try await apply(changes, with: DocumentWriter(collection, operation))
         }
         if isOrdered, operation.retry != nil, let failed = outcomes.firstIndex(where: \.isFailure) {
             try await skip(pending(statements.dropFirst(failed + 1), on: collection), on: collection)
@@ -242,58 +250,19 @@ struct StatementRunner {
     }
 
     private func attempt(_ position: Int) -> Attempt? { operation.retry.map { Attempt($0, statement: firstPosition + position) } }
-
-    /// Changes that are applied together, and the errors of the statements between them.
-    private struct Batch {
-        let runner: StatementRunner
-        let collection: Collection
-        private var changes: [DocumentChange] = []
-        private var errors: [DocumentError?] = []
-
-        init(runner: StatementRunner, collection: Collection) {
-            self.runner = runner
-            self.collection = collection
-        }
-
-        var isEmpty: Bool { errors.isEmpty }
-
-        mutating func add(_ change: DocumentChange) {
-            changes.append(change)
-            errors.append(nil)
-        }
-
-        mutating func add(_ error: DocumentError) { errors.append(error) }
-
-        func run() async throws(DocumentError) -> [Outcome] {
-            var applied = try await DocumentWriter(collection, runner.operation).apply(changes, isOrdered: runner.isOrdered)[...]
-            var outcomes: [Outcome] = []
-            for error in errors {
-                if error != nil, runner.isOrdered, outcomes.contains(where: \.isFailure) { break }
-                guard let outcome = error.map(Outcome.failure) ?? applied.popFirst()?.result else { break }
-                if case .failure(let error) = outcome, error.endsCommand { throw error }
-                outcomes.append(outcome)
-            }
-            return outcomes
-        }
-    }
 }
 
 extension DocumentWriter.Outcome {
-    /// Only pinned attempts are ever stopped.
-    fileprivate var result: StatementRunner.Outcome {
-        switch self {
-        case .done(let result): .success(result)
-        case .failed(let error): .failure(error)
-        case .repeated(let result): result
-        case .stopped: .failure(DocumentError(.transactionTooOld, "this txnNumber was used for another statement"))
-        }
-    }
-
     /// Throws a failure that ends the command.
     func checkedResult() throws(DocumentError) -> StatementRunner.Outcome {
-        let result: StatementRunner.Outcome = result
-        if case .failure(let error) = result, error.endsCommand { throw error }
-        return result
+        if let error, error.endsCommand { throw error }
+        switch self {
+        case .done(let result): return .success(result)
+        case .failed(let error): return .failure(error)
+        case .repeated(let result): return result
+        // Only pinned attempts are ever stopped.
+        case .stopped: throw DocumentError(.transactionTooOld, "this txnNumber was used for another statement")
+        }
     }
 }
 
