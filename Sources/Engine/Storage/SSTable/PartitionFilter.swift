@@ -28,8 +28,8 @@ package struct FilterShape: Equatable, Sendable {
     init(keyCount: Int, falsePositiveChance: Double) {
         let chance = min(max(falsePositiveChance, 0.00001), 0.9)
         let known = Density.latest.withLock { $0 }
-        let density = known.chance == chance ? known : Density(for: chance)
-        Density.latest.withLock { $0 = density }
+        let density = known.first { $0.chance == chance } ?? Density(for: chance)
+        Density.latest.withLock { $0 = [density] + known.filter { $0.chance != chance }.prefix(3) }
         let lines = Double(keyCount) * density.bitsPerKey / FilterShape.lineBits
         lineCount = max(Int(lines.rounded(.up)), 1)
         probeCount = density.probeCount
@@ -42,7 +42,7 @@ package struct FilterShape: Equatable, Sendable {
         var probeCount = 1
 
         /// What was found last: to find it takes longer than to fill a small filter, and most tables have the same chance.
-        static let latest = Mutex(Density(for: 0.01))
+        static let latest = Mutex<[Density]>([])
 
         init(for chance: Double) {
             self.chance = chance

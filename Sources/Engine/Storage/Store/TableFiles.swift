@@ -93,6 +93,8 @@ package final class TableFiles: Sendable {
         var encoded = ByteWriter()
         schema.encode(to: &encoded)
         var options = SSTableWriterOptions(schema.options, level: level)
+        // An index scan asks the filters of all newer files for each posting, and every false positive costs it a read of the row.
+        if schema.collection != nil, !schema.indexes.isEmpty { options.filterFalsePositiveChance /= 10 }
         options.dictionary = dictionary
         if dictionary != nil { options.codec = .zstd }
         options.identity = environment.random.next()

@@ -28,6 +28,8 @@ package final class OrderedIndexCursor: @unchecked Sendable {  // Owner: the sha
     private static let groupedRowWorkMax: Int = 4096
     /// After so many terms that fail the test, a seek is cheaper than going on.
     private static let failuresBeforeSeek: Int = 16
+    /// How many postings `requestBlocks` looks at.
+    private static let lookAheadMax: Int = 128
     /// To copy larger rows in vain costs more than to come back for those that are needed.
     private static let eagerRowSizeMax: Int = 16 << 10
 
@@ -150,12 +152,28 @@ package final class OrderedIndexCursor: @unchecked Sendable {  // Owner: the sha
                 // For a few rows it costs more than it saves.
                 let locates: Bool = batch.count >= (currency == nil ? 8 : 2) && hasOnePosting && scan.seen == nil
                 if locates, currency == nil { currency = PostingCurrency(sources, of: table) }
-                if try !take(&batch, isAdmitted: isAdmitted, locates ? currency : nil, source) { hasMore = true }
+                do throws(StorageError) {
+                    if try !take(&batch, isAdmitted: isAdmitted, locates ? currency : nil, source) { hasMore = true }
+                } catch .wouldBlock {
+                    if hasMore, !needsRow, let currency { requestBlocks(&postings, currency, source) }
+                    throw .wouldBlock
+                }
             }
         }
         if isGroupingRefused { return .multikey(fields: fields) }
         page.next = hasMore ? position.array : end
         return .page(page)
+    }
+
+    /// When a posting's check must wait for the disk, the next ones ask for their blocks too, so that all are read at once.
+    private func requestBlocks(_ postings: inout PostingMerge, _ currency: PostingCurrency, _ source: Source) {
+        var missCount: Int = 0
+        for _ in 0..<min(rowsLeft, Self.lookAheadMax) {
+            let isCurrent: Bool? = try? !isAsked(postings.place) || currency.isCurrent(postings.place, in: postings.sourceNumber)
+            if isCurrent == false { _ = try? row(postings.place, source) }
+            if isCurrent != true { missCount += 1 }
+            guard missCount < PostingBatch.countMax, (try? postings.next()) == true else { return }
+        }
     }
 
     private func neededRows(of table: TableStore, mayDefer: Bool) -> Range<Int> {
@@ -239,7 +257,13 @@ package final class OrderedIndexCursor: @unchecked Sendable {  // Owner: the sha
             }
         } else if !givenGroup.isEmpty, givenGroup.withView({ term.hasPrefix($0) }) {
             postings.skip(KeyBounds(lower: givenGroup, upper: givenGroup + [0xFF]))
-        } else if let currency, isAsked(postings.place), try currency.isCurrent(postings.place, in: postings.sourceNumber) {
+        } else if let currency, isAsked(postings.place) {
+            do throws(StorageError) {
+                guard try currency.isCurrent(postings.place, in: postings.sourceNumber) else { return false }
+            } catch .wouldBlock {
+                requestBlocks(&postings, currency, source)
+                throw .wouldBlock
+            }
             hasMetLivePosting = true
             give(term, key: postings.place, fragment: .empty, expecting: rowsLeft)
         } else {

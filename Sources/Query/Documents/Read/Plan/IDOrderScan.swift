@@ -98,12 +98,20 @@ final class IDOrderScan: DocumentStream {
         sort = Sort(scan: own, stream: SortStream(TokenScan(own), order: order, limit: nil, context: context))
     }
 
+    /// Whether matches are so rare that most of the sort would be done before the index fills this batch. Its reads are wasted then.
+    private func outlastsSort(wanted: Int) -> Bool {
+        guard !hasLimit, examinedCount > Self.probeCount + 16 * matchCount, let total = estimate?.rowCount else { return false }
+        let readCount: Int = examinedCount + min(wanted, 1024) * examinedCount / (matchCount + 1)
+        return Double(2 * Self.pace * readCount) >= total
+    }
+
     /// Lets the sort catch up with the index, and gives its first documents if it takes over.
     private func advanceSort(wanted: Int) async -> [Document]? {
+        let isPaced: Bool = !outlastsSort(wanted: wanted)
         while let sort {
             let scanned: Int = sort.scan.documentsExamined.load(ordering: .relaxed)
             let matches: Int = sort.scan.matchCount.load(ordering: .relaxed)
-            guard scanned + 4 * matches < Self.pace * examinedCount else { return nil }
+            guard !isPaced || scanned + 4 * matches < Self.pace * examinedCount else { return nil }
             let documents: [Document]?
             do {
                 documents = try await sort.stream.next(wanted: wanted)
