@@ -67,7 +67,8 @@ import Testing
 
     @Test(arguments: [ChainWorld.Bug.batchWithoutDigest, .concludeBeforeAcceptSync])
     func aBugOfARemoteHeadIsFound(bug: ChainWorld.Bug) {
-        #expect(Explorer(ChainWorld(isBatch: true, isRemote: true, isRivalLater: false, bug: bug), faults: 2).counterexample != nil)
+        let world = ChainWorld(isBatch: true, isRemote: true, isRivalLater: bug == .concludeBeforeAcceptSync, bug: bug)
+        #expect(Explorer(world, faults: 2).counterexample != nil)
     }
 
     @Test(arguments: ChainWorld.Bug.allCases)

@@ -117,6 +117,20 @@ def test_a_count_reads_only_the_documents_of_branches_that_keys_do_not_prove(db,
     assert has_array or explain(db.scores, "count", query=rank)["executionStats"]["totalDocsExamined"] < 40
 
 
+@pytest.mark.parametrize("direction", [1, -1])
+def test_a_rewritten_document_is_counted_and_skipped_from_its_newest_entry(db, node, direction):
+    db.posts.create_index("author")
+    db.posts.insert_many({"author": n // 10} for n in range(300))
+    query = {"author": {"$gte": 0}}
+    for _ in range(2):
+        node.admin("flush")
+        db.posts.update_many({}, {"$inc": {"views": 1}})
+        assert db.posts.count_documents(query) == 300
+        assert explain(db.posts, "count", query=query)["executionStats"]["totalDocsExamined"] < 40
+        page = explain(db.posts, "find", filter=query, sort={"author": direction}, skip=280, limit=5)
+        assert page["executionStats"]["totalDocsExamined"] < 40
+
+
 def test_a_plain_prefix_is_counted_from_the_index(db):
     db.files.create_index([("path", -1)])
     db.files.insert_many({"path": f"{folder}/{n}"} for folder in ("a", "ab", "b") for n in range(60))

@@ -5,7 +5,8 @@ internal import Model
 
 /// Iterates over the postings of one index in some term ranges, merged from all sources, forward or backward.
 ///
-/// A posting that several sources have comes once. A term that was cut comes if the whole one could be in a range.
+/// A posting that several sources have comes once, from the newest: only there can it be current without a read of its row.
+/// A term that was cut comes if the whole one could be in a range.
 /// Each source has one cursor, or in an interleaved scan one for each range.
 /// Use it within one turn of the shard: the sources must not change.
 struct PostingMerge: ~Copyable {
@@ -19,6 +20,7 @@ struct PostingMerge: ~Copyable {
         /// The range at which it starts, and in an interleaved scan stays.
         let rangeNumber: Int
         let prefixLength: Int
+        let recency: Int64
         var key: ByteView = .empty
 
         /// The part of the key that gives the order.
@@ -52,14 +54,15 @@ struct PostingMerge: ~Copyable {
         heads.reserveCapacity(sources.count * starts.count)
         var isBlocked = false
         for number in sources.indices {
+            let recency: Int64 =
+                if case .sstable(let reader, _) = sources[number] { reader.statistics.maxTimestamp } else { .max - Int64(number) }
             for start in starts {
                 let cursor = PostingCursor(sources[number])
                 cursor.number = number
                 do throws(StorageError) {
                     try seek(cursor, to: ranges[start])
-                    heads.append(
-                        Head(cursor: cursor, rangeNumber: start, prefixLength: isInterleaved ? scan.prefixLengths[start] : 0)
-                    )
+                    let length: Int = isInterleaved ? scan.prefixLengths[start] : 0
+                    heads.append(Head(cursor: cursor, rangeNumber: start, prefixLength: length, recency: recency))
                     settle(cursor)
                 } catch .wouldBlock {
                     // The other cursors ask for their blocks too, so that the disk reads them all at once.
@@ -160,7 +163,8 @@ struct PostingMerge: ~Copyable {
         while place > 0 {
             var order: Int = isInterleaved ? heads[place - 1].suffix.compare(heads[place].suffix) : 0
             if order == 0 { order = heads[place - 1].key.compare(key) }
-            guard isReversed ? order > 0 : order < 0 else { break }
+            let isLater: Bool = order == 0 ? heads[place].recency < heads[place - 1].recency : (order > 0) == isReversed
+            guard isLater else { break }
             heads.swapAt(place - 1, place)
             place -= 1
         }
