@@ -52,7 +52,10 @@ final class StreamReader {
     private func take(_ reply: Document, from machine: Machine) {
         if reply.errorCode == Self.historyLost, !isHistoryLost {
             isHistoryLost = true
-            if context.operations.diskLostAt == nil { faults.append("the history is lost, and no disk: \(reply.json)") }
+            // A full disk keeps no dropped collection for its events (docs/internals/history-retention.md).
+            let lacksDropped: Bool = reply["errmsg"]?.asString?.contains(".\(RenameWorkload.collection)\" is gone") == true
+            let isExcused: Bool = lacksDropped && context.world.machines.contains(where: \.disk.hasBeenFilled)
+            if context.operations.diskLostAt == nil, !isExcused { faults.append("the history is lost, and no disk: \(reply.json)") }
         }
         // A stream that has rightly ended owes no more events.
         if isHistoryLost || !reply.batch.isEmpty { context.reached.insert(.event) }

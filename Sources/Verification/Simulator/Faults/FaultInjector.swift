@@ -102,6 +102,7 @@ final class FaultInjector {
             after(fault) { machine.diskSlowness = 0 }
         case .fullDisk:
             machine.disk.capacity = machine.disk.usedBytes + fault.amount
+            machine.disk.hasBeenFilled = true
             after(fault) { [self] in makeRoom(machine) }
         case .readErrors:
             machine.disk.readErrorShare = Double(fault.amount) / 1000

@@ -18,6 +18,8 @@ package final class SimulatedDisk: FaultyFileSystem, @unchecked Sendable {  // O
 
     /// The part of the reads that fail; below 0: of the files, of which nothing can be read as long as it is so.
     package var readErrorShare = 0.0
+    /// Whether the fault `full-disk` has ever struck it.
+    var hasBeenFilled: Bool = false
     /// The part of the appends, syncs and changes of names that fail.
     package var writeErrorShare = 0.0
     /// The part of the reads of SSTables in which one bit comes out wrong; below 0: of the SSTables, in which it is always the same

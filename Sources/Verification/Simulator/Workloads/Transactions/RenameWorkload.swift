@@ -8,6 +8,7 @@ internal import Environment
 /// Each acknowledged insert has one event, and no write crosses a rename or a drop: the replay equals the collections.
 final class RenameWorkload: Workload {
     static let name: String = "rename"
+    static let collection: String = "renamed"
 
     private static let changesMax: Int = 8
 
@@ -25,7 +26,7 @@ final class RenameWorkload: Workload {
     private var acknowledged: [Int64] = []
 
     init(_ context: WorkloadContext) {
-        (self.context, client, random) = (context, CollectionClient("renamed", context), context.world.makeRandom())
+        (self.context, client, random) = (context, CollectionClient(Self.collection, context), context.world.makeRandom())
         reader = StreamReader(nil, context)
     }
 
