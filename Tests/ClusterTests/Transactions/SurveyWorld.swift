@@ -59,7 +59,8 @@ struct SurveyWorld: ExplorableWorld {
 
     var steps: [(step: Step, isFault: Bool)] {
         var steps: [Step] = requests.flatMap { request in replicas.indices.map { .write(request, at: $0) } }
-        if readsLeft > 0 { steps += Self.quorums.map(Step.read) }
+        // The replicas are interchangeable, so one quorum stands for all in one of the reads.
+        if readsLeft > 0 { steps += Self.quorums.prefix(readsLeft == 1 ? 1 : 3).map(Step.read) }
         guard wasAtMajority == nil else { return steps.map { ($0, false) } }
         for index in replicas.indices where findings[Self.nodes[index]] == nil {
             steps.append(replicas[index].isFenced ? .report(index) : .fence(index))
