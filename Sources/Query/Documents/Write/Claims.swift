@@ -104,6 +104,7 @@ struct Claims {
     }
 
     /// Returns the duplicates among the requests at some positions, with their values.
+    @inline(__always)
     private func take(
         _ positions: [Int],
         of requests: [Request],

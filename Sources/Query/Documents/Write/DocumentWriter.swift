@@ -327,6 +327,7 @@ final class DocumentWriter {
     }
 
     /// Takes the claims that planned changes need.
+    @inline(__always)
     private func claim(_ updates: inout [ChangeUpdate], _ outcomes: inout [Outcome?], isOrdered: Bool) async throws(DocumentError) {
         var requests: [Claims.Request] = []
         var owners: [Int] = []
@@ -359,6 +360,7 @@ final class DocumentWriter {
     /// Runs the compare-and-sets that have no outcome yet.
     ///
     /// Those that are worth repeating stay without one.
+    @inline(__always)
     private func write(
         _ updates: inout [ChangeUpdate],
         _ outcomes: inout [Outcome?],

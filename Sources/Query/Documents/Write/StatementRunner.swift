@@ -57,6 +57,9 @@ struct StatementRunner {
         }
         operation.noteRetryRecords(in: collection.table)
         let writer: DocumentWriter = DocumentWriter(collection, operation)
+        if documents.count == 1, let change = try? change(0) {
+            return [try await writer.apply([change], isOrdered: false)[0].checkedResult()]
+        }
         var outcomes: [Outcome] = []
         while documents.count - outcomes.count >= InsertBatch.countMin {
             try operation.checkDeadline()
