@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 package import Bytes
+internal import Model
 
 /// A row that an `OrderedScan` has found.
 ///
@@ -102,7 +103,6 @@ package struct IndexPage: Sendable {
     ///
     /// Equal positions are all kept.
     package init(merging pages: [IndexPage], of scan: OrderedScan) {
-        rows.reserveCapacity(pages.reduce(0) { $0 + $1.rows.count })
         for page in pages {
             keysExamined += page.keysExamined
             keysUnread += page.keysUnread
@@ -111,14 +111,35 @@ package struct IndexPage: Sendable {
             rowsExamined += page.rowsExamined
             multikeyFields |= page.multikeyFields
             isInterrupted = isInterrupted || page.isInterrupted
-            rows += page.rows
             if scan.isFold { folds += page.folds }
             guard let end = page.next else { continue }
             if next?.withView({ known in end.withView { scan.precedes($0, known) } }) ?? true { next = end }
         }
-        guard pages.count > 1 else { return }
-        if let next { next.withView { end in rows.removeAll { scan.precedes(end, $0.position) } } }
-        rows.sort { scan.precedes($0.position, $1.position) }
+        rows = pages.count == 1 ? pages[0].rows : Self.mergedRows(of: pages, scan)
+        guard pages.count > 1, let next else { return }
+        let count: Int = next.withView { end in rows.prefixCount { !scan.precedes(end, $0.position) } }
+        rows.removeLast(rows.count - count)
+    }
+
+    /// Of equal positions, that of the earlier page comes first.
+    private static func mergedRows(of pages: [IndexPage], _ scan: OrderedScan) -> [IndexRow] {
+        var rows: [IndexRow] = []
+        rows.reserveCapacity(pages.reduce(0) { $0 + $1.rows.count })
+        // The next row of each page, the first of them last.
+        var heads: [(position: ByteView, page: Int, row: Int)] = []
+        func list(row: Int, of page: Int) {
+            guard row < pages[page].rows.count, case let position = pages[page].rows[row].position else { return }
+            let place: Int = heads.prefixCount {
+                $0.page < page ? scan.precedes(position, $0.position) : !scan.precedes($0.position, position)
+            }
+            heads.insert((position, page, row), at: place)
+        }
+        for page in pages.indices { list(row: 0, of: page) }
+        while let head = heads.popLast() {
+            rows.append(pages[head.page].rows[head.row])
+            list(row: head.row + 1, of: head.page)
+        }
+        return rows
     }
 
     /// Keeps only the first row of each group, of which each shard has given one.
