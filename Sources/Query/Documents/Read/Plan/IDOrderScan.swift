@@ -99,18 +99,20 @@ final class IDOrderScan: DocumentStream {
     }
 
     /// Whether matches are so rare that most of the sort would be done before the index fills this batch. Its reads are wasted then.
-    private func outlastsSort(wanted: Int) -> Bool {
+    ///
+    /// The index has seen only the lowest `_id`s, so the sort's scan, which is a fair sample, must find them rare too.
+    private func outlastsSort(wanted: Int, scanned: Int, matches: Int) -> Bool {
         guard !hasLimit, examinedCount > Self.probeCount + 16 * matchCount, let total = estimate?.rowCount else { return false }
-        let readCount: Int = examinedCount + min(wanted, 1024) * examinedCount / (matchCount + 1)
-        return Double(2 * Self.pace * readCount) >= total
+        let readsPerMatch: Int = min(examinedCount / (matchCount + 1), matches == 0 ? .max : scanned / matches)
+        return Double(2 * Self.pace * (examinedCount + min(wanted, 1024) * readsPerMatch)) >= total
     }
 
     /// Lets the sort catch up with the index, and gives its first documents if it takes over.
     private func advanceSort(wanted: Int) async -> [Document]? {
-        let isPaced: Bool = !outlastsSort(wanted: wanted)
         while let sort {
             let scanned: Int = sort.scan.documentsExamined.load(ordering: .relaxed)
             let matches: Int = sort.scan.matchCount.load(ordering: .relaxed)
+            let isPaced: Bool = !outlastsSort(wanted: wanted, scanned: scanned, matches: matches)
             guard !isPaced || scanned + 4 * matches < Self.pace * examinedCount else { return nil }
             let documents: [Document]?
             do {
