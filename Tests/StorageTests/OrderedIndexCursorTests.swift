@@ -71,13 +71,18 @@ struct OrderedIndexCursorTests {
     }
 
     @discardableResult
-    private func flush(_ store: TableStore, extractors: TermExtractorFactory? = ByteTerms.factory) throws -> MemoryFileSystem {
+    private func flush(
+        _ store: TableStore,
+        extractors: TermExtractorFactory? = ByteTerms.factory,
+        postingMemory: Int = 32 << 20
+    ) throws -> MemoryFileSystem {
         let memtable = try #require(store.active)
         let (files, number) = (MemoryFileSystem(), UInt64(store.sstables.count + 1))
         var options = SSTableWriterOptions()
         options.schema = SSTableFixture.encoded(store.schema)
         options.table = store.schema
         options.termExtractors = extractors
+        options.postingMemory = postingMemory
         try writeSSTable(files, "1", memtable, options: options)
         #expect(SSTableVerifier.verify(fileSystem: files, path: "1").problems == [])
         store.rotate()
@@ -307,6 +312,41 @@ struct OrderedIndexCursorTests {
             #expect(try store.postingSources(of: 2, in: scan.ranges, terms).count == files)
             #expect(try keys(scan, store, tokens: .all).count == rows)
         }
+    }
+
+    @Test("a file with more index keys than its writer may hold gets a whole filter", arguments: [256, 2000, 1 << 20])
+    func termFilterInLittleMemory(postingMemory: Int) throws {
+        let store = makeStore()
+        for value in UInt8(0)..<100 { try put("a\(value)", [2 * value], at: 1, in: store) }
+        try flush(store, postingMemory: postingMemory)
+        let terms = try #require(store.termReader(of: 2))
+        let passing = try (UInt8(0)..<199).filter {
+            try !store.postingSources(of: 2, in: [KeyBounds(lower: [$0], upper: [$0 + 1])], terms).isEmpty
+        }
+        #expect(passing.count { $0.isMultiple(of: 2) } == 100)
+        #expect(passing.count < 108)
+    }
+
+    @Test("merged pages are their sorted rows up to the first end, and equal positions keep the pages' order", arguments: 0..<20)
+    func mergingPages(seed: Int) {
+        var numbers = SeededNumbers(seed: UInt64(seed))
+        let scan = OrderedScan(index: 2, isReversed: seed % 2 == 1)
+        let positions = scan.isReversed ? Array((UInt8(0)..<40).reversed()) : Array(UInt8(0)..<40)
+        let ends = (0..<2 + seed % 5).map { _ in Int.random(in: 1..<80, using: &numbers) }
+        let chosen = ends.map { positions.prefix($0).filter { _ in Bool.random(using: &numbers) } }
+        let buffer = IndexRowBuffer()
+        let pages = ends.indices.map { number in
+            var page = IndexPage()
+            page.rows = chosen[number].map { position in
+                [position, UInt8(number)].withView { buffer.add(position: $0.prefix(1), key: $0, fragment: .empty) }
+            }
+            page.next = ends[number] < positions.count ? [positions[ends[number] - 1]] : nil
+            return page
+        }
+        let expected = positions.prefix(ends.min() ?? 0).flatMap { position in
+            ends.indices.filter { chosen[$0].contains(position) }.map { [position, UInt8($0)] }
+        }
+        #expect(IndexPage(merging: pages, of: scan).rows.map(\.key.array) == expected)
     }
 
     @Test("a scan is refused if it relies on single keys that a source lacks, or on postings that weren't made")

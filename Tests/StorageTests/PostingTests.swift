@@ -63,6 +63,24 @@ import Testing
         }
     }
 
+    @Test("postings from runs are written in steps, between which the file can be given up", arguments: [false, true])
+    func inSteps(isAbandoned: Bool) throws {
+        let fileSystem = MemoryFileSystem()
+        try fileSystem.createDirectory("/t")
+        let whole = try writeSSTable(fileSystem, "/t/1", entries(5), options: options(memory: 1 << 24))
+        let writer = try SSTableWriter(fileSystem: fileSystem, path: "/t/2", options: options(memory: 4096))
+        for entry in entries(5) { try entry.key.withView { key in try entry.value.withView { try writer.add(key: key, value: $0) } } }
+        for _ in 0..<5 { #expect(try writer.writePostings(budget: 500) == false) }
+        if isAbandoned {
+            writer.abandon()
+        } else {
+            while try !writer.writePostings(budget: 500) {}
+            #expect(try writer.finish().count == whole.count)
+            #expect(SSTableVerifier.verify(fileSystem: fileSystem, path: "/t/2").problems == [])
+        }
+        #expect(try fileSystem.list("/t") == (isAbandoned ? ["1"] : ["1", "2"]))
+    }
+
     /// It may come from a file whose checksums are true.
     @Test func aKeyThatIsMalformedIsAnError() throws {
         let fileSystem = MemoryFileSystem()

@@ -191,10 +191,10 @@ final class CompactionJob: @unchecked Sendable {  // Owner: the background step 
         if plan.reason == .expired { return try drop(files) }
         var handled = 0
         while handled < budget {
-            if isOutputComplete { return .published(try endSlice(files)) }
+            if isOutputComplete { return try finishOutput(files, budget: budget) }
             if cursor == nil, !beginPart() {
                 guard !left.isEmpty, !passed.isEmpty else { return .finished }
-                return .published(try endSlice(files))
+                return try finishOutput(files, budget: budget)
             }
             handled += try merge(files, budget: budget - handled)
         }
@@ -289,6 +289,11 @@ final class CompactionJob: @unchecked Sendable {  // Owner: the background step 
         if sliceEnd == nil { sliceEnd = plan.space.sliceEnd(of: token, count: plan.sliceCount) }
         guard let size, size > plan.fileSize.upperBound else { return nil }
         return Token(token.value - 1)
+    }
+
+    private func finishOutput(_ files: TableFiles, budget: Int) throws(StorageError) -> Progress {
+        guard try output?.writer.writePostings(budget: budget) != false else { return .more }
+        return .published(try endSlice(files))
     }
 
     /// Makes the slice's output live and takes the slice from the inputs. An input that has no key in

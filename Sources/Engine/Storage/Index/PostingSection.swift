@@ -37,6 +37,9 @@ final class PostingCollector {
     private let extractors: TermExtractorFactory?
     /// The postings of all rows that will be added, if a memtable has them. They then need no extracting and sorting.
     var known: MemtablePostings?
+    /// Set between two calls of `write`.
+    private var pausedWriter: PostingWriter?
+    private var pausedFilter: TermFilter?
 
     /// A collector for the indexes of `table` in the file `path`; nil when it has none.
     init?(
@@ -94,22 +97,30 @@ final class PostingCollector {
         builder.note(multikeyFields: fields ?? 0, of: index)
     }
 
-    /// Writes the sections.
+    /// Writes the sections, or about `budget` bytes of postings from temporary files; nil if it must be called again.
     func write(
         to output: inout BlockOutput,
         codec: Codec,
-        level: Int
-    ) throws(StorageError) -> [Section] {
-        defer { sorter.discard() }
+        level: Int,
+        budget: Int
+    ) throws(StorageError) -> [Section]? {
         let blockSize: Int = extracted.isEmpty ? PostingSection.blockCount : PostingSection.orderedBlockSize
-        let writer = PostingWriter(codec: codec, level: level, blockSize: blockSize)
-        let start = output.offset
-        var filter = TermFilter(indexes: extracted)
-        try forEachPosting { (key, placeOffset) throws(StorageError) in
+        let postingCount: Int = known?.maps[0].count ?? sorter.count
+        let writer: PostingWriter =
+            pausedWriter ?? PostingWriter(codec: codec, level: level, blockSize: blockSize, start: output.offset)
+        var filter: TermFilter =
+            pausedFilter.take() ?? TermFilter(indexes: extracted, postingCount: postingCount, memory: sorter.memoryMax)
+        let isDone: Bool = try forEachPosting(budget: budget) { (key, placeOffset) throws(StorageError) in
             try writer.add(key, placeOffset: placeOffset, to: &output)
             filter.add(key, placeOffset: placeOffset)
         }
-        let sections = try writer.finish(builder.covered, start: start, to: &output)
+        guard isDone else {
+            pausedWriter = writer
+            pausedFilter = filter
+            return nil
+        }
+        sorter.discard()
+        let sections = try writer.finish(builder.covered, to: &output)
         guard !extracted.isEmpty else { return sections }
         var list = ByteWriter()
         for id in extracted {
@@ -121,8 +132,11 @@ final class PostingCollector {
             + (try filter.write(to: &output))
     }
 
-    private func forEachPosting(_ body: (_ key: ByteView, _ placeOffset: Int) throws(StorageError) -> Void) throws(StorageError) {
-        guard let map = known?.maps[0] else { return try sorter.drain(body) }
+    private func forEachPosting(
+        budget: Int,
+        _ body: (_ key: ByteView, _ placeOffset: Int) throws(StorageError) -> Void
+    ) throws(StorageError) -> Bool {
+        guard let map = known?.maps[0] else { return try sorter.drain(budget: budget, body) }
         var position: OrderedMap.Position = map.first
         while position.isValid {
             var value: ByteReader = ByteReader(map.value(position))
@@ -130,6 +144,7 @@ final class PostingCollector {
             try body(map.key(position), offset)
             position = map.next(position, lines: 2)
         }
+        return true
     }
 
     /// Removes the temporary files of a file that is given up.
@@ -141,6 +156,8 @@ private final class PostingWriter {
     private let codec: Codec
     private let level: Int
     private let blockSize: Int
+    /// Where the postings begin in the file.
+    private let start: Int
     private var data = BlockBuilder(
         restartInterval: SSTableFormat.dataRestartInterval,
         capacity: 2 * PostingSection.blockCount
@@ -152,7 +169,8 @@ private final class PostingWriter {
     private var scratch = ByteWriter(capacity: 64)
     private var counts: [(index: UInt32, postings: Int, terms: Int)] = []
 
-    init(codec: Codec, level: Int, blockSize: Int) {
+    init(codec: Codec, level: Int, blockSize: Int, start: Int) {
+        self.start = start
         self.blockSize = blockSize
         self.codec = codec
         self.level = level
@@ -197,7 +215,6 @@ private final class PostingWriter {
     /// Writes what is left, and the sections' list for the directory.
     func finish(
         _ indexes: [UInt32],
-        start: Int,
         to output: inout BlockOutput
     ) throws(StorageError) -> [Section] {
         if !data.isEmpty { try cutData(&output) }

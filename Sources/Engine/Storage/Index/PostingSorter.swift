@@ -2,6 +2,7 @@
 
 internal import Bytes
 internal import Environment
+internal import Model
 
 /// Sorts the postings of a file that is being written: in memory up to a bound, beyond it in runs in
 /// temporary files, which are merged at the end.
@@ -11,10 +12,17 @@ internal import Environment
 final class PostingSorter {
     private let fileSystem: any FileSystem
     private let path: String
-    private let memoryMax: Int
+    let memoryMax: Int
+    /// How many postings were added, repeated ones included.
+    private(set) var count: Int = 0
     private var bytes: ByteWriter
     private var records: [Record] = []
     private var runs: [PostingRun] = []
+    /// One for each run, once the merge has begun.
+    private var cursors: [PostingRunCursor] = []
+    /// The next posting of each run, the least one last.
+    private var heads: [(key: ByteView, number: Int)] = []
+    private var lastKey: ByteWriter = ByteWriter(capacity: 256)
 
     private struct Record {
         let offset: Int
@@ -44,26 +52,37 @@ final class PostingSorter {
             )
         )
         bytes.append(key)
+        count += 1
         if bytes.count + records.count * MemoryLayout<Record>.stride > memoryMax { try spill() }
     }
 
-    /// Hands all postings on in order, each once.
+    /// Hands the postings on in order, each once, and tells whether it has come to their end.
+    ///
+    /// A merge of temporary files pauses after about `budget` bytes, until the next call.
     func drain(
+        budget: Int,
         _ body: (_ key: ByteView, _ placeOffset: Int) throws(StorageError) -> Void
-    ) throws(StorageError) {
-        guard !runs.isEmpty else { return try drainMemory(body) }
-        try spill()
-        let cursors = runs.map { PostingRunCursor($0) }
-        for cursor in cursors { try cursor.next() }
-        var last = ByteWriter(capacity: 256)
-        while let least = Self.least(cursors) {
-            if last.count == 0 || !last.view.equals(least.key) {
-                try body(least.key, least.placeOffset)
-                last.removeAll()
-                last.append(least.key)
-            }
-            try least.next()
+    ) throws(StorageError) -> Bool {
+        if runs.isEmpty {
+            try drainMemory(body)
+        } else if cursors.isEmpty {
+            try spill()
+            records = []
+            bytes.removeAll(keepingAtMost: 4096)
+            cursors = runs.map { PostingRunCursor($0) }
+            for number in cursors.indices { try advance(number) }
         }
+        var handled = 0
+        while handled < budget, let (key, number) = heads.popLast() {
+            if !lastKey.view.equals(key) {
+                try body(key, cursors[number].placeOffset)
+                lastKey.removeAll()
+                lastKey.append(key)
+            }
+            handled += key.count
+            try advance(number)
+        }
+        return heads.isEmpty
     }
 
     /// Removes the temporary files.
@@ -73,15 +92,17 @@ final class PostingSorter {
             try? fileSystem.remove(run.file.path)
         }
         runs.removeAll()
+        heads.removeAll()
+        cursors.removeAll()
     }
 
-    private static func least(_ cursors: [PostingRunCursor]) -> PostingRunCursor? {
-        var least: PostingRunCursor?
-        for cursor in cursors where cursor.isValid {
-            if let best = least, cursor.key.compare(best.key) >= 0 { continue }
-            least = cursor
-        }
-        return least
+    /// Moves a run to its next posting, and lists that among the heads.
+    private func advance(_ number: Int) throws(StorageError) {
+        let cursor: PostingRunCursor = cursors[number]
+        try cursor.next()
+        guard cursor.isValid, case let key = cursor.key else { return }
+        let place: Int = heads.prefixCount { $0.key.compare(key) > 0 }
+        heads.insert((key, number), at: place)
     }
 
     private func drainMemory(

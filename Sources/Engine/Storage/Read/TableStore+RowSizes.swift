@@ -23,6 +23,11 @@ extension TableStore {
         return min(size / max(count, 1), largestRowSize)
     }
 
+    /// About the mean bytes of a row on disk, with its postings.
+    var meanStoredRowSize: Int {
+        sstables.reduce(0) { $0 + $1.reader.count } / sstables.reduce(1) { $0 + $1.reader.statistics.entryCount }
+    }
+
     /// Whether the SSTables are larger than the block cache, so that a read by key is likely to decompress a block.
     var exceedsCache: Bool { sstables.reduce(0) { $0 + $1.reader.statistics.rawCount } > blocks.cache.capacity }
 }

@@ -71,6 +71,8 @@ package final class SSTableWriter {
     private var index: BlockIndexBuilder
     private var statistics: StatisticsBuilder
     private var hashes: [UInt64] = []
+    /// Those that are written, starting with the rows; empty while entries may be added.
+    private var sections: [Section] = []
     private var firstKey: [UInt8] = []
     private var lastKey = ByteWriter(capacity: 256)
     private var hasEntries = false
@@ -314,11 +316,24 @@ package final class SSTableWriter {
         }
     }
 
+    /// Ends the rows, and writes about `budget` bytes of their postings; false if more are left.
+    ///
+    /// A large file's postings take seconds, which `finish` alone would spend in one step. After an error only `abandon` may follow.
+    func writePostings(budget: Int) throws(StorageError) -> Bool {
+        if sections.isEmpty {
+            guard openDeletion == nil else { throw misplaced(lastKey.view, SSTableWriter.ending) }
+            if !data.isEmpty { try cutDataBlock() }
+            if try index.cut(to: &output) { endIndexBlock() }
+            if hasEntries { statistics.endPartition(lastKey: lastKey.view) }
+            sections = [Section(.region, offset: SSTableFormat.headerCount, count: output.offset - SSTableFormat.headerCount)]
+        }
+        guard let postings, sections.count == 1 else { return true }
+        sections += try postings.write(to: &output, codec: options.codec, level: options.compressionLevel, budget: budget) ?? []
+        return sections.count > 1
+    }
+
     private func publish() throws(StorageError) -> SSTableSummary {
-        guard openDeletion == nil else { throw misplaced(lastKey.view, SSTableWriter.ending) }
-        if !data.isEmpty { try cutDataBlock() }
-        if try index.cut(to: &output) { endIndexBlock() }
-        if hasEntries { statistics.endPartition(lastKey: lastKey.view) }
+        _ = try writePostings(budget: .max)
         let result = try writeSections()
         try output.synchronize()
         let temporary = path + SSTableWriter.temporarySuffix
@@ -338,17 +353,6 @@ package final class SSTableWriter {
     }
 
     private func writeSections() throws(StorageError) -> SSTableStatistics {
-        let regionStart = SSTableFormat.headerCount
-        var sections = [
-            Section(.region, offset: regionStart, count: output.offset - regionStart)
-        ]
-        if let postings {
-            sections += try postings.write(
-                to: &output,
-                codec: options.codec,
-                level: options.compressionLevel
-            )
-        }
         var result = statistics.finished(firstKey: firstKey, lastKey: lastKey.array)
         result.regionCount = sections[0].count
         result.dataBlockCount = dataBlockCount

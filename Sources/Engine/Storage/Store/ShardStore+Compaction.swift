@@ -206,7 +206,11 @@ extension ShardStore {
         conditions.replacedShare = table.replacedShare
         conditions.sizeMax = compactionSizeMax
         // A scan of an index seeks in every file, so a collection gets few of them while the disk has plenty of room.
-        if table.schema.collection != nil, !table.schema.indexes.isEmpty { conditions.sliceSizeMin = min(256 << 20, disk.free / 64) }
+        if table.schema.collection != nil, !table.schema.indexes.isEmpty {
+            // A writer holds a hash of 8 bytes for each row.
+            let rowCountMax: Int = min(options.compactionMemory / 8, 16 << 20)
+            conditions.sliceSizeMin = min(max(256 << 20, rowCountMax * table.meanStoredRowSize), disk.free / 64)
+        }
         return conditions
     }
 

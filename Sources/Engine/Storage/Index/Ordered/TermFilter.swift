@@ -12,14 +12,26 @@ struct TermFilter {
     private static let probeCount: Int = 6
     /// Only so many bytes of a key are hashed, since long terms are cut in postings.
     private static let hashedLengthMax: Int = 1024
-    /// A file with more keys gets no filter: their hashes are held until it is finished.
-    private static let keyCountMax: Int = 4 << 20
 
     /// The indexes with extracted terms.
     private let indexes: [UInt32]
+    private let memory: Int
+    private var postingsLeft: Int
+    private var keyCount: Int = 0
+    private var lastHash: UInt64?
+    /// The keys that are not in `lines` yet. If a file's keys do not all fit, each remaining posting is expected to have its own.
     private var hashes: [UInt64] = []
+    /// Empty until the size is chosen.
+    private var lines: [UInt64] = []
 
-    init(indexes: [UInt32]) { self.indexes = indexes }
+    /// - Parameters:
+    ///   - postingCount: the most postings that will be added.
+    ///   - memory: about the most bytes of the filter. Hashes take a quarter as much.
+    init(indexes: [UInt32], postingCount: Int, memory: Int) {
+        self.indexes = indexes
+        self.memory = memory
+        postingsLeft = postingCount
+    }
 
     static func hash(key: ByteView, index: UInt32) -> UInt64 {
         Checksum.xxh3(key.prefix(min(key.count, hashedLengthMax)), seed: UInt64(index))
@@ -47,16 +59,37 @@ struct TermFilter {
 
     /// Call it for each posting, in order.
     mutating func add(_ posting: ByteView, placeOffset: Int) {
-        guard hashes.count <= Self.keyCountMax, indexes.contains(posting.loadBigEndian(0, as: UInt32.self)) else { return }
+        postingsLeft -= 1
+        guard indexes.contains(posting.loadBigEndian(0, as: UInt32.self)) else { return }
         let hash: UInt64 = Self.hash(posting: posting, placeOffset: placeOffset)
-        if hash != hashes.last { hashes.append(hash) }
+        guard hash != exchange(&lastHash, with: hash) else { return }
+        hashes.append(hash)
+        keyCount += 1
+        if hashes.count >= memory / 32 { insertHashes(expecting: max(postingsLeft, 0)) }
     }
 
-    func write(to output: inout BlockOutput) throws(StorageError) -> [Section] {
-        guard hashes.count <= Self.keyCountMax else { return [] }
-        let lineCount: Int = hashes.count * Self.bitsPerKey / (8 * FilterShape.lineBytes) + 1
-        let filter: Block = PartitionFilter.build(hashes, shape: FilterShape(lineCount: lineCount, probeCount: Self.probeCount))
+    mutating func write(to output: inout BlockOutput) throws(StorageError) -> [Section] {
+        insertHashes(expecting: 0)
+        // With half of its bits, a filter lets over a tenth of the absent keys pass.
+        guard 64 * lines.count >= keyCount * Self.bitsPerKey / 2 else { return [] }
+        let filter: Block = exchange(&lines, with: []).withUnsafeBytes { Block(copying: ByteView($0)) }
         return [try FilterPages.write(filter, as: .termFilter, to: &output)]
+    }
+
+    /// The first call sizes the filter, for these keys and so many more.
+    private mutating func insertHashes(expecting moreCount: Int) {
+        defer { hashes.removeAll(keepingCapacity: true) }
+        if lines.isEmpty {
+            let lineCount: Int = min((keyCount + moreCount) * Self.bitsPerKey / 8, memory) / FilterShape.lineBytes + 1
+            lines = Array(repeating: 0, count: lineCount * FilterShape.lineBytes / 8)
+        }
+        let shape = FilterShape(lineCount: 8 * lines.count / FilterShape.lineBytes, probeCount: Self.probeCount)
+        lines.withUnsafeMutableBytes { [hashes] bytes in
+            guard let base = bytes.baseAddress else { return }
+            for hash in hashes {
+                PartitionFilter.insert(hash, into: base + shape.line(of: hash) * FilterShape.lineBytes, probes: shape.probeCount)
+            }
+        }
     }
 }
 
