@@ -131,6 +131,19 @@ struct MemtablePassingTests {
         #expect(second.deletions < 32)
     }
 
+    @Test("pause after their work, although a live row comes now and then")
+    func sparseRows() throws {
+        let memtable = Memtable(capacity: 8 << 20)
+        for number in 0..<2_000 as Range<UInt32> { try Self.insert(number, at: 1, until: number % 20 == 0 ? nil : 2, memtable) }
+        let sources = [SourceCursor.memtable(MemtableCursor(memtable), memtable)]
+        let cursor = MergeCursor(sources: sources, lower: TestEntries.row(Self.partition, 0), upper: [], now: 5)
+        cursor.workMax = 100
+        while try cursor.next() {}
+        #expect(cursor.isPaused)
+        #expect(cursor.cost.work < 200)
+        #expect(try Self.read(memtable, at: 5, workMax: 100).rows == Array(stride(from: 0, to: 2_000, by: 20)))
+    }
+
     @Test("see what comes behind a range that is deleted, too")
     func deletedRange() throws {
         let memtable = Memtable(capacity: 8 << 20)

@@ -87,7 +87,7 @@ package final class MergeCursor {
     private(set) var keyBeforePass = ByteWriter(capacity: 0)
     /// Whether the last `next` ended since it had done `workMax`, and not at the end.
     package private(set) var isPaused = false
-    /// How much one `next` may look at before it pauses: row fragments and deletions.
+    /// How many row fragments and deletions it may look at in all. After that, it pauses at the first entry that gives no row.
     package var workMax = Int.max
     /// Whether the last entry was in one source, and the deletion of a row or a partition with nothing else, or a row that has
     /// expired.
@@ -157,8 +157,7 @@ package final class MergeCursor {
     /// Whether the current entry is the partition's static row.
     package var isStaticRow: Bool { key[partition.count] == Key.staticRow }
 
-    /// Moves to the next entry; false when there is none, or when the work for one call is done
-    /// (`isPaused`).
+    /// Moves to the next entry; false when there is none, or when it has done its work (`isPaused`).
     package func next() throws(StorageError) -> Bool {
         invariant(!isPaused, "next of a cursor that has paused")
         if pendingCount == 1, nextPlainRow() { return true }
@@ -188,8 +187,6 @@ package final class MergeCursor {
 
     @inline(never)
     private func nextEntry() throws(StorageError) -> Bool {
-        let (sum, isBeyond) = cost.work.addingReportingOverflow(workMax)
-        let workEnd = isBeyond ? Int.max : sum
         if !hasStarted { try start() }
         try advancePending()
         while try gather() {
@@ -202,7 +199,7 @@ package final class MergeCursor {
             if !isInPartition(key, word: heads[pending[0]].word) { enterPartition(of: key) }
             if let source = passedSource { try synchronize(source) }
             if try take(key) { return true }
-            if cost.work >= workEnd {
+            if cost.work >= workMax {
                 isPaused = true
                 resumeKey = key.array
                 return false
