@@ -101,7 +101,7 @@ final class PostingSectionCursor {
     /// Moves in the index to the data block in which `target` belongs, without reading that; false if there are no blocks.
     private func findBlock(_ target: ByteView) throws(StorageError) -> Bool {
         isValid = false
-        guard top.attach(indexes.top) else { throw malformed(indexes.topHandle) }
+        guard top.attach(held: indexes.top.view) else { throw malformed(indexes.topHandle) }
         if !top.seek(atOrBefore: target) {
             guard !top.isMalformed else { throw malformed(indexes.topHandle) }
             guard top.seekToFirst() else { return false }
@@ -124,7 +124,7 @@ final class PostingSectionCursor {
     /// Moves to the last posting; invalid when there is none.
     func seekToLast() throws(StorageError) {
         isValid = false
-        guard top.attach(indexes.top) else { throw malformed(indexes.topHandle) }
+        guard top.attach(held: indexes.top.view) else { throw malformed(indexes.topHandle) }
         try enterFromEnd(hasIndexBlock: top.seekToLast())
     }
 
@@ -191,10 +191,10 @@ final class PostingSectionCursor {
         var totals: BlockTotals = BlockTotals()
         while true {
             repeat {
-                let listed = try IndexEntry.read(index) { _ in malformed(indexHandle) }
-                totals.postingCount = min(totals.postingCount + listed.entryCount, SSTableFormat.statedMax)
-                if totals.count == 0 { totals.first = listed.entryCount }
-                totals.last = listed.entryCount
+                guard let count = try? IndexEntry.entryCount(in: index.value) else { throw malformed(indexHandle) }
+                totals.postingCount = min(totals.postingCount + count, SSTableFormat.statedMax)
+                if totals.count == 0 { totals.first = count }
+                totals.last = count
                 totals.count += 1
             } while index.next() && isBelow(index.key, upper)
             guard !index.isMalformed else { throw malformed(indexHandle) }
@@ -249,7 +249,7 @@ final class PostingSectionCursor {
     }
 
     private func loadIndex() throws(StorageError) {
-        let handle = try IndexEntry.read(top) { _ in malformed(indexes.topHandle) }.handle
+        guard let handle = try? IndexEntry.handle(in: top.value) else { throw malformed(indexes.topHandle) }
         if handle.offset == indexOffset { return }
         indexOffset = -1
         guard index.attach(try read(handle)) else { throw malformed(handle) }
@@ -257,7 +257,7 @@ final class PostingSectionCursor {
     }
 
     private func loadData() throws(StorageError) {
-        let handle = try IndexEntry.read(index) { _ in malformed(indexHandle) }.handle
+        guard let handle = try? IndexEntry.handle(in: index.value) else { throw malformed(indexHandle) }
         if handle.offset == dataOffset { return }
         dataOffset = -1
         guard data.attach(try read(handle)) else { throw malformed(handle) }

@@ -84,6 +84,14 @@ package struct IndexEntry: Equatable, Sendable {
         return try readHandle(&reader)
     }
 
+    /// Reads only how many entries the block has: an estimate adds up hundreds of these.
+    static func entryCount(in value: ByteView) throws(MalformedBytes) -> Int {
+        var reader = ByteReader(value)
+        _ = try reader.readByte()
+        _ = try readHandle(&reader)
+        return try reader.readCount(max: SSTableFormat.statedMax)
+    }
+
     private static func readHandle(
         _ reader: inout ByteReader
     ) throws(MalformedBytes) -> BlockHandle {

@@ -64,6 +64,8 @@ package final class OrderedIndexCursor: @unchecked Sendable {  // Owner: the sha
     private var extractedRow: CostlyRow?
     /// The first terms of all of them, by the hash of the row's key.
     private var extracted: [UInt64: (timestamp: Int64?, term: [UInt8]?)] = [:]
+    /// That of `scan`. All shards share it, and would contend for its reference count.
+    private let termTest: Unmanaged<TermTest>?
 
     /// Makes a cursor.
     ///
@@ -73,6 +75,7 @@ package final class OrderedIndexCursor: @unchecked Sendable {  // Owner: the sha
     ///   - now: in seconds since 1970.
     package init(_ scan: OrderedScan, tokens: [TokenRange], secondaryTokens: [TokenRange] = [], now: Int64) {
         self.scan = scan
+        termTest = scan.termTest.map { .passUnretained($0) }
         self.tokens = tokens
         self.secondaryTokens = secondaryTokens
         self.now = now
@@ -234,9 +237,10 @@ package final class OrderedIndexCursor: @unchecked Sendable {  // Owner: the sha
     }
 
     private func admits(_ term: ByteView) -> Bool {
-        guard let test = scan.termTest else { return true }
-        work += test.weight * (4 + term.count / 16)
-        return test.admits(term)
+        termTest?.borrow { test in
+            work += test.weight * (4 + term.count / 16)
+            return test.admits(term)
+        } ?? true
     }
 
     /// Takes the current posting without reading its row; false if that has to be read.

@@ -8,19 +8,37 @@ internal import Model
 /// A posting is current if its source has one live version of the row, and no source that may be as new has another. Use it
 /// within one turn of the shard.
 final class PostingCurrency {
-    private final class Origin {
-        var memtable: Memtable?
-        var sstable: LiveSSTable?
-        /// The other sources, whose writes to its tokens may be as new.
-        var rivalMemtables: [Memtable] = []
-        var rivalFiles: [LiveSSTable] = []
+    /// What a check needs of one of `files`. Like `Origin`, it has no counted references, which would cost more than the check.
+    private struct File {
+        let reader: Unmanaged<SSTableReader>
+        let tokens: TokenRange?
+        /// Its place in `files`, if it is live only for some of its tokens.
+        let partialPlace: Int?
+
+        init(at place: Int, of files: [LiveSSTable]) {
+            reader = .passUnretained(files[place].reader)
+            tokens = files[place].tokens
+            partialPlace = files[place].ranges == nil ? nil : place
+        }
     }
 
+    private struct Origin {
+        /// Its place in `memtables`.
+        var memtable: Int?
+        var file: File?
+        /// The places in `rivals` of the other files whose writes to its tokens may be as new. So may those of any other memtable.
+        var rivals: Range<Int> = 0..<0
+    }
+
+    private let memtables: [Memtable]
+    private let memtableRows: [OrderedMap]
+    private let files: [LiveSSTable]
+    private let rivals: [File]
     /// By the number of the source; nil if its rows may have expired or been deleted with their partition.
     private let origins: [Origin?]
     private let blocks: ShardBlocks
-    /// One for each posting of a batch, as far as they were needed.
-    private var cursors: [SSTableCursor?] = []
+    /// One for each posting of a batch, as far as they were needed. Each is retained once.
+    private var cursors: [Unmanaged<SSTableCursor>?] = []
     /// A bit for each posting of the last batch whose row `fragment` can give.
     private var located: UInt32 = 0
     /// Those of them whose cursor stands at the row already.
@@ -34,31 +52,40 @@ final class PostingCurrency {
         let files: [LiveSSTable] = table.byTimestamp
         blocks = table.blocks
         hasSmallRows = table.largestRowSize <= 64 << 10
+        var rivals: [File] = []
         origins = sources.map { source in
             guard !hasRangeDeletions else { return nil }
-            let origin: Origin = Origin()
+            var origin = Origin()
+            var ownPlace: Int?
             let oldest: Int64
             switch source {
             case .memtable(let postings, _):
-                guard let memtable = memtables.first(where: { $0.postings === postings }) else { return nil }
-                (origin.memtable, oldest) = (memtable, memtable.minTimestamps.write)
+                guard let place = memtables.firstIndex(where: { $0.postings === postings }) else { return nil }
+                origin.memtable = place
+                oldest = memtables[place].minTimestamps.write
             case .sstable(let reader, _):
                 let facts: SSTableStatistics = reader.statistics
                 guard facts.expiringCellCount + facts.partitionDeletionCount + facts.rangeMarkerCount == 0 else { return nil }
-                origin.sstable = files.indices.first { files[$0].reader === reader }.map { files[$0] }
+                ownPlace = files.indices.first { files[$0].reader === reader }
+                origin.file = ownPlace.map { File(at: $0, of: files) }
                 oldest = facts.minTimestamp
             }
-            origin.rivalMemtables = memtables.filter { $0 !== origin.memtable }
-            let tokens: TokenRange = origin.sstable?.tokens ?? .all
+            let tokens: TokenRange = origin.file?.tokens ?? .all
+            let start: Int = rivals.count
             for place in files.indices where files[place].tokens?.intersection(tokens) != nil {
                 guard files[place].reader.statistics.maxTimestamp >= oldest else { break }
-                if files[place].reader !== origin.sstable?.reader { origin.rivalFiles.append(files[place]) }
+                if place != ownPlace { rivals.append(File(at: place, of: files)) }
             }
+            origin.rivals = start..<rivals.count
             return origin
         }
+        self.memtables = memtables
+        memtableRows = memtables.map(\.rows)
+        self.files = files
+        self.rivals = rivals
     }
 
-    deinit { for case let cursor? in cursors { blocks.takeBack(cursor) } }
+    deinit { for case let cursor? in cursors { blocks.takeBack(cursor.takeRetainedValue()) } }
 
     /// Finds the blocks with the rows of a batch's current postings, each in its posting's own source.
     ///
@@ -69,14 +96,16 @@ final class PostingCurrency {
         (located, found) = (0, 0)
         // An error is met again by the ordinary read.
         for number in 0..<batch.count where (try? isCurrent(batch.key(number), in: batch.source(number))) == true {
-            guard let reader = origins[batch.source(number)]?.sstable?.reader else {
+            guard let reader = origins[batch.source(number)]?.file?.reader else {
                 located |= 1 << number
                 continue
             }
             inFiles |= 1 << number
-            cursors[number]?.detach()
-            cursors[number]?.reuse(for: reader)
-            if cursors[number] == nil { cursors[number] = blocks.cursor(reader) }
+            cursors[number]?.borrow { cursor in
+                cursor.detach()
+                reader.borrow { cursor.reuse(for: $0) }
+            }
+            if cursors[number] == nil { cursors[number] = .passRetained(blocks.cursor(reader.takeUnretainedValue())) }
         }
         inFiles = keep(inFiles, of: batch) {
             $0.take(.findIndexBlock, atOrAfter: $1) == nil && $0.take(.fetchIndexBlock, atOrAfter: $1) == nil
@@ -103,7 +132,8 @@ final class PostingCurrency {
             while rest != 0 {
                 let number: Int = rest.trailingZeroBitCount
                 rest &= rest - 1
-                guard let cursor = cursors[number], let isFound = cursor.data.approach(batch.key(number)) else { continue }
+                let key: ByteView = batch.key(number)
+                guard let isFound = cursors[number]?.borrow({ $0.data.approach(key) }) else { continue }
                 searching &= ~(1 << number)
                 if isFound { found |= 1 << number }
             }
@@ -115,7 +145,8 @@ final class PostingCurrency {
     private func keep(_ rows: UInt32, of batch: borrowing PostingBatch, step: (SSTableCursor, ByteView) -> Bool) -> UInt32 {
         var kept: UInt32 = 0
         for number in 0..<batch.count where rows >> number & 1 == 1 {
-            if let cursor = cursors[number], step(cursor, batch.key(number)) { kept |= 1 << number }
+            let key: ByteView = batch.key(number)
+            if cursors[number]?.borrow({ step($0, key) }) == true { kept |= 1 << number }
         }
         return kept
     }
@@ -123,11 +154,11 @@ final class PostingCurrency {
     /// The row of a located posting, valid until the next call; nil if it must be read in the ordinary way. Ask in order.
     func fragment(_ number: Int, of batch: borrowing PostingBatch) throws(StorageError) -> ByteView? {
         // Blocks may be large.
-        if number > 0 { cursors[number - 1]?.detach() }
+        if number > 0 { cursors[number - 1]?.borrow { $0.detach() } }
         guard located >> number & 1 == 1, case let key = batch.key(number) else { return nil }
-        if let memtable = origins[batch.source(number)]?.memtable { return memtable.row(key) }
-        guard let cursor = cursors[number] else { return nil }
-        if found >> number & 1 == 1 { return cursor.data.value }
+        if let place = origins[batch.source(number)]?.memtable { return memtables[place].row(key) }
+        if found >> number & 1 == 1 { return cursors[number]?.borrow { $0.data.value } }
+        guard let cursor = cursors[number]?.takeUnretainedValue() else { return nil }
         if let error = cursor.take(.loadDataBlock, atOrAfter: key) ?? cursor.take(.findEntry, atOrAfter: key) { throw error }
         return cursor.isValid && cursor.key.equals(key) ? cursor.value : nil
     }
@@ -136,16 +167,23 @@ final class PostingCurrency {
     func isCurrent(_ key: ByteView, in source: Int) throws(StorageError) -> Bool {
         guard let origin = origins[source] else { return false }
         let token: Token = Key.token(of: key)
-        guard origin.memtable?.postings?.unsettled.mayContain(token) != true, origin.sstable?.mayHold(token) != false else {
-            return false
-        }
-        for memtable in origin.rivalMemtables where memtable.rows.find(key).isValid { return false }
-        guard !origin.rivalFiles.isEmpty else { return true }
+        if let place = origin.memtable, memtables[place].postings?.unsettled.mayContain(token) == true { return false }
+        if let file = origin.file, !isLive(file, at: token) { return false }
+        for place in memtableRows.indices where place != origin.memtable && memtableRows[place].find(key).isValid { return false }
+        guard !origin.rivals.isEmpty else { return true }
         let hash: UInt64 = PartitionFilter.hash(partition: Key.partition(of: key))
-        for file in origin.rivalFiles where file.mayHold(token) {
-            if try file.reader.mayContain(hash, through: blocks) { return false }
+        for place in origin.rivals where isLive(rivals[place], at: token) {
+            if try rivals[place].reader.borrow({ (reader) throws(StorageError) in try reader.mayContain(hash, through: blocks) }) {
+                return false
+            }
         }
         return true
+    }
+
+    @inline(__always)
+    private func isLive(_ file: File, at token: Token) -> Bool {
+        guard let place = file.partialPlace else { return file.tokens?.contains(token) == true }
+        return files[place].mayHold(token)
     }
 }
 

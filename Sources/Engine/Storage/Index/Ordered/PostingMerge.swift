@@ -16,7 +16,9 @@ struct PostingMerge: ~Copyable {
 
     /// A cursor and its key, which is compared often.
     private struct Head {
-        let cursor: PostingCursor
+        /// One of `cursors`. Counting the reference would cost more than a step does.
+        let cursor: Unmanaged<PostingCursor>
+        let sourceNumber: Int
         /// The range at which it starts, and in an interleaved scan stays.
         let rangeNumber: Int
         let prefixLength: Int
@@ -34,6 +36,11 @@ struct PostingMerge: ~Copyable {
     private let suffixLengthMax: Int
     private var ranges: [KeyBounds]
     private(set) var rangeNumber = 0
+    /// The stored part of the lower bound of range `boundsNumber`, followed by its upper bound.
+    private var bounds: ByteWriter = ByteWriter(capacity: 128)
+    private var lowerLength: Int = 0
+    private var boundsNumber: Int?
+    private var cursors: [PostingCursor] = []
     /// The cursors that stand at a posting of the index, the next one last.
     private var heads: [Head] = []
     private var target = ByteWriter(capacity: 128)
@@ -52,17 +59,20 @@ struct PostingMerge: ~Copyable {
         suffixLengthMax = Self.termLengthMax - (scan.prefixLengths.max() ?? 0)
         let starts: Range<Int> = isInterleaved ? ranges.indices : ranges.indices.prefix(1)
         heads.reserveCapacity(sources.count * starts.count)
+        cursors.reserveCapacity(sources.count * starts.count)
         var isBlocked = false
         for number in sources.indices {
             let recency: Int64 =
                 if case .sstable(let reader, _) = sources[number] { reader.statistics.maxTimestamp } else { .max - Int64(number) }
             for start in starts {
                 let cursor = PostingCursor(sources[number])
-                cursor.number = number
+                cursors.append(cursor)
                 do throws(StorageError) {
                     try seek(cursor, to: ranges[start])
                     let length: Int = isInterleaved ? scan.prefixLengths[start] : 0
-                    heads.append(Head(cursor: cursor, rangeNumber: start, prefixLength: length, recency: recency))
+                    let held: Unmanaged<PostingCursor> = .passUnretained(cursor)
+                    let head = Head(cursor: held, sourceNumber: number, rangeNumber: start, prefixLength: length, recency: recency)
+                    heads.append(head)
                     settle(cursor)
                 } catch .wouldBlock {
                     // The other cursors ask for their blocks too, so that the disk reads them all at once.
@@ -73,6 +83,8 @@ struct PostingMerge: ~Copyable {
         if isBlocked { throw .wouldBlock }
     }
 
+    deinit { extendLifetime(cursors) }
+
     /// The stored term of the current posting; valid until `next`.
     var term: ByteView { current.view[Self.indexLength..<placeOffset - 1] }
     /// Nil unless the term is so long that it, or others next to it, may have been cut. Those all have the same result.
@@ -82,41 +94,60 @@ struct PostingMerge: ~Copyable {
     /// The key of its row.
     var place: ByteView { current.view.dropFirst(placeOffset) }
     /// Which of the sources has it.
-    var sourceNumber: Int { heads[heads.count - 1].cursor.number }
+    var sourceNumber: Int { heads[heads.count - 1].sourceNumber }
 
     /// Moves to the next posting; false at the end.
     mutating func next() throws(StorageError) -> Bool {
         while let head = heads.last, rangeNumber < ranges.count {
-            let cursor: PostingCursor = head.cursor
-            if head.key.equals(current.view) {
-                try isReversed ? cursor.previous() : cursor.next()
-                settle(cursor)
-                continue
-            }
-            if isInterleaved { rangeNumber = head.rangeNumber }
-            let offset = try cursor.placeOffset()
-            let term = head.key[Self.indexLength..<offset - 1]
-            let isBelow = ranges[rangeNumber].lower.withView { term.compare(Self.stored($0)) < 0 }
-            let isAbove = !ranges[rangeNumber].endsAbove(term)
-            if isReversed ? isBelow : isAbove {
-                if isInterleaved { heads.removeLast() } else { rangeNumber += 1 }
-            } else if isBelow || isAbove {
-                try seek(cursor, to: ranges[rangeNumber])
-                settle(cursor)
-            } else {
-                current.removeAll()
-                current.append(head.key)
-                placeOffset = offset
-                prefixLength = head.prefixLength
-                return true
-            }
+            if try head.cursor.borrow({ (cursor) throws(StorageError) in try step(head, cursor) }) { return true }
         }
         return false
+    }
+
+    /// Takes the posting of the first head and returns true, or else moves on.
+    @inline(__always)
+    private mutating func step(_ head: Head, _ cursor: PostingCursor) throws(StorageError) -> Bool {
+        if head.key.equals(current.view) {
+            try isReversed ? cursor.previous() : cursor.next()
+            settle(cursor)
+            return false
+        }
+        if isInterleaved { rangeNumber = head.rangeNumber }
+        if boundsNumber != rangeNumber { loadBounds() }
+        let offset = try cursor.placeOffset()
+        let term = head.key[Self.indexLength..<offset - 1]
+        let isBelow: Bool = term.compare(bounds.view.prefix(lowerLength)) < 0
+        let isAbove: Bool = bounds.count > lowerLength && term.compare(bounds.view.dropFirst(lowerLength)) >= 0
+        if isReversed ? isBelow : isAbove {
+            if isInterleaved { heads.removeLast() } else { rangeNumber += 1 }
+        } else if isBelow || isAbove {
+            try seek(cursor, to: ranges[rangeNumber])
+            settle(cursor)
+        } else {
+            current.removeAll()
+            current.append(head.key)
+            placeOffset = offset
+            prefixLength = head.prefixLength
+            return true
+        }
+        return false
+    }
+
+    /// Copies the bounds of the current range, since all shards share their arrays and would contend for the reference counts.
+    private mutating func loadBounds() {
+        let range: KeyBounds = ranges[rangeNumber]
+        bounds.removeAll()
+        range.lower.withView { bounds.append(Self.stored($0)) }
+        lowerLength = bounds.count
+        // One byte more than any stored term has decides every comparison.
+        range.upper.withView { bounds.append($0.prefix(min($0.count, Self.termLengthMax + 1))) }
+        boundsNumber = rangeNumber
     }
 
     /// Leaves out the rest of a range that contains the current term.
     mutating func skip(_ skipped: KeyBounds) {
         let range = ranges[rangeNumber]
+        boundsNumber = nil
         // A seek beyond the range would take some sources past postings of the next one, and not others.
         if isReversed {
             let upper: [UInt8] = skipped.lower.lexicographicallyPrecedes(range.lower) ? range.lower : skipped.lower

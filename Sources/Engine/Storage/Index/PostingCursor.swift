@@ -1,0 +1,71 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Bytes
+internal import Model
+
+/// A position among the postings of one source.
+///
+/// Used from one thread; a memtable must not change meanwhile.
+final class PostingCursor {
+    // At most one of these two is set. Unlike the payload of an enum, a constant is used without counting a reference.
+    private let section: PostingSectionCursor?
+    private let memtable: MemtablePostings?
+    private var mapNumber: Int = 0
+    private var position: OrderedMap.Position = .none
+
+    init(_ source: PostingSource) {
+        switch source {
+        case .memtable(let postings, let map):
+            section = nil
+            memtable = postings
+            mapNumber = map
+        case .sstable(let reader, let blocks):
+            section = PostingSectionCursor(reader, source: blocks)
+            memtable = nil
+        }
+    }
+
+    private var map: OrderedMap? { memtable?.maps[mapNumber] }
+
+    var isValid: Bool { section?.isValid ?? position.isValid }
+
+    /// The posting's key; valid until the cursor moves.
+    var key: ByteView { section?.key ?? map?.key(position) ?? .empty }
+
+    /// Where in the key the place begins.
+    func placeOffset() throws(StorageError) -> Int {
+        let key: ByteView = key
+        var reader = ByteReader(section?.value ?? map?.value(position) ?? .empty)
+        guard let offset = try? reader.readCount(max: key.count), offset > 4, key[offset - 1] == PostingKey.endTerm else {
+            if let section { throw section.malformed() }
+            invariantFailure("a posting of a memtable without a place")
+        }
+        return offset
+    }
+
+    /// About how many postings of the source are in a range; the cursor then stands nowhere.
+    func estimatedCount(in range: KeyBounds) throws(StorageError) -> Int {
+        guard let map else { return try section?.estimatedCount(in: range) ?? 0 }
+        let upper: Int = range.upper.withView { map.estimatedRank(of: $0) }
+        return max(upper - range.lower.withView { map.estimatedRank(of: $0) }, 0)
+    }
+
+    /// The same if a file's index blocks alone can tell; nil otherwise.
+    func countIfWide(_ range: KeyBounds) throws(StorageError) -> Int? { try section?.countIfWide(range) }
+
+    func seek(atOrAfter key: ByteView) throws(StorageError) {
+        if let map { position = map.lowerBound(key) } else { try section?.seek(atOrAfter: key) }
+    }
+
+    func seekToLast() throws(StorageError) {
+        if let map { position = map.last } else { try section?.seekToLast() }
+    }
+
+    func next() throws(StorageError) {
+        if let map { position = map.next(position) } else { try section?.next() }
+    }
+
+    func previous() throws(StorageError) {
+        if let map { position = map.previous(position) } else { try section?.previous() }
+    }
+}
