@@ -81,6 +81,12 @@ package protocol ReadableFile: AnyObject, Sendable {
         at offset: Int,
         into buffer: UnsafeMutableRawBufferPointer
     ) throws(FileError) -> Int?
+    /// Has the system start to read some bytes, without waiting for them. May do nothing.
+    func prefetch(at offset: Int, count: Int)
+}
+
+extension ReadableFile {
+    package func prefetch(at offset: Int, count: Int) {}
 }
 
 /// A file that is written front to back by one owner.

@@ -212,6 +212,13 @@ private final class POSIXReadableFile: ReadableFile {
         return done
     }
 
+    func prefetch(at offset: Int, count: Int) {
+        // A count of 0 would mean the rest of the file.
+        guard count > 0, let descriptor = entry.acquire() else { return }
+        defer { entry.release() }
+        _ = posix_fadvise(descriptor, offset, count, POSIX_FADV_WILLNEED)
+    }
+
     func readIfCached(
         at offset: Int,
         into buffer: UnsafeMutableRawBufferPointer

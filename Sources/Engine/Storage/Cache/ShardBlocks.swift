@@ -339,6 +339,11 @@ extension ShardBlocks.BlockRun {
     /// The longest stretch of a file that is read at once.
     private static let stretchMax = 1 << 20
 
+    /// Has the disk start on the blocks.
+    func prefetch() {
+        for handle in handles where reader.contains(handle) { reader.file.prefetch(at: handle.offset, count: handle.storedCount) }
+    }
+
     /// Reads, checks and decompresses the blocks: with one access if they stand together.
     func load() -> [Result<Block, StorageError>] {
         let start = handles.map(\.offset).min() ?? 0

@@ -39,7 +39,8 @@ extension ShardStore {
         let read = read
             ?? ShardBlocks.WaitingRead(since: environment.clock.monotonicNanoseconds()) { [self] in attempt($0, step) }
         if blocks.wantsLargeBlock, !read.hasSlot { acquireSlot(for: read) }
-        for run in blocks.enlist(read) { load(run) }
+        let runs: [ShardBlocks.BlockRun] = blocks.enlist(read)
+        for start in stride(from: 0, to: runs.count, by: Self.runsPerJob) { load(runs[start...].prefix(Self.runsPerJob)) }
     }
 
     private func acquireSlot(for read: ShardBlocks.WaitingRead) {
@@ -61,12 +62,17 @@ extension ShardStore {
         }
     }
 
-    private func load(_ run: ShardBlocks.BlockRun) {
+    /// Waking a thread, and then the shard, costs as much as reading a block. So one job reads several.
+    private static let runsPerJob: Int = 16
+
+    private func load(_ runs: ArraySlice<ShardBlocks.BlockRun>) {
         backgroundJobs += 1
         environment.reading.execute { [self] in
-            let results = run.load()
+            // The disk reads the others while this thread waits for the first.
+            for run in runs.dropFirst() { run.prefetch() }
+            let results = runs.map { $0.load() }
             executor.execute { [self] in
-                blocks.arrive(run, results)
+                for (run, loaded) in zip(runs, results) { blocks.arrive(run, loaded) }
                 finishBackgroundJob()
             }
         }
