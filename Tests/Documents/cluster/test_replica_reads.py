@@ -4,6 +4,7 @@
 import contextlib
 import random
 import re
+from collections import Counter
 from functools import partial
 
 from cassandra import ConsistencyLevel
@@ -128,6 +129,26 @@ def test_a_fold_notices_a_replica_that_has_the_same_keys_and_an_old_version(clus
             assert list(shop.posts.aggregate(pipeline)) == [{"_id": None, "tag": "new"}]
             assert shop.posts.count_documents({"topic": 1, "tag": "old"}) == 500
         client.drop_database("stale_folds")
+
+
+def test_scans_of_many_pages_notice_the_few_documents_that_a_replica_has_missed(cluster):
+    fresh, stale, _ = cluster
+    ranks = {n: n * 37 % 50 for n in range(400)}
+    with fresh.connect(w=3) as client:
+        # A scan repairs what it meets, so each has its own collection.
+        for name in ["sorted", "grouped"]:
+            client.long_scans[name].insert_many({"_id": n, "rank": rank, "text": "x" * 12_000} for n, rank in ranks.items())
+        ranks |= (missed := {0: 99, 50: 98, 7: -1})
+        with without(stale, cluster), fresh.connect() as writer:
+            for name in ["sorted", "grouped"]:
+                writer.long_scans[name].bulk_write([UpdateOne({"_id": n}, {"$set": {"rank": rank}}) for n, rank in missed.items()])
+        with stale.connect() as second:
+            for _ in range(2):
+                found = second.long_scans.sorted.find().sort("rank").limit(5)
+                assert [each["_id"] for each in found] == sorted(ranks, key=ranks.get)[:5]
+                groups = second.long_scans.grouped.aggregate([{"$group": {"_id": "$rank", "n": {"$sum": 1}}}])
+                assert {each["_id"]: each["n"] for each in groups} == Counter(ranks.values())
+        client.drop_database("long_scans")
 
 
 def test_a_unique_value_is_found_through_a_replica_whose_claims_are_stale(cluster):

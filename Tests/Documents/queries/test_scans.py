@@ -143,6 +143,17 @@ def test_a_work_queue_does_not_read_its_finished_jobs_again(db):
     assert db.jobs.find_one_and_delete({"state": "new"}, sort=order)["_id"] == 2
 
 
+@pytest.mark.parametrize("seed", range(2))
+def test_a_sort_with_a_limit_gives_the_start_of_the_whole_sort(db, seed):
+    fill(db.c, 700)
+    chance = random.Random(seed)
+    for _ in range(5):
+        order = [(name, chance.choice([1, -1])) for name in chance.sample([chance.choice(["a", "b", "a.y"]), "n", "none"], 2)]
+        query, skip, limit = chance.choice([{}, {"n": {"$gt": 0}}]), chance.choice([0, 9]), chance.choice([1, 5, 30])
+        whole = encoded(db.c.find(query, sort=order))
+        assert encoded(db.c.find(query, sort=order, skip=skip, limit=limit)) == whole[skip : skip + limit], order
+
+
 def pages_run_by_replicas(database, pipeline):
     explained = database.command("explain", {"aggregate": "c", "pipeline": pipeline, "cursor": {}}, verbosity="executionStats")
     return explained["executionStats"]["executionStages"]["pagesRunByReplicas"]

@@ -108,6 +108,14 @@ package final class PartialGroups {
         }
     }
 
+    /// The bytes that the groups take.
+    package var size: Int {
+        switch state {
+        case .groups(let table): table.size
+        case .distinct(let values): values.size
+        }
+    }
+
     /// Adds a document, which may be borrowed; false if the groups must be drained now.
     package func add(_ document: Document) throws(DocumentError) -> Bool {
         switch state {

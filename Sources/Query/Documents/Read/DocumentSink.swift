@@ -23,6 +23,10 @@ final class DocumentSink: ScanProgram, @unchecked Sendable {  // Owner: the shar
     var wanted: Int = .max
     /// A page ends when it has copied this many bytes.
     var sizeMax: Int
+    /// How many more turns of its shard a replica's page may take.
+    var extraTurns: Int = 0
+    /// The matches that it excludes are counted, but not copied.
+    var cutoff: SortCutoff?
     private let filter: StoredFilter
     private let groups: PartialGroups?
     private let operation: Operation
@@ -88,7 +92,7 @@ final class DocumentSink: ScanProgram, @unchecked Sendable {  // Owner: the shar
             isMatchKnown = true
             areGroupsFull = try !groups.add(Document(borrowing: document))
             isMatchKnown = false
-        } else {
+        } else if cutoff?.excludes(Document(borrowing: document)) != true {
             output.documents.append(Document(trusted: document))
             size += document.count
         }
@@ -132,6 +136,15 @@ final class DocumentSink: ScanProgram, @unchecked Sendable {  // Owner: the shar
     }
 
     var outputSize: Int { size }
+
+    func beginTurn() -> Bool {
+        guard extraTurns > 0, !hasFailed, deferred.isEmpty, !areGroupsFull, groups?.size ?? size < sizeMax else { return false }
+        extraTurns -= 1
+        rowCount = 0
+        hasTime = true
+        operation.beginReplicaTurn()
+        return true
+    }
 
     func finish() -> [UInt8]? {
         // The coordinator can leave its shard, and so gets the rows instead.

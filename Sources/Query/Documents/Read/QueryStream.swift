@@ -327,6 +327,9 @@ final class QueryStream: FoldableStream {
     }
 
     private func sorted(_ input: any DocumentStream, by order: SortOrder?) -> any DocumentStream {
-        order.map { SortStream(input, order: $0, limit: query.end, context: query.context) } ?? input
+        guard let order else { return input }
+        let sort = SortStream(input, order: order, limit: query.end, context: query.context)
+        if query.end != nil { (input as? TokenScan)?.sort = sort }
+        return sort
     }
 }

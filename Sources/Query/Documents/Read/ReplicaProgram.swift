@@ -7,10 +7,13 @@ internal import Environment
 internal import Node
 internal import Storage
 
-/// The part of a query that replicas run: a document `{v, now, collation, filter}` with some of `group`, `keys` and `groups`.
+/// The part of a query that replicas run: a document `{v, now, collation, filter}` with some of `group`, `keys`, `groups`,
+/// `turns` and `cutoff`.
 ///
 /// It has no variables, so a filter or group that uses one stays on the coordinator, as does one that is bound to an index.
 struct ReplicaProgram {
+    /// The most turns of a shard that one page of a collection takes.
+    static let turnsMax: Int = 32
     private static let version: Value = 1
     /// A scan of the collection reads so much that a large program is worth parsing for each page. One of an index does not.
     private static let sizeMax: (collection: Int, index: Int) = (256 << 10, 16 << 10)
@@ -37,8 +40,7 @@ struct ReplicaProgram {
 
     private static func pageOperation(_ service: DocumentService) -> Operation {
         let operation = Operation(service, timeLimit: 2_000_000_000)
-        // A page ends between two rows, and only a row that takes a slice of its own makes this node refuse it.
-        _ = operation.addShardTime(-Int(Work.slice))
+        operation.beginReplicaTurn()
         return operation
     }
 
@@ -70,7 +72,22 @@ struct ReplicaProgram {
         return program.count <= sizeMax.collection && ReplicaProgram(program, scan.operation.service)?.sink != nil ? program : []
     }
 
-    var sink: DocumentSink? { parsed.map { DocumentSink($0.filter, $0.fold, share: 2, operation) } }
+    /// Adds what changes from page to page: how many turns one may take, and the source of a `SortCutoff`.
+    static func page(of program: [UInt8], turnCount: Int, cutoff: Document?) -> [UInt8] {
+        var builder = DocumentBuilder()
+        program.withView { builder.append(contentsOf: Document(borrowing: $0)) }
+        builder.append("turns", .integer(turnCount))
+        if let cutoff { builder.append("cutoff", .document(cutoff)) }
+        return builder.finish().array
+    }
+
+    var sink: DocumentSink? {
+        guard let parsed else { return nil }
+        let sink = DocumentSink(parsed.filter, parsed.fold, share: 2, operation)
+        sink.extraTurns = min(max(Int(fields["turns"]?.asExactInt64 ?? 1), 1), Self.turnsMax) - 1
+        sink.cutoff = fields["cutoff"]?.asDocument.flatMap { SortCutoff(source: $0, context: context) }
+        return sink
+    }
 
     // MARK: Scans of an index
 
@@ -115,6 +132,17 @@ struct ReplicaProgram {
             return (try? Work.limit(to: Self.rowWorkMax) { try filter.matches(bytes) }) ?? true
         }
         return program
+    }
+}
+
+extension Operation {
+    /// Sets its shard time to a credit of one slice.
+    ///
+    /// A turn ends between two rows, so only a row that takes a slice of its own makes this node refuse the page.
+    func beginReplicaTurn() {
+        // A credit reads as 0, so what is left of the last one is taken back first.
+        let spent: Int = addShardTime(Int(Work.slice))
+        _ = addShardTime(-spent - Int(Work.slice))
     }
 }
 

@@ -37,6 +37,11 @@ final class TokenScan: DocumentStream {
         func admits(rowsOf size: Int) -> Bool { size <= Self.sizeMax && operation.admits(rowsOf: size * laneCount) }
     }
 
+    /// Pages get shorter after a round of so many nanoseconds, long before the coordinator would give up on a replica.
+    private static let roundTimeMax: UInt64 = 250_000_000
+
+    /// The sort that reads this scan, if any. What it would drop is left out.
+    weak var sort: SortStream?
     private let scan: ScanContext
     private let fold: GroupFold?
     private let laneCount: Int
@@ -44,6 +49,8 @@ final class TokenScan: DocumentStream {
     private var lanes: [Lane] = []
     /// What replicas run; empty if the rows are read.
     private var program: [UInt8]
+    /// How many turns of its shard a replica spends on a page. Each page costs two rounds of messages and sends all its groups.
+    private var turnCount: Int = 1
     /// The ranges whose next page replicas could not run it on.
     private var unfolded: [KeyBounds] = []
     /// Whether the last page had a row that only the first lane may read.
@@ -72,6 +79,9 @@ final class TokenScan: DocumentStream {
             lanes.append(Lane(request, DocumentSink(scan.filter, fold, share: laneCount, scan.operation)))
         }
         guard !lanes.isEmpty else { return nil }
+        if let cutoff = sort?.cutoff, let context = scan.context {
+            for lane in lanes { lane.sink.cutoff = SortCutoff(source: cutoff, context: context) }
+        }
         try await readPages(wanted: fold == nil ? max(wanted, 1) : .max)
         var (results, unfinished): ([Document], [Lane]) = ([], [])
         for lane in lanes {
@@ -103,12 +113,17 @@ final class TokenScan: DocumentStream {
     private func runOnReplicas() async throws(DocumentError) -> [Document] {
         let operation: Operation = scan.operation
         let ranges: [KeyBounds] = Array(exchange(&waiting, with: []))
-        var query = FoldQuery(scan.table, at: scan.level, program: program, now: operation.service.clock.secondsSinceEpoch())
+        let start: UInt64 = operation.service.clock.monotonicNanoseconds()
+        let isUpgraded: Bool = operation.proxy.isEnabled(.replicaScans)
+        let sent: [UInt8] = isUpgraded ? ReplicaProgram.page(of: program, turnCount: turnCount, cutoff: sort?.cutoff) : program
+        var query = FoldQuery(scan.table, at: scan.level, program: sent, now: operation.service.clock.secondsSinceEpoch())
         if fold == nil { query.bytesMax = min(operation.pageSize, query.bytesMax) }
         let results: [FoldedRange]? = await withUnsafeContinuation { continuation in
             operation.proxy.fold(ranges, query) { continuation.resume(returning: $0) }
         }
-        if results == nil { program = [] }
+        let isSlow: Bool = operation.service.clock.monotonicNanoseconds() - start > Self.roundTimeMax
+        // Long pages may be the reason why a replica was late.
+        if results == nil, turnCount == 1 { program = [] }
         var documents: [Document] = []
         for (index, range) in ranges.enumerated() {
             switch results?[index] {
@@ -122,7 +137,16 @@ final class TokenScan: DocumentStream {
                 try scan.note(documents: rowCount, matches: output.matchCount)
             }
         }
-        if fold == nil { operation.notePage(size: documents.reduce(0) { $0 + $1.size }) }
+        let size: Int = documents.reduce(0) { $0 + $1.size }
+        if fold == nil { operation.notePage(size: size) }
+        if results == nil || !unfolded.isEmpty || !isUpgraded {
+            turnCount = 1
+        } else if isSlow || size > query.bytesMax / 2 {
+            turnCount = max(turnCount / 2, 1)
+        } else {
+            // A page on which replicas differ is read in vain. Slow growth keeps it small beside the pages before it.
+            turnCount = min(turnCount + turnCount / 4 + 1, ReplicaProgram.turnsMax)
+        }
         return documents
     }
 

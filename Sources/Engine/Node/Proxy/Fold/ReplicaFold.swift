@@ -77,12 +77,21 @@ final class ReplicaFold: RowSink, @unchecked Sendable {  // Owner: the shard tha
         }
     }
 
+    /// Whether three quarters of the request's time are left.
+    private var isEarly: Bool {
+        let now: UInt64 = service.node.environment.clock.monotonicNanoseconds()
+        return now < terms.deadline && (terms.deadline - now) / 1000 > request.timeout / 4 * 3
+    }
+
     private func finishPage(_ result: Result<ScanPage, ProxyError>, _ done: @escaping Completion) {
         if let failure = service.staleness(of: terms) { return done(.failure(failure)) }
         switch result {
         case .failure(let error): done(.failure(RequestFailure(.unknown, error.description)))
         case .success(let page):
             guard let program else { return page.remaining.map { read($0, done) } ?? done(.success(answer)) }
+            if let remaining = page.remaining, program.outputSize < outputMax, isEarly, program.beginTurn() {
+                return read(remaining, done)
+            }
             guard let output = program.finish() else {
                 return done(.failure(RequestFailure(.invalid, "the program of the scan failed")))
             }

@@ -19,6 +19,13 @@ package protocol ScanProgram: RowSink {
 
     /// What the rows came to; nil after an error, which the coordinator then meets by reading the rows itself.
     func finish() -> [UInt8]?
+
+    /// Prepares to take more rows of the same page in a later turn of the shard; false if the page must end now.
+    func beginTurn() -> Bool
+}
+
+extension ScanProgram {
+    package func beginTurn() -> Bool { false }
 }
 
 /// What a replica applies to a page of an index, as in `OrderedScan`. It may leave out only rows that the coordinator would.

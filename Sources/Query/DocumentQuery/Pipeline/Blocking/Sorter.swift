@@ -13,7 +13,7 @@ final class Sorter: Collector {
     private let lease: MemoryLease
     private var buffer: RecordBuffer = RecordBuffer()
     /// No key from this one on can be among the first `limit`.
-    private var bound: [UInt8]?
+    private(set) var bound: [UInt8]?
     private var runs: SortedRuns?
     private var merge: RunMerge?
     private var isSorted: Bool = false

@@ -29,17 +29,29 @@ struct SortStage: Stage {
 ///
 /// Ties come in `_id` order, whatever the order of the scan.
 package final class SortStream: DocumentStream {
+    private let order: SortOrder
+    /// `sorted` decides when and where it is freed.
+    private weak var sorter: Sorter?
     private let sorted: BlockingStream
     package var spills: SpillCounts? { sorted.spills }
 
     /// - Parameter limit: how many documents to keep, those that will be skipped included.
     package init(_ input: any DocumentStream, order: SortOrder, limit: Int?, context: QueryContext) {
+        self.order = order
         let sorter = Sorter(limit: limit, context: context) { document in
             var key = try order.key(of: document)
-            if let id = document["_id"] { OrderedKey.append(id, to: &key) }
+            Self.appendTieBreak(of: document, to: &key)
             return key
         }
+        self.sorter = sorter
         sorted = BlockingStream(input, context, sorter)
+    }
+
+    /// The source of a `SortCutoff`, once the sort has more documents than its limit. Ask while it waits for its input.
+    package var cutoff: Document? { sorter?.bound.flatMap { SortCutoff(order, bound: $0)?.source } }
+
+    static func appendTieBreak(of document: Document, to key: inout [UInt8]) {
+        if let id = document["_id"] { OrderedKey.append(id, to: &key) }
     }
 
     package func next(wanted: Int) async throws(DocumentError) -> [Document]? { try await sorted.next(wanted: wanted) }

@@ -1,0 +1,49 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import BSON
+internal import Bytes
+internal import Environment
+
+/// The key from which on a sort with a limit drops documents, so that a scan can leave those where they are stored.
+package struct SortCutoff: Sendable {
+    // Within these limits, and without a collation, a test is too short to need metering.
+    private static let fieldsMax: Int = 4
+    private static let documentSizeMax: Int = 128 << 10
+    /// Of a key, and of the sort's specification.
+    private static let sizeMax: Int = 1024
+
+    private let order: SortOrder
+    private let bound: [UInt8]
+    /// The last document's, kept for its memory.
+    private var key: [UInt8] = []
+
+    init?(_ order: SortOrder, bound: [UInt8]) {
+        guard order.random == nil, !order.isComputed, order.pattern.collator == nil, order.pattern.parts.count <= Self.fieldsMax,
+            bound.count <= Self.sizeMax, order.source.size <= Self.sizeMax
+        else { return nil }
+        self.order = order
+        self.bound = bound
+    }
+
+    /// Parses a `source`. The result shares no memory with other cutoffs, for whose reference counts shards would contend.
+    package init?(source: Document, context: QueryContext) {
+        guard let sort = source["sort"]?.asDocument, let order = try? SortOrder(sort, context: context),
+            case .binary(_, let bound)? = source["bound"]
+        else { return nil }
+        self.init(order, bound: bound)
+    }
+
+    var source: Document { ["sort": .document(order.source), "bound": .binary(subtype: 0, bound)] }
+
+    /// True only if the sort would drop the document, which may be borrowed. One with an array to sort by is left to the sort.
+    package mutating func excludes(_ document: Document) -> Bool {
+        // After one large key, the rest of the page is left to the sort, which meters its work.
+        guard document.size <= Self.documentSizeMax, key.count <= Self.sizeMax else { return false }
+        key.removeAll(keepingCapacity: true)
+        return Work.unmetered {
+            guard order.pattern.appendSingleKey(of: document, to: &key) != nil else { return false }
+            if bound.starts(with: key) { SortStream.appendTieBreak(of: document, to: &key) }
+            return !key.lexicographicallyPrecedes(bound)
+        }
+    }
+}
