@@ -339,7 +339,7 @@ extension ShardBlocks.BlockRun {
     /// The longest stretch of a file that is read at once.
     private static let stretchMax = 1 << 20
 
-    /// Has the disk start on the blocks.
+    /// Asks the kernel to read the blocks ahead.
     func prefetch() {
         for handle in handles where reader.contains(handle) { reader.file.prefetch(at: handle.offset, count: handle.storedCount) }
     }

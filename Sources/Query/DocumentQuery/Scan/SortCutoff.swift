@@ -4,17 +4,17 @@ package import BSON
 internal import Bytes
 internal import Environment
 
-/// The key from which on a sort with a limit drops documents, so that a scan can leave those where they are stored.
+/// The last key that a top-k sort has kept so far. A scan skips the documents that sort after it.
 package struct SortCutoff: Sendable {
     // Within these limits, and without a collation, a test is too short to need metering.
     private static let fieldsMax: Int = 4
     private static let documentSizeMax: Int = 128 << 10
-    /// Of a key, and of the sort's specification.
+    /// The most bytes of a sort key or a sort specification.
     private static let sizeMax: Int = 1024
 
     private let order: SortOrder
     private let bound: [UInt8]
-    /// The last document's, kept for its memory.
+    /// The last document's sort key. Its buffer is reused.
     private var key: [UInt8] = []
 
     init?(_ order: SortOrder, bound: [UInt8]) {

@@ -64,7 +64,7 @@ package final class OrderedIndexCursor: @unchecked Sendable {  // Owner: the sha
     private var extractedRow: CostlyRow?
     /// The first terms of all of them, by the hash of the row's key.
     private var extracted: [UInt64: (timestamp: Int64?, term: [UInt8]?)] = [:]
-    /// That of `scan`. All shards share it, and would contend for its reference count.
+    /// `scan.termTest`, unretained: all shards share it, and would contend for its reference count.
     private let termTest: Unmanaged<TermTest>?
 
     /// Makes a cursor.

@@ -139,7 +139,7 @@ struct PostingMerge: ~Copyable {
         bounds.removeAll()
         range.lower.withView { bounds.append(Self.stored($0)) }
         lowerLength = bounds.count
-        // One byte more than any stored term has decides every comparison.
+        // Stored terms are shorter than this prefix, so the rest cannot change a comparison.
         range.upper.withView { bounds.append($0.prefix(min($0.count, Self.termLengthMax + 1))) }
         boundsNumber = rangeNumber
     }
