@@ -74,9 +74,9 @@
 # Values: a text, or none.
 # replace_address_first_boot: none
 
-# The highest feature level that is enabled automatically. 3 keeps the way back to 0.2.0 open until
+# The highest feature level that is enabled automatically. 4 keeps the way back to 0.3.0 open until
 # tholos admin raisefeaturelevel.
-# Values: a whole number from 3 to 4, or auto.
+# Values: a whole number from 3 to 5, or auto.
 # feature_level: auto
 
 # Whether the node repairs its primary ranges automatically, within each table's gc_grace_seconds.

@@ -19,8 +19,10 @@ package struct FeatureLevel: Hashable, Comparable, Sendable {
     package static let replicationChanges: FeatureLevel = FeatureLevel(rawValue: 3)
     /// Release 0.3.0, whose protocols go on with a majority of the replicas.
     package static let majorities: FeatureLevel = FeatureLevel(rawValue: 4)
+    /// Release 0.4.0, which guards data against wrong clocks, long absences and missed schema changes.
+    package static let safeguards: FeatureLevel = FeatureLevel(rawValue: 5)
     /// This binary's level.
-    package static let current: FeatureLevel = .majorities
+    package static let current: FeatureLevel = .safeguards
 
     package static func < (a: FeatureLevel, b: FeatureLevel) -> Bool { a.rawValue < b.rawValue }
 }
