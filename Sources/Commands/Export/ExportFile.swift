@@ -112,7 +112,7 @@ package final class ExportFile {
     /// Makes the file durable under its name.
     package func finish() throws(ExportError) {
         if let compressor { try put(compressor.compress(.empty, isLast: true)) }
-        try usingParquet { while let bytes = try parquet?.finish(), !bytes.isEmpty { try put(bytes) } }
+        try usingParquet { if let parquet { try put(try parquet.finish()) } }
         if case .object(let upload) = destination {
             do { try upload.finish() } catch { throw .failure("\(error)") }
         }

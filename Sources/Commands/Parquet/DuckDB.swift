@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 @preconcurrency import Glibc
+internal import Model
 internal import ToolSupport
 
 package enum ParquetError: Error, CustomStringConvertible {
@@ -22,12 +23,12 @@ package enum ParquetError: Error, CustomStringConvertible {
 /// One run of DuckDB's command-line program, which reads and writes Parquet.
 ///
 /// A child process keeps DuckDB's C++ runtime and its crashes out of this one. Releasing the object ends the process.
+/// It can open only its input, its output and the file of its job. Its script must hold no text of a user; see `constant`.
 package final class DuckDB {
     /// Nothing is downloaded or spilled. One thread keeps the order of the rows, and holds one row group in memory.
     private static let settings: String = """
         SET autoinstall_known_extensions = false; SET autoload_known_extensions = false;
         SET threads = 1; SET temp_directory = '';
-
         """
 
     /// Linux's F_SETPIPE_SZ, which Glibc's module lacks.
@@ -42,9 +43,22 @@ package final class DuckDB {
     /// 0 once the process has ended.
     private var process: pid_t = 0
 
-    init(running statements: String, reading file: OpenFile? = nil, interruption: Interruption) throws(ParquetError) {
+    init(
+        running statements: String,
+        settings: String = "",
+        reading file: OpenFile? = nil,
+        interruption: Interruption
+    ) throws(ParquetError) {
+        // Safe mode locks the settings, and turns off the commands that run programs or write files.
+        let text = """
+            \(Self.settings) \(settings)
+            SET allowed_paths = ['\(file?.path ?? "/dev/stdin")', '/dev/stdout']; SET enable_external_access = false;
+            .safe_mode
+            \(statements)
+
+            """
         let script = try OpenFile()
-        try script.append(Array((Self.settings + statements + "\n").utf8))
+        try script.append(Array(text.utf8))
         errors = try OpenFile()
         files = [script] + (file.map { [$0] } ?? [])
         self.interruption = interruption
@@ -71,9 +85,14 @@ package final class DuckDB {
         close(output)
     }
 
+    /// The SQL expression for any text. Quoting would not do, because the program acts on control characters even inside quotes.
+    static func constant(_ text: String) -> String { "decode(from_hex('\(TextDigits.hexadecimal(text.utf8))'))" }
+
     /// - Parameter descriptors: its standard input, output and error.
     private static func spawn(_ arguments: [String], descriptors: [Int32]) throws(ParquetError) -> pid_t {
         let program = getenv("THOLOS_DUCKDB").map { String(cString: $0) }.flatMap { $0.isEmpty ? nil : $0 } ?? "duckdb"
+        // If the parent has ignored this signal, Linux would discard the exit status.
+        signal(SIGCHLD, SIG_DFL)
         var actions = posix_spawn_file_actions_t()
         posix_spawn_file_actions_init(&actions)
         defer { posix_spawn_file_actions_destroy(&actions) }
@@ -108,7 +127,7 @@ package final class DuckDB {
                 guard errno == EINTR else { throw .system("cannot read from DuckDB") }
                 continue
             }
-            let status = waitForExit()
+            guard let status = waitForExit() else { throw .system("cannot get the exit status of DuckDB") }
             guard status != 0 else { break }
             let message = errors.beginning.split(separator: "\n").first.map(String.init)
             let ending = status & 0x7F == 0 ? "exit code \(status >> 8)" : "signal \(status & 0x7F)"
@@ -117,8 +136,16 @@ package final class DuckDB {
         return 0
     }
 
+    /// Ends its input, and returns the rest of its output.
+    func readToEnd() throws(ParquetError) -> [UInt8] {
+        closeInput()
+        var output: [UInt8] = []
+        while case let bytes = try read(), !bytes.isEmpty { output += bytes }
+        return output
+    }
+
     /// The next bytes of its output; empty at the end.
-    func read() throws(ParquetError) -> [UInt8] {
+    private func read() throws(ParquetError) -> [UInt8] {
         let buffer = UnsafeMutableRawBufferPointer.allocate(byteCount: 64 << 10, alignment: 1)
         defer { buffer.deallocate() }
         return Array(buffer.prefix(try read(into: buffer)))
@@ -142,7 +169,7 @@ package final class DuckDB {
         return received
     }
 
-    func closeInput() {
+    private func closeInput() {
         if input >= 0 { close(input) }
         input = -1
     }
@@ -157,10 +184,12 @@ package final class DuckDB {
         return waiting[0].revents != 0
     }
 
-    private func waitForExit() -> Int32 {
+    private func waitForExit() -> Int32? {
+        defer { process = 0 }
         var status: Int32 = 0
-        while waitpid(process, &status, 0) < 0, errno == EINTR {}
-        process = 0
+        while waitpid(process, &status, 0) < 0 {
+            guard errno == EINTR else { return nil }
+        }
         return status
     }
 }

@@ -44,9 +44,7 @@ package struct ParquetReader {
             SELECT json_array(count(*)::VARCHAR, bit_xor(hash(*COLUMNS(*)))::VARCHAR) FROM read_parquet('\(file.path)');
             SELECT json_array(max(name)) FROM duckdb_settings() WHERE name = 'async_threads';
             """
-        let process = try DuckDB(running: statements, reading: file, interruption: interruption)
-        var output: [UInt8] = []
-        while case let bytes = try process.read(), !bytes.isEmpty { output += bytes }
+        let output = try DuckDB(running: statements, reading: file, interruption: interruption).readToEnd()
         let answers = output.split(separator: 0x0A).compactMap { (try? ExtendedJSON.parse(Array($0)))?.asArray }
         guard answers.count == 5, let count = answers[3].first?.asString.flatMap({ Int($0) }) else {
             throw .failure("DuckDB gave an unexpected answer; is it version 1.4 or later?")
@@ -103,6 +101,6 @@ package struct ParquetReader {
             COPY (SELECT \(values) FROM (SELECT \(chosen) FROM read_parquet('\(file.path)')))
             TO '/dev/stdout' (FORMAT csv, HEADER false, USE_TMP_FILE false\(options));
             """
-        return try DuckDB(running: settings + statement, reading: file, interruption: interruption)
+        return try DuckDB(running: statement, settings: settings, reading: file, interruption: interruption)
     }
 }

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import BSON
-internal import Model
+package import Bytes
 package import ToolSupport
 
 /// Turns lines of JSON into the bytes of a Parquet file.
@@ -9,8 +9,16 @@ package import ToolSupport
 /// A row or record is an object whose fields are named by their places: `f0`, `f1` and so on. A map is a list of such records.
 /// A timestamp is its milliseconds and a date its days since 1970. Other numbers that are no integers are strings, and a blob is
 /// a string of hexadecimal digits.
+///
+/// DuckDB never sees the names of the fields, which users choose. It writes placeholders, and `finish` replaces them in the footer.
 package final class ParquetWriter {
     private let process: DuckDB
+    private let schema: String
+    /// The names of the fields by their placeholders.
+    private let names: [String: String]
+    private var rowCount: Int = 0
+    /// The first bytes of the file.
+    private var head: [UInt8] = []
 
     /// - Parameter codec: Parquet's name of the compression.
     package init(columns: [ParquetType.Field], codec: String, interruption: Interruption) throws(ParquetError) {
@@ -21,20 +29,22 @@ package final class ParquetWriter {
                     + "leave it out with --columns"
             )
         }
-        let values = columns.enumerated().map { "\(Self.value("f\($0)", $1.type, depth: 0)) AS \(CQLIdentifier.quoted($1.name))" }
+        var names: [String: String] = [:]
+        let values = Self.placeholders(for: columns, names: &names).enumerated().map {
+            "\(Self.value("f\($0)", $1.type, depth: 0)) AS \($1.name)"
+        }
+        self.names = names
         let types = columns.enumerated().map { "f\($0): '\(Self.jsonType($1.type))'" }
-        let schema = CQLIdentifier.stringLiteral(ParquetType.record(columns).description)
+        schema = ParquetType.record(columns).description
         let statement = """
-            SET preserve_insertion_order = false;
             COPY (SELECT \(values.joined(separator: ", ")) FROM read_json('/dev/stdin', format = 'newline_delimited',
             maximum_object_size = 50000000, columns = {\(types.joined(separator: ", "))}))
-            TO '/dev/stdout' (FORMAT parquet, COMPRESSION \(codec), USE_TMP_FILE false, ROW_GROUP_SIZE_BYTES '64MB',
-            KV_METADATA {'\(ParquetType.metadataKey)': \(schema)});
+            TO '/dev/stdout' (FORMAT parquet, COMPRESSION \(codec), USE_TMP_FILE false, ROW_GROUP_SIZE_BYTES '64MB');
             """
-        process = try DuckDB(running: statement, interruption: interruption)
+        process = try DuckDB(running: statement, settings: "SET preserve_insertion_order = false;", interruption: interruption)
     }
 
-    /// The first of a record's names that DuckDB would change or refuse.
+    /// The first of a record's names that readers of the file would change or refuse.
     package static func unwritableName(in names: [String]) -> String? {
         var seen: Set<[UInt8]> = []
         return names.first { name in
@@ -44,12 +54,41 @@ package final class ParquetWriter {
     }
 
     /// Returns the bytes of the file that are ready.
-    package func write(_ lines: [UInt8]) throws(ParquetError) -> [UInt8] { try process.write(lines) }
+    package func write(_ lines: [UInt8]) throws(ParquetError) -> [UInt8] {
+        rowCount += lines.withView(\.lineFeedCount)
+        let bytes = try process.write(lines)
+        head += bytes.prefix(ParquetFooter.magic.count - head.count)
+        return bytes
+    }
 
-    /// Ends the rows, and returns the next bytes of the file. Call it until they are empty.
+    /// Ends the rows, checks that the file is complete, and returns the rest of it.
     package func finish() throws(ParquetError) -> [UInt8] {
-        process.closeInput()
-        return try process.read()
+        var rest = try process.readToEnd()
+        head += rest.prefix(ParquetFooter.magic.count - head.count)
+        guard head == ParquetFooter.magic, var footer = try? ParquetFooter(endingAt: rest.count, read: { Array(rest[$0]) }) else {
+            throw .failure("DuckDB's output is not a complete Parquet file")
+        }
+        guard footer.rowCount == rowCount else { throw .failure("DuckDB wrote \(footer.rowCount ?? 0) of \(rowCount) rows") }
+        footer.rename(names)
+        footer.addMetadata(ParquetType.metadataKey, schema)
+        rest.replaceSubrange(footer.offset..., with: footer.bytes)
+        return rest
+    }
+
+    private static func placeholders(for fields: [ParquetType.Field], names: inout [String: String]) -> [ParquetType.Field] {
+        func renamed(_ type: ParquetType) -> ParquetType {
+            switch type {
+            case .scalar, .decimal: type
+            case .list(let element): .list(renamed(element))
+            case .map(let key, let value): .map(renamed(key), renamed(value))
+            case .record(let fields): .record(placeholders(for: fields, names: &names))
+            }
+        }
+        return fields.map { field in
+            let placeholder = "n\(names.count)"
+            names[placeholder] = field.name
+            return ParquetType.Field(placeholder, renamed(field.type))
+        }
     }
 
     private static func jsonType(_ type: ParquetType) -> String {
@@ -81,8 +120,20 @@ package final class ParquetWriter {
             let entry = "struct_pack(key := \(field(0, of: element, keyType)), value := \(field(1, of: element, valueType)))"
             return "map_from_entries(list_transform(\(json), lambda \(element): \(entry)))"
         case .record(let fields):
-            let members = fields.enumerated().map { "\(CQLIdentifier.quoted($1.name)) := \(field($0, of: json, $1.type))" }
+            let members = fields.enumerated().map { "\($1.name) := \(field($0, of: json, $1.type))" }
             return "CASE WHEN \(json) IS NOT NULL THEN struct_pack(\(members.joined(separator: ", "))) END"
         }
+    }
+}
+
+extension ByteView {
+    package var lineFeedCount: Int {
+        var found = 0
+        var start = 0
+        while start < count, let end = firstIndex(of: 0x0A, from: start) {
+            found += 1
+            start = end + 1
+        }
+        return found
     }
 }

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import BSON
-internal import Model
 
 /// Builds the SQL expressions that turn Parquet values into the text that the import reads. Each gives NULL for a null.
 struct ValueSQL {
@@ -85,7 +84,7 @@ struct ValueSQL {
         let parts = members.map { value, field in
             let text = json(value, field.type)
             // concat_ws leaves out a NULL.
-            return CQLIdentifier.stringLiteral(ExtendedJSON.quoted(field.name) + ":")
+            return DuckDB.constant(ExtendedJSON.quoted(field.name) + ":")
                 + " || " + (field.isSparse ? "(\(text))" : "coalesce(\(text), 'null')")
         }
         return "'{' || concat_ws(',', \(parts.joined(separator: ", "))) || '}'"

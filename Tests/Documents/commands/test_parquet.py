@@ -3,6 +3,7 @@
 
 import datetime
 import json
+import os
 import pathlib
 import random
 import uuid
@@ -15,6 +16,7 @@ import pyarrow.parquet as pq
 import pytest
 from nodes import BINARY
 
+DUCKDB = os.environ.get("THOLOS_DUCKDB") or str(pathlib.Path(duckdb_cli.__file__).with_name("duckdb"))
 MOMENT = datetime.datetime(2024, 3, 5, 10, 15, 0, 250000, datetime.UTC)
 ID = uuid.UUID("818640b9-6ac9-432b-8c3b-133b761595a4")
 TEXT = "NA,\"a'\n\\n\0é"
@@ -22,7 +24,7 @@ TEXT = "NA,\"a'\n\\n\0é"
 
 @pytest.fixture(autouse=True)
 def duckdb(monkeypatch):
-    monkeypatch.setenv("THOLOS_DUCKDB", str(pathlib.Path(duckdb_cli.__file__).with_name("duckdb")))
+    monkeypatch.setenv("THOLOS_DUCKDB", DUCKDB)
 
 
 @pytest.fixture
@@ -164,6 +166,47 @@ def test_damage_and_unsupported_types_are_named_before_anything_is_written(run, 
     for command in ["import --documents @.c good.parquet", "export --documents @.c out.parquet"]:
         assert "pip install duckdb-cli" in run(command, code=2)
     assert not list(tmp_path.glob("out*"))
+
+
+def wrap_duckdb(monkeypatch, tmp_path, commands):
+    """Runs shell commands in place of DuckDB. `duck` runs the real one, and `$script` is the path of its script."""
+    program = tmp_path / "wrapped"
+    program.write_text(f'#!/bin/bash\nscript=${{!#}}\nduck() {{ "{DUCKDB}" "$@"; }}\n{commands}\n')
+    program.chmod(0o755)
+    monkeypatch.setenv("THOLOS_DUCKDB", str(program))
+
+
+def test_names_paths_and_values_stay_out_of_the_script(run, db, tmp_path, monkeypatch):
+    wrap_duckdb(monkeypatch, tmp_path, 'cat "$script" >> scripts; duck "$@"')
+    names = ["a\n\x03\n.print MARK\n", "MARK'\u0301\"\u0301;\n--", "MARK\u00a0\u200b", "n0", "n1", "f0", "key"]
+    document = {"_id": 1} | {name: [{name: name}] for name in names}
+    db.c.insert_one(document)
+    run("export --documents @.c MARK.parquet")
+    assert pq.read_table(tmp_path / "MARK.parquet").to_pylist() == [document]
+    run("import --documents @.again MARK.parquet")
+    assert list(db.again.find()) == [document]
+    assert "MARK" not in (tmp_path / "scripts").read_text()
+
+
+@pytest.mark.parametrize(
+    ("commands", "reason"),
+    [
+        ("cat > /dev/null", "not a complete Parquet file"),
+        ('duck "$@" | head -c -1', "not a complete Parquet file"),
+        ('echo hello; duck "$@"', "not a complete Parquet file"),
+        ('sed 1d | duck "$@"', "1 of 2 rows"),
+        ('duck "$@"; kill -9 $$', "signal 9"),
+        ("""echo "FROM read_text('old.parquet');" >> "$script"; duck "$@" """, "Permission Error"),
+        ('echo ".shell true" >> "$script"; duck "$@"', "safe mode"),
+    ],
+)
+def test_a_faulty_duckdb_replaces_no_file(table_tools, db, tmp_path, monkeypatch, commands, reason):
+    wrap_duckdb(monkeypatch, tmp_path, commands)
+    db.c.insert_many([{}, {}])
+    (tmp_path / "old.parquet").write_text("old")
+    export = [BINARY, "export", *table_tools.import_place, "--documents", f"{db.name}.c", "old.parquet"]
+    assert reason in table_tools.run(["env", "--ignore-signal=CHLD", *export], code=3).stderr
+    assert [path.read_text() for path in tmp_path.glob("old*")] == ["old"]
 
 
 def test_an_export_in_parts_writes_only_those_that_are_missing(run, tmp_path):

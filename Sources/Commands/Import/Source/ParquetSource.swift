@@ -79,12 +79,7 @@ final class ParquetSource: ByteSource {
     func read(into buffer: UnsafeMutableRawBufferPointer) throws(ImportError) -> Int {
         let count: Int
         do { count = try process.read(into: buffer) } catch { throw ImportError(error, reading: name) }
-        let text = ByteView(UnsafeRawBufferPointer(rebasing: buffer[..<count]))
-        var start = 0
-        while start < count, let end = text.firstIndex(of: 0x0A, from: start) {
-            lineCount += 1
-            start = end + 1
-        }
+        lineCount += ByteView(UnsafeRawBufferPointer(rebasing: buffer[..<count])).lineFeedCount
         return count
     }
 
