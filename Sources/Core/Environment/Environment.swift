@@ -7,6 +7,8 @@ package struct Environment: Sendable {
     package let fileSystem: any FileSystem
     /// Wall-clock and monotonic time.
     package let clock: any Clock
+    /// The time by which expired data is deleted.
+    package let expiryClock: ExpiryClock
     /// Random numbers.
     package let random: any RandomSource
     /// Where log syncs and other short waits for the disk run: jobs may run beside each other, in any
@@ -40,6 +42,7 @@ package struct Environment: Sendable {
     ) {
         self.fileSystem = fileSystem
         self.clock = clock
+        expiryClock = ExpiryClock(clock)
         self.random = random
         self.background = background
         self.reading = reading ?? background

@@ -80,7 +80,7 @@ extension Node {
         guard let lifetime = options.autoSnapshots?.lifetime else { return }
         environment.reading.execute { [self] in
             guard !isClosed else { return }
-            let limit = environment.clock.microsecondsSinceEpoch() - lifetime * 1_000_000
+            let limit = environment.expiryClock.microseconds(.long) - lifetime * 1_000_000
             do throws(SnapshotError) {
                 _ = try snapshots.clear { $0.isAutomatic && $0.createdAt ?? .max < limit }
             } catch {

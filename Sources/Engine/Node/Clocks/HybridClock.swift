@@ -22,6 +22,7 @@ package final class HybridClock: Sendable {
     private typealias Waiter = (time: Int64, done: @Sendable (String?) -> Void)
 
     private let wall: any Clock
+    private let expiry: ExpiryClock
     private let background: any Executor
     private let file: CheckedFile
     private let latest: Atomic<Int64>
@@ -36,6 +37,7 @@ package final class HybridClock: Sendable {
     init(_ environment: Environment, dataDirectory: String) throws(StorageError) {
         let path: String = "\(dataDirectory)/clock"
         (wall, background, file) = (environment.clock, environment.background, CheckedFile(path, environment.fileSystem))
+        expiry = environment.expiryClock
         var stored: Int64 = 0
         let failure: String? = file.read { (reader: inout ByteReader) throws(MalformedBytes) in stored = try reader.readBigEndian()
         }
@@ -69,11 +71,12 @@ package final class HybridClock: Sendable {
     }
 
     /// Ignores the wall clock until `adopt`, since a node may start with a wrong one.
-    func distrustWallClock() { reached.store(.min, ordering: .relaxed) }
+    func distrustWallClock() { adopt(ClockSamples.Limits(reached: .min, unpassed: .max)) }
 
     func adopt(_ limits: ClockSamples.Limits) {
         reached.store(limits.reached, ordering: .relaxed)
         unpassed.store(limits.unpassed, ordering: .relaxed)
+        expiry.limit(toOffset: limits.reached)
     }
 
     package func raise(to time: Int64) {

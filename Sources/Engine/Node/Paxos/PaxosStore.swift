@@ -236,7 +236,8 @@ package enum PaxosStore {
                 flags: .expiring,
                 timestamp: timestamp(ballot),
                 ttl: ttl,
-                localTime: now + lifetime,
+                // An expired cell would hide the lower ballots that follow, so one from a fast clock stays until its own time.
+                localTime: max(now, Int64(ballot.micros / 1_000_000)) + lifetime,
                 value: .empty
             )
             RowEncoder.append(cell, base: base, to: &row)

@@ -198,7 +198,7 @@ extension ShardStore {
         var conditions = CompactionConditions(
             space: tokenSpace,
             now: now,
-            graceHorizon: table.purgeHorizon(now: now),
+            graceHorizon: table.purgeHorizon(now: environment.expiryClock.seconds(.short)),
             // A memtable's bytes are about twice those of its file.
             flushSize: options.memtableSpace / 2
         )
@@ -285,7 +285,7 @@ extension ShardStore {
         let numbers = Set(choice.inputs)
         let smallest = table.compaction.minSize
         let wanted = sliceSize(of: facts, choice)
-        let now = environment.clock.secondsSinceEpoch()
+        let now = environment.expiryClock.seconds(.short)
         return CompactionPlan(
             reason: choice.reason,
             inputs: table.sstables.filter { numbers.contains($0.number) },
@@ -298,7 +298,7 @@ extension ShardStore {
             // A slice of rows that are spread evenly has by chance somewhat more than others.
             fileSize: smallest...max(smallest, wanted / 4 * 5),
             graceHorizon: table.purgeHorizon(now: now),
-            now: now,
+            now: environment.expiryClock.seconds(.long),
             replacedShare: table.replacedShare,
             readAhead: options.compactionMemory
         )

@@ -19,7 +19,7 @@ struct ExpiryPass {
     func run(_ index: Collection.Index) async throws(DocumentError) {
         let definition = index.definition
         guard let seconds = definition.expireAfterSeconds, let field = definition.keyPattern.first else { return }
-        let cutoff = Value.date(operation.environment.clock.microsecondsSinceEpoch() / 1000 - Int64(seconds) * 1000)
+        let cutoff = Value.date(operation.environment.expiryClock.microseconds(.short) / 1000 - Int64(seconds) * 1000)
         let expired = try Filter([field.name: ["$lte": cutoff]], context: operation.context)
         var scan = OrderedScan(index: index.schema.id, ranges: [Self.dates(upTo: cutoff, isDescending: field.value.compare(0) < 0)])
         scan.rowsMax = 256
