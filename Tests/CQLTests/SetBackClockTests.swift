@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import Environment
-import FaultInjection
 import Node
 import Testing
 
@@ -119,43 +118,5 @@ struct SetBackClockTests {
         let third = try open(kept.crashClone(keepUnsynced: .none), at: Self.noon + 2 * Self.second)
         #expect(third.execute("INSERT INTO k.t (p, v) VALUES (4, 4) IF NOT EXISTS") == "true\n")
         #expect(try writeTime(4, third) < Self.noon + Self.hour)
-    }
-
-    @Test("When the bound can't be kept, conditional writes are refused and plain ones go on")
-    func refused() throws {
-        let faults = FaultInjectingFileSystem(
-            wrapping: MemoryFileSystem(),
-            plan: .matching { operation, path in operation == .create && path.contains("/timestamps") }
-        )
-        let processor = try TestProcessor(fileSystem: faults)
-        for statement in Self.setUp { #expect(processor.execute(statement) == "") }
-        let insert = "INSERT INTO k.t (p, v) VALUES (1, 1) IF NOT EXISTS"
-        #expect(processor.execute(insert).hasPrefix("error: the timestamp of a conditional write can't be kept"))
-        #expect(processor.execute("INSERT INTO k.t (p, v) VALUES (2, 2)") == "")
-        faults.plan = .none
-        #expect(processor.execute(insert) == "true\n")
-    }
-}
-
-@Suite("Reads and a wall clock that is set")
-struct SetBackClockReadTests {
-    @Test("What has expired stays so")
-    func expired() throws {
-        let noon: Int64 = 1_700_000_000_000_000
-        let clock = ManualClock(microsecondsSinceEpoch: noon)
-        let processor = try TestProcessor(clock: clock)
-        for statement in [
-            "CREATE KEYSPACE k WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1}",
-            "CREATE TABLE k.t (p int PRIMARY KEY, v int)",
-            "INSERT INTO k.t (p, v) VALUES (1, 1) USING TTL 10",
-        ] {
-            #expect(processor.execute(statement) == "")
-        }
-        let read = "SELECT v FROM k.t WHERE p = 1"
-        #expect(processor.execute(read) == "1\n")
-        processor.advance(seconds: 11)
-        #expect(processor.execute(read) == "")
-        clock.set(microsecondsSinceEpoch: noon)
-        #expect(processor.execute(read) == "")
     }
 }

@@ -162,20 +162,4 @@ import Testing
         try next.close()
         #expect(try TestNode(fileSystem).node.schema.tables.map(\.name).sorted() == ["one", "three"])
     }
-
-    /// The next node goes by it when the wall clock is set back.
-    @Test func aClosedNodeMovesNoBoundOfTimestamps() throws {
-        let closed = try openWithTable(fileSystem)
-        let bound = { [fileSystem] in try? fileSystem.contents("\(TestNode.root)/timestamps") }
-        closed.node.timestampBound.move(over: 1_000_000_000, nil)
-        closed.drain()
-        let before = try #require(bound())
-        try closed.close()
-        let failure = Box<String??>(nil)
-        closed.node.timestampBound.move(over: 9_000_000_000) { failure.value = .some($0) }
-        closed.drain()
-        let answer = try #require(failure.value)
-        #expect(answer != nil)
-        #expect(bound() == before)
-    }
 }

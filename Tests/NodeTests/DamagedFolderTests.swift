@@ -106,37 +106,6 @@ import Testing
         #expect(try again.node.snapshots.list().isEmpty)
     }
 
-    /// A node with a row of timestamp 10, which has kept a bound above 1000 for conditional writes; it is closed.
-    private func closeWithBound() throws {
-        let node = try open()
-        try node.change(TestTables.keyspace, .putTable(table))
-        try node.write(insert(1))
-        node.node.timestampBound.move(over: 1_000, nil)
-        node.drain()
-        try node.close()
-    }
-
-    /// Conditional writes would be hidden by those of before, if the wall clock was set back.
-    @Test func aDamagedBoundOfTimestampsIsNotPassedOver() throws {
-        try closeWithBound()
-        let path = "\(TestNode.root)/timestamps"
-        try fileSystem.flipBit(path, offset: 10, bit: 0)
-        #expect(throws: NodeError.self) { try open() }
-        try fileSystem.flipBit(path, offset: 10, bit: 0)
-        #expect(try open().scan(table).count == 1)
-    }
-
-    /// Likewise by what is in it, when it can be read again.
-    @Test func aFileThatCanNotBeOpenedMayHaveTheLatestTimestamp() throws {
-        try closeWithBound()
-        let node = try open()
-        #expect(node.node.timestampBound.latestBeforeStart == 10)
-        let path = try #require(node.sstablePaths(table).first)
-        try node.close()
-        try fileSystem.setContents(path, [1])
-        #expect(try open().node.timestampBound.latestBeforeStart > 1_000)
-    }
-
     /// To restore a backup, as for damage, would help nobody who has gone back to an older version.
     @Test(arguments: [RecordLogFormat.Kind.metadata, .cluster]) func whatANewerVersionWroteIsNotCalledDamaged(
         kind: RecordLogFormat.Kind

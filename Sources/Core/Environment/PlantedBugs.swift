@@ -79,6 +79,14 @@ package enum PlantedBug: String, CaseIterable, Sendable {
     case dropAcknowledgedIndex = "drop-acknowledged-index"
     /// A plain write of a tracked table takes its timestamp from the wall clock, behind those of conditional writes.
     case stampByWallClock = "stamp-by-wall-clock"
+    /// A conditional write is answered within the millisecond of its timestamp.
+    case skipCommitWait = "skip-commit-wait"
+    /// A node's time stays ahead after its wall clock was corrected.
+    case keepFastClock = "keep-fast-clock"
+    /// The cells of a conditional write get the time of its ballot, even if that is far ahead.
+    case stampByBallot = "stamp-by-ballot"
+    /// A lone node stamps conditional writes above all stored rows, not just above those that they overwrite.
+    case stampAboveAllRows = "stamp-above-all-rows"
     /// A session's write may get an earlier timestamp than the session's previous write.
     case reorderSession = "reorder-session"
 }

@@ -111,9 +111,6 @@ extension Node {
                 var failure: StorageError?
                 do throws(StorageError) {
                     received = try link(contents, into: table)
-                    if table.collection == nil {
-                        timestampBound.noteReturn(of: received.reduce(0) { max($0, $1.reader.statistics.maxTimestamp) })
-                    }
                     try files.publish(received, of: table, beginning: eras)
                 } catch {
                     // If it was the last step that failed, they may be live after a restart: then the files have to stay.

@@ -24,8 +24,6 @@ package final class Node: Sendable {
     package let scanPrograms = ScanPrograms()
     /// Fills new materialized views.
     package let viewBuilder: ViewBuilder
-    /// Keeps the timestamps of conditional writes in order across restarts.
-    package let timestampBound: TimestampBound
     /// Gives the timestamps of all writes that this node coordinates.
     package let writeClock: WriteClock
     /// Gives those of tracked keyspaces.
@@ -84,8 +82,7 @@ package final class Node: Sendable {
         shardMap = parts.shardMap
         hostID = parts.metadata.hostID
         recovery = parts.recovery
-        timestampBound = parts.timestampBound
-        writeClock = WriteClock(parts.environment.clock, parts.timestampBound)
+        writeClock = WriteClock(parts.environment)
         clock = parts.clock
         removals = RemovalTimes(start: parts.environment.clock.monotonicNanoseconds())
         memory = MemoryBudget(size: (parts.options.memory ?? 8 << 30) / 4)
@@ -429,7 +426,6 @@ package final class Node: Sendable {
                 _ = state.metadata.settle(state.schema)
                 state.metadata.close()
             }
-            timestampBound.close()
             clock.close()
             files.manifest.close()
             if let failure = StopRecord(environment.fileSystem, root: options.dataDirectory).write() {

@@ -40,7 +40,6 @@ struct NodeOpener {
         let lock: any FileLock
         let version: FolderVersion
         let recovery: RecoveryReport
-        let timestampBound: TimestampBound
         let clock: HybridClock
         let systemKeyspaces: Set<String>
         /// Whether the folder is that of a node in a cluster, be it the only one.
@@ -167,11 +166,6 @@ struct NodeOpener {
             try storing { () throws(FileError) in try RepairProofs.noteReplay(environment, dataDirectory: root) }
         }
         let clock: HybridClock = try HybridClock(environment, dataDirectory: root)
-        let timestampBound = try TimestampBound(
-            environment,
-            dataDirectory: root,
-            latest: diskFull == nil ? latestTimestamp(shards) : .max
-        )
         if let diskFull {
             for shard in shards { shard.store.serveReadsOnly(.sync(diskFull)) }
         } else {
@@ -189,7 +183,6 @@ struct NodeOpener {
             lock: lock,
             version: version,
             recovery: report,
-            timestampBound: timestampBound,
             clock: clock,
             systemKeyspaces: Set(systemSchema.keyspaces.keys),
             isMember: isMember,
@@ -420,21 +413,6 @@ struct NodeOpener {
             }
             return Shard(index: index, executor: executor, store: store, schema: schema)
         }
-    }
-
-    /// The latest timestamp of all CQL tables, when the commit logs have been replayed.
-    ///
-    /// Collections may have times of the hybrid clock, and their writes stay above the rows that they read.
-    private func latestTimestamp(_ shards: [Shard]) -> Int64 {
-        var latest: Int64 = 0
-        for table in shards.flatMap({ $0.store.allTables }) where table.schema.collection == nil {
-            // Nobody knows what those have.
-            guard table.unreadable.isEmpty else { return .max }
-            for sstable in table.sstables {
-                latest = max(latest, sstable.reader.statistics.maxTimestamp)
-            }
-        }
-        return latest
     }
 
     // MARK: Commit logs

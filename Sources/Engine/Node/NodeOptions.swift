@@ -28,6 +28,8 @@ package struct NodeOptions: Sendable {
     /// Whether the server that uses the folder has no part in a cluster. Then one that has isn't opened: the node would answer
     /// from its own copy, take writes that no other gets, and make tables that its cluster drops later.
     package var isOnItsOwn = false
+    /// Whether clients may stamp writes by clocks that count whole milliseconds. Conditional writes then need a commit wait.
+    package var servesDrivers: Bool = false
     /// Whether the node will join or found a cluster, which then decides the feature level.
     package var hasSeeds = false
     /// The highest feature level that the node enables by itself; nil if the operator has named none.

@@ -3,18 +3,22 @@
 internal import Environment
 import Synchronization
 
-/// Gives write timestamps: microseconds since 1970, never the same twice and never going back while the node runs.
+/// Gives write timestamps: microseconds since 1970 by the wall clock (docs/internals/clocks.md).
 ///
-/// Those of conditional writes don't go back at a restart either. Plain writes begin with the wall clock again, so that
-/// one that was years ahead once isn't followed for ever.
+/// They ascend through small backward steps of the wall clock. After a larger step they return with it, so that a clock that was
+/// ahead once is not followed for ever.
 package final class WriteClock: Sendable {
-    private let clock: any Clock
-    private let last = Atomic<Int64>(0)
-    private let bound: TimestampBound
+    /// How far a timestamp may be ahead of the wall clock and still count as the present, in microseconds. It covers a leap second.
+    package static let leadMax: Int64 = 1_000_000
 
-    init(_ clock: any Clock, _ bound: TimestampBound) {
-        self.clock = clock
-        self.bound = bound
+    private let clock: any Clock
+    private let planted: PlantedBugs
+    private let last = Atomic<Int64>(0)
+    private let peak: Atomic<Int64> = Atomic(0)
+
+    init(_ environment: Environment) {
+        clock = environment.clock
+        planted = environment.planted
     }
 
     /// The next timestamp.
@@ -24,39 +28,44 @@ package final class WriteClock: Sendable {
     package func next(at now: Int64) -> Int64 {
         var seen = last.load(ordering: .relaxed)
         while true {
-            let next = max(now, seen &+ 1)
+            let next = correctedTime(seen, at: now) ?? max(now, seen &+ 1)
             let (exchanged, original) = last.compareExchange(
                 expected: seen,
                 desired: next,
-                ordering: .relaxed
+                ordering: .releasing
             )
             if exchanged { return next }
             seen = original
         }
     }
 
-    /// The time for what writes nothing. It may be the same twice, but is never in an earlier second than before, so that what
-    /// has expired stays so. All shards share the clock: those that only read change it once a second.
+    /// The time for what writes nothing. It may be the same twice.
     package func now() -> Int64 { now(at: clock.microsecondsSinceEpoch()) }
 
     /// The same for what has come at a time of the wall clock.
     package func now(at now: Int64) -> Int64 {
-        let seen = last.load(ordering: .relaxed)
-        if now <= seen { return seen }
-        return now / 1_000_000 == seen / 1_000_000 ? now : next(at: now)
+        let seen = last.load(ordering: .acquiring)
+        return correctedTime(seen, at: now) ?? max(now, seen)
     }
 
-    /// The next timestamp of a conditional write, for use in this turn of its shard. Nil if none may be given before
-    /// `whenCovered` calls back.
-    func nextConditional() -> Int64? {
-        let timestamp = nextAfterAll()
-        return bound.covers(timestamp) ? timestamp : nil
+    /// The latest timestamp that was given before the wall clock was set back; 0 if it never was.
+    package var latestBeforeSetBack: Int64 { peak.load(ordering: .relaxed) }
+
+    /// Whether earlier timestamps are ahead of the next one.
+    package func isSetBack(at time: Int64? = nil) -> Bool { now(at: time ?? clock.microsecondsSinceEpoch()) <= latestBeforeSetBack }
+
+    /// Notes the timestamp of a write that was stamped just above a stored one, if that was from before the clock was set back.
+    package func noteRaised(_ timestamp: Int64) {
+        if timestamp <= latestBeforeSetBack + Self.leadMax { peak.max(timestamp, ordering: .relaxed) }
     }
 
-    /// Calls back when it is worth another try, or with what stands against it.
-    func whenCovered(_ done: @escaping @Sendable (String?) -> Void) {
-        bound.move(over: nextAfterAll(), done)
+    /// The wall clock's time, if it was set back by more than `leadMax` since the timestamp `seen`.
+    private func correctedTime(_ seen: Int64, at time: Int64) -> Int64? {
+        guard seen &- time > Self.leadMax, !planted.contains(.keepFastClock) else { return nil }
+        // The caller's time may just be old.
+        let present = clock.microsecondsSinceEpoch()
+        guard seen &- present > Self.leadMax else { return nil }
+        peak.max(seen, ordering: .relaxed)
+        return present
     }
-
-    private func nextAfterAll() -> Int64 { bound.next(next()) }
 }

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import Access
 import AdminProtocol
 internal import Admission
 internal import Cluster
@@ -10,7 +11,7 @@ import Storage
 
 /// Finds the current problems that a node can see, for `tholos admin doctor` and the console.
 ///
-/// Its sentences name tables but no keys, since they need no permission on the data. The thresholds are those of
+/// Its sentences name tables, and keys only to a role that may read them. The thresholds are those of
 /// conf/tholos-alerts.yml.
 struct Doctor {
     private static let diskFreeMin: Double = 0.1
@@ -34,12 +35,13 @@ struct Doctor {
         checkTables(state)
     }
 
-    static func examine(_ context: AdminContext) async -> ProblemList {
+    static func examine(_ context: AdminContext, for privileges: Privileges) async -> ProblemList {
         let state: NodeCondition = await NodeCondition(context)
         var doctor: Doctor = Doctor(state)
         await doctor.checkService(context)
         doctor.checkInternodeEncryption(state, context)
         doctor.checkCertificates(context.certificateExpiries, now: context.node.environment.clock.secondsSinceEpoch())
+        await doctor.checkFutureRows(context.node, for: privileges)
         await doctor.checkSchema(state, context)
         let featureLevel = await FeatureLevelFacts(context.node)
         return ProblemList(

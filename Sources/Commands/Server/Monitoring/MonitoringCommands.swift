@@ -8,7 +8,8 @@ internal import Node
 /// The admin commands that show problems, top partitions and request counters.
 enum MonitoringCommands {
     static let all: [NodeCommand] = [
-        NodeCommand("doctor", .look, "List current problems, each with what to do.") { _, context in await Doctor.examine(context)
+        NodeCommand("doctor", .look, "List current problems, each with what to do.") { arguments, context in
+            await Doctor.examine(context, for: context.node.privileges(of: arguments.principal))
         },
         NodeCommand(
             "toppartitions",

@@ -42,8 +42,7 @@ struct TopPartitionSearch {
         for table in try context.tables(keyspace: arguments.text("keyspace"), names: names) {
             // The keys of these tables repeat the keys and indexed values of others, which have their own permissions.
             let isInternal: Bool = table.isHiddenFromCQL || QueryProcessor.systemSchema.table(id: table.id) != nil
-            let needed: Permissions = table.masks.isEmpty ? .select : [.select, .unmask]
-            if !isInternal, privileges.allows(needed, on: table.governing(in: context.node.schema)) {
+            if !isInternal, Self.mayShowKeys(of: table, to: privileges, in: context.node.schema) {
                 allowed.append(table)
             } else if !names.isEmpty {
                 let reason: String = isInternal ? "it is an internal table" : "the role lacks SELECT or UNMASK on it"
@@ -54,6 +53,10 @@ struct TopPartitionSearch {
             }
         }
         tables = allowed
+    }
+
+    static func mayShowKeys(of table: TableSchema, to privileges: Privileges, in schema: Schema) -> Bool {
+        privileges.allows(table.masks.isEmpty ? .select : [.select, .unmask], on: table.governing(in: schema))
     }
 
     private static func number(_ name: String, in range: ClosedRange<Int>, _ arguments: AdminArguments) throws(AdminFailure) -> Int?
@@ -131,7 +134,7 @@ struct TopPartitionSearch {
     /// The key as `getendpoints` takes it, or a document's `_id` as JSON.
     ///
     /// A key that the sampler has cut is named by its token.
-    private static func text(of partition: [UInt8], in table: TableSchema) -> String {
+    static func text(of partition: [UInt8], in table: TableSchema) -> String {
         let keys: KeyText = KeyText(table: table)
         guard let key = (partition + [Key.staticRow]).withView({ try? keys.decode($0) }) else {
             return "(a long key with the token \(partition.withView { Key.token(of: $0) }))"

@@ -106,6 +106,7 @@ package final class NodeServer: Sendable {
         languages.notice = notice
         let security = SecurityThreads(shardCount: shardCount)
         var options = NodeOptions(configuration, shardCount: shardCount, compactors: compactors(configuration, processorCount))
+        options.servesDrivers = true
         options.security = security.options(configuration, notice: notice)
         let database = try Database(environment: environment, options: options, executors: loops.executors, settings: languages)
         let node = database.node

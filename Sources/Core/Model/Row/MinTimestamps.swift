@@ -31,17 +31,40 @@ package struct MinTimestamps: Equatable, Sendable {
     package mutating func note(_ timestamp: Int64) { write = Swift.min(write, timestamp) }
 
     /// Takes note of all that the value of an entry has that is a row or the deletion of a partition.
-    package mutating func note(allOf value: ByteView) throws(MalformedBytes) {
+    ///
+    /// - Returns: the entry's latest timestamp.
+    @discardableResult
+    package mutating func note(allOf value: ByteView) throws(MalformedBytes) -> Int64 {
+        var latest = Int64.min
+        func add(_ timestamp: Int64) {
+            note(timestamp)
+            latest = Swift.max(latest, timestamp)
+        }
         if value[0] & EntryHeader.partitionDeletion != 0 {
-            return note(try EntryHeader.readPartitionDeletion(value).timestamp)
+            add(try EntryHeader.readPartitionDeletion(value).timestamp)
+            return latest
         }
         var fragment = try RowFragment(value)
         if let timestamp = fragment.liveness?.timestamp {
-            note(timestamp)
+            add(timestamp)
             if fragment.isStrict { liveness = Swift.min(liveness, timestamp) }
         }
-        if let deletion = fragment.deletion { note(deletion.timestamp) }
-        if fragment.skipPlainCells() { note(fragment.base) }
-        while let cell = try fragment.nextCell() { note(cell.timestamp) }
+        if let deletion = fragment.deletion { add(deletion.timestamp) }
+        if fragment.skipPlainCells() { add(fragment.base) }
+        while let cell = try fragment.nextCell() { add(cell.timestamp) }
+        return latest
+    }
+}
+
+extension EntryHeader {
+    /// The latest timestamp in any entry of a table or of a mutation.
+    package static func latestTimestamp(key: ByteView, value: ByteView) throws(MalformedBytes) -> Int64 {
+        if value[0] == RangeDeletion.header { return try RangeDeletion(start: key, value: value).deletion.timestamp }
+        if value[0] & marker != 0 {
+            let bound = try RangeMarker(value)
+            return max(bound.before?.timestamp ?? .min, bound.after?.timestamp ?? .min)
+        }
+        var earliest = MinTimestamps.max
+        return try earliest.note(allOf: value)
     }
 }

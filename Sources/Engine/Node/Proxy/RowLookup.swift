@@ -36,14 +36,16 @@ package enum RowLookup {
             guard let fragment = fragments[key] else { return try body(nil) }
             return try fragment.withView { (view) throws(StorageError) in try body(view) }
         case .answers(let answers, let reads):
-            // There may be thousands: no row is looked for in the answers for others.
-            let first = reads.prefixCount { $0.bounds.lower.lexicographicallyPrecedes(key) }
-            let candidates = reads[first...].prefix { $0.bounds.lower == key }
-            guard let place = candidates.firstIndex(where: { $0.storageID == table.storageID }), place < answers.count else {
-                return try body(nil)
-            }
+            guard let place = Self.place(of: key, in: table, among: reads), place < answers.count else { return try body(nil) }
             return try answers[place].withRow(key, body)
         }
+    }
+
+    /// The index of a row's read.
+    static func place(of key: [UInt8], in table: TableSchema, among reads: [ReadRequest]) -> Int? {
+        // There may be thousands: no row is looked for in the answers for others.
+        let first = reads.prefixCount { $0.bounds.lower.lexicographicallyPrecedes(key) }
+        return reads[first...].prefix { $0.bounds.lower == key }.firstIndex { $0.storageID == table.storageID }
     }
 
     /// The bytes of a row's merged fragment.

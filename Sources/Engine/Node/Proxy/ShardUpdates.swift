@@ -48,9 +48,7 @@ final class ShardUpdates<Update: PartitionUpdate>: @unchecked Sendable {  // Own
         /// The node has joined a cluster meanwhile.
         case reroute
         case noRoom
-        /// `WriteClock` must first make its bound durable.
-        case noTimestamp
-        /// The same for `HybridClock`.
+        /// `HybridClock` must first make its bound durable.
         case noClock
     }
 
@@ -134,7 +132,7 @@ final class ShardUpdates<Update: PartitionUpdate>: @unchecked Sendable {  // Own
         shard.store.read { [self] () throws(Update.Failure) -> Step in
             guard coordinator == nil else { return .reroute }
             guard shard.store.hasRoom else { return .noRoom }
-            guard let timestamp = proxy.node.writeClock.nextConditional() else { return .noTimestamp }
+            let timestamp = proxy.node.writeClock.next()
             var clock: Int64 = 0
             if !shard.trackedKeyspaces.isEmpty, shard.trackedKeyspaces[updates[0].table.keyspace] != nil {
                 clock = max(proxy.node.clock.now(), timestamp)
@@ -164,14 +162,6 @@ final class ShardUpdates<Update: PartitionUpdate>: @unchecked Sendable {  // Own
             case .success(.noClock):
                 proxy.node.clock.raise(to: proxy.node.clock.now()) { [self] cause in
                     if let cause { giveUp(indices, .clock(cause)) } else { runLater(indices) }
-                }
-            case .success(.noTimestamp):
-                proxy.node.writeClock.whenCovered { [self] cause in
-                    guard let cause else { return runLater(indices) }
-                    giveUp(
-                        indices,
-                        .overloaded("the timestamp of a conditional write can't be kept: \(cause); nothing was written")
-                    )
                 }
             }
         }

@@ -28,9 +28,7 @@ package struct RowLoader: Sendable {
     package mutating func load(_ mutation: [UInt8]) async throws(RestoreError) {
         let writes: [RowTranslation.Write]
         do throws(MalformedBytes) {
-            let latest: Int64
-            (writes, latest) = try translation.writes(of: mutation, sizeMax: min(Self.writeSizeMax, node.options.writeSizeMax))
-            if translation.source.collection == nil { node.timestampBound.noteReturn(of: latest) }
+            writes = try translation.writes(of: mutation, sizeMax: min(Self.writeSizeMax, node.options.writeSizeMax))
         } catch {
             throw .refused("the saved rows of \(translation.source.qualifiedName) are invalid: \(error)")
         }

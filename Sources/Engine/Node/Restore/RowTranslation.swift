@@ -77,12 +77,9 @@ package struct RowTranslation: Sendable {
     }
 
     /// Checks a mutation of the source and splits it into writes of at most `sizeMax` bytes, unless a cell is larger.
-    ///
-    /// - Returns: the writes, and the latest timestamp in their rows.
-    func writes(of mutation: [UInt8], sizeMax: Int) throws(MalformedBytes) -> (writes: [Write], latest: Int64) {
+    func writes(of mutation: [UInt8], sizeMax: Int) throws(MalformedBytes) -> [Write] {
         try mutation.withView { (view) throws(MalformedBytes) in try MutationReader.check(view) { _ in target } }
         var writes: [Write] = []
-        var latest: Int64 = 0
         var writer: MutationWriter = MutationWriter()
         var row: ByteWriter = ByteWriter()
         var token: Token?
@@ -106,24 +103,22 @@ package struct RowTranslation: Sendable {
                 return writer.add(key: key, value: value)
             }
             row.removeAll()
-            latest = max(latest, try translate(value, cells: &cells, into: &row))
+            try translate(value, cells: &cells, into: &row)
             if !RowMerge.isEmpty(row.view) { writer.add(key: key, value: row.view) }
         }
         try endToken()
-        return (writes, latest)
+        return writes
     }
 
-    /// Appends a row with the target's column ids, and returns its latest timestamp.
+    /// Appends a row with the target's column ids.
     ///
     /// `cells` is scratch memory.
-    private func translate(_ value: ByteView, cells: inout [Cell], into row: inout ByteWriter) throws(MalformedBytes) -> Int64 {
+    private func translate(_ value: ByteView, cells: inout [Cell], into row: inout ByteWriter) throws(MalformedBytes) {
         var fragment: RowFragment = try RowFragment(value)
-        var latest: Int64 = max(fragment.base, fragment.deletion?.timestamp ?? 0)
         cells.removeAll(keepingCapacity: true)
         while var cell = try fragment.nextCell() {
             guard let id = columnIDs[cell.column], !source.dropTimes.hides(cell) else { continue }
             cell.column = id
-            latest = max(latest, cell.timestamp)
             cells.append(cell)
         }
         let base: Int64 = fragment.base
@@ -135,7 +130,6 @@ package struct RowTranslation: Sendable {
             cells.sort { $0.order($1) < 0 }
             for cell in cells { RowEncoder.append(cell, base: base, to: &row) }
         }
-        return latest
     }
 
     /// The paths of counter cells in another table, each with its length.

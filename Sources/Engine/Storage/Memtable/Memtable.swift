@@ -54,6 +54,8 @@ package final class Memtable: @unchecked Sendable {  // Owner: the shard; read-o
     package private(set) var partitionDeletionCount = 0
     /// The smallest write timestamps in it.
     package private(set) var minTimestamps = MinTimestamps.max
+    /// The latest write timestamp in it.
+    private(set) var maxTimestamp: Int64 = .min
     /// The first commit-log position whose record is in it.
     package private(set) var firstPosition: CommitLogPosition?
     /// The last commit-log position whose record is in it.
@@ -152,12 +154,18 @@ package final class Memtable: @unchecked Sendable {  // Owner: the shard; read-o
             let size = Memtable.sizeMax(key.count, value.count) + markers.count * Memtable.markerSizeMax
             guard passedMarkerCount <= passedMarkersMax, makeRoom(for: size) else { return false }
             minTimestamps.note(range.deletion.timestamp)
+            maxTimestamp = max(maxTimestamp, range.deletion.timestamp)
             apply(range)
             return true
         }
         largestWriteSize = max(largestWriteSize, value.count)
         let plain = PlainRow(value)
-        if let plain { minTimestamps.note(plain.timestamp) } else { try minTimestamps.note(allOf: value) }
+        if let plain {
+            minTimestamps.note(plain.timestamp)
+            maxTimestamp = max(maxTimestamp, plain.timestamp)
+        } else {
+            maxTimestamp = max(maxTimestamp, try minTimestamps.note(allOf: value))
+        }
         try postings?.add(key: key, value: value)
         try vectors?.add(key: key, value: value)
         // What is deleted stays so by another deletion.
@@ -266,7 +274,7 @@ package final class Memtable: @unchecked Sendable {  // Owner: the shard; read-o
     }
 
     /// The row of a key, valid until the next write or the next call; nil if there is none.
-    func row(_ key: ByteView) -> ByteView? {
+    package func row(_ key: ByteView) -> ByteView? {
         guard tokens.mayContain(key.leadingWord()) else { return nil }
         let position = rows.find(key)
         return position.isValid ? value(position, through: &scratch) : nil

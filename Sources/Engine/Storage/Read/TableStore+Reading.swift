@@ -465,7 +465,7 @@ extension SSTableCursor {
 
 extension Memtable {
     /// The strongest deletion of the partition or a range that covers a key.
-    fileprivate func shadow(
+    package func shadow(
         of key: ByteView,
         in partition: ByteView,
         isStatic: Bool

@@ -61,17 +61,12 @@ extension QueryProcessor {
 extension PartitionWrite {
     /// Every write of one partition is a compare-and-set, with a condition or without.
     func writeTracked() {
-        var write: PartitionWrite = self
-        if !isConditional, !table.options.isTransactional {
-            // With `cdc` alone the cells keep the client's timestamp.
-            write.evaluate = { [evaluate] (rows, _) throws(CQLError) in try evaluate(rows, nil) }
-        }
         let shard: Shard = processor.node.shard(of: partition.withView { Key.token(of: $0) })
-        Task(executorPreference: shard.executor) { [write] in
+        Task(executorPreference: shard.executor) {
             let outcome: Result<ConditionalWrite, CQLError>
             do throws(ProxyError) {
                 let result: UpdateResult<ConditionalWrite> = try await processor.proxy.compareAndSet(
-                    versioned: write,
+                    versioned: self,
                     options: UpdateOptions(tracked: consistency)
                 )
                 if let error = result.unconfirmed { throw error }

@@ -17,6 +17,8 @@ struct BatchExecution: Sendable {
     /// As `StatementOrigin` has it.
     let memory: StatementMemory?
     let completion: QueryProcessor.Completion
+    /// What `QueryProcessor.stampsByRows` has said of the request.
+    var stampsByRows: Bool = false
 
     /// Executes the statements of a BATCH message.
     func start(
@@ -33,9 +35,11 @@ struct BatchExecution: Sendable {
         }
         let tables = writes.compactMap { $0.0.tableSchema }
         try BatchPlan.checkCounters(request.kind, tables, hasTimestamp: false)
+        var execution = self
+        execution.stampsByRows = processor.stampsByRows(given: request.defaultTimestamp) && tables.first?.isCounter == false
         let timestamp = request.defaultTimestamp ?? processor.clock.next()
-        if writes.contains(where: { $0.0.needsRead }) {
-            return try startReading(writes, timestamp, request, origin)
+        if execution.stampsByRows || writes.contains(where: { $0.0.needsRead }) {
+            return try execution.startReading(writes, timestamp, request, origin)
         }
         try processor.compute(listing: writes.first.map { ($0.0, consistency) }, origin, completion) { (origin) throws(CQLError) in
             // One builder for all: it keeps the order of list elements.
@@ -66,7 +70,12 @@ struct BatchExecution: Sendable {
         _ parameters: QueryParameters,
         _ origin: StatementOrigin
     ) throws(CQLError) {
-        if batch.writes.contains(where: \.needsRead) { return try startReading(batch, statement, parameters, origin) }
+        var execution = self
+        execution.stampsByRows =
+            processor.stampsByRows(given: parameters.defaultTimestamp) && batch.timestamp == nil && batch.writes.first?.table.isCounter == false
+        if execution.stampsByRows || batch.writes.contains(where: \.needsRead) {
+            return try execution.startReading(batch, statement, parameters, origin)
+        }
         try processor.compute(listing: (statement, consistency), origin, completion) { (origin) throws(CQLError) in
             let builder = processor.builder(origin.shard)
             return try processor.bind(
@@ -314,6 +323,7 @@ struct BatchExecution: Sendable {
             areOfOneStatement: areOfOneStatement,
             timestamp: timestamp,
             nowInSeconds: nowInSeconds,
+            stampsByRows: stampsByRows,
             completion: completion,
             meter: meter,
             deadline: processor.meter(origin)
@@ -343,7 +353,8 @@ struct BatchExecution: Sendable {
             type: .simple,
             completion: completion,
             keys: keys,
-            evaluate: evaluate
+            evaluate: evaluate,
+            stampsByRows: stampsByRows
         ).start()
     }
 }

@@ -15,6 +15,10 @@ struct ConditionalWrite {
     let answer: RowsResult?
     /// A refusal whose answer still lacks the partition's first row.
     var unanswered: ConditionRefusal?
+    /// The timestamp that the node has chosen for a mutation that competes with the timestamps of clients.
+    var timestamp: Int64?
+    /// If there are any, nothing was decided: the write must begin again and read these rows too.
+    var unreadRows: [[UInt8]] = []
 
     /// The units of `Work` that one evaluation may take. It cannot yield, since nothing may come between its read and its write.
     private static let workMax = 1 << 25

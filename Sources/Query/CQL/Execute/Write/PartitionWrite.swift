@@ -68,6 +68,10 @@ struct PartitionWrite: Sendable {
     var keys: @Sendable () throws(CQLError) -> [[UInt8]]
     /// Looks at the rows and makes the mutation, with a timestamp if one is given: always for conditions.
     var evaluate: @Sendable (RowLookup, Int64?) throws(CQLError) -> ConditionalWrite
+    /// What `QueryProcessor.stampsByRows` has said of the request.
+    var stampsByRows: Bool = false
+    /// Whether `keys` also has the rows that it only writes.
+    var readsWrittenRows: Bool = false
 
     func start() {
         let meter: ReadMeter = ReadMeter()
@@ -114,8 +118,8 @@ struct PartitionWrite: Sendable {
 
     private var unconditional: DependentWrite {
         let token: Model.Token = partition.withView { Key.token(of: $0) }
-        return DependentWrite(table, token: token, at: consistency, expiryTime: expiryTime, keys: keys) { [evaluate] rows in
-            try evaluate(rows, nil).mutation ?? []
+        return DependentWrite(table, token: token, at: consistency, expiryTime: expiryTime, keys: keys) { rows in
+            try evaluatePlain(rows).mutation ?? []
         }
     }
 
@@ -139,8 +143,11 @@ struct PartitionWrite: Sendable {
 
     func finish(_ outcome: Result<ConditionalWrite, CQLError>) {
         if case .success(let write) = outcome, let refusal = write.unanswered { return answer(refusal) }
+        if case .success(let write) = outcome, !write.unreadRows.isEmpty { return reading(write.unreadRows).compareAndSet() }
         let kind: StatementKind = isConditional ? .conditionalWrite : .write
-        completion(StatementOutcome(outcome.map { write in write.answer.map { .rows($0) } ?? .void }, kind: kind))
+        processor.node.commitWait(for: try? outcome.get().timestamp) { [completion] in
+            completion(StatementOutcome(outcome.map { write in write.answer.map { .rows($0) } ?? .void }, kind: kind))
+        }
     }
 
     /// Reads the partition's first row for the answer to a refusal. Others may have written in between: the row is shown, and
@@ -175,7 +182,9 @@ extension PartitionWrite: PartitionUpdate {
     }
 
     func decide(_ lookup: RowLookup, timestamp: Int64) throws(CQLError) -> UpdateDecision<ConditionalWrite> {
-        let write = try evaluate(lookup, timestamp)
+        // With `cdc` alone the cells of a plain write keep the client's timestamp.
+        let isPlain = !isConditional && !table.options.isTransactional
+        let write = isPlain ? try evaluatePlain(lookup) : try evaluateInOrder(lookup, proposed: timestamp)
         return write.mutation.map { .write($0, write) } ?? .keep(write)
     }
 
@@ -201,6 +210,7 @@ extension PartitionWrite {
         _ consistency: Consistency,
         serialConsistency: Consistency = .serial,
         type: CQLError.WriteType = .simple,
+        stampsByRows: Bool,
         completion: @escaping QueryProcessor.Completion
     ) {
         let plan = part.plan
@@ -234,7 +244,8 @@ extension PartitionWrite {
                     let writes: BoundWrites = BoundWrites([(plan, bindings.at(begun))])
                     return try ConditionalWrite.evaluate(writes, partition: partition, rows, processor, random: random)
                 }
-            }
+            },
+            stampsByRows: stampsByRows
         )
     }
 }

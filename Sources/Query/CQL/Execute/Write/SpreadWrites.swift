@@ -53,6 +53,8 @@ struct SpreadWrites: Sendable {
     var areOfOneStatement = false
     let timestamp: Int64
     let nowInSeconds: Int32?
+    /// What `QueryProcessor.stampsByRows` has said of the request.
+    let stampsByRows: Bool
     /// Hears of what went wrong before there was something to write.
     let completion: QueryProcessor.Completion
     let meter: ReadMeter
@@ -112,7 +114,7 @@ struct SpreadWrites: Sendable {
         _ gathered: Gathered
     ) throws(CQLError) -> [Read] {
         let table = part.plan.table
-        guard part.plan.needsRead else {
+        guard part.plan.needsRead || stampsByRows else {
             let mutations = try ShardMutations.make(part.plan, bindings, processor, builder)
             try gathered.merged.add(mutations, of: table, processor)
             return []
@@ -152,6 +154,7 @@ struct SpreadWrites: Sendable {
             time: read.time,
             processor,
             consistency,
+            stampsByRows: stampsByRows,
             completion: completion
         ).measured(by: meter).gather { made in
             do throws(CQLError) {

@@ -24,6 +24,9 @@ struct WriteExecution: Sendable {
         _ parameters: QueryParameters,
         _ origin: StatementOrigin
     ) throws(CQLError) {
+        if !plan.table.isCounter, processor.stampsByRows(given: parameters.defaultTimestamp) {
+            return try startReading(plan, statement, parameters, origin)
+        }
         if plan.plainKey != nil { return try writeOnePartition(plan, statement, parameters, origin) }
         if plan.table.isCounter, type != .counter {
             return try WriteExecution(
@@ -190,6 +193,7 @@ struct WriteExecution: Sendable {
         _ origin: StatementOrigin
     ) {
         let part = SpreadWrites.Part(plan: plan, statement: statement, values: parameters.values)
+        let stampsByRows = processor.stampsByRows(given: parameters.defaultTimestamp)
         guard partitions.count == 1, let partition = partitions.first else {
             let meter: ReadMeter = ReadMeter()
             return SpreadWrites(
@@ -198,6 +202,7 @@ struct WriteExecution: Sendable {
                 parts: [part],
                 timestamp: parameters.defaultTimestamp ?? processor.clock.next(),
                 nowInSeconds: parameters.nowInSeconds,
+                stampsByRows: stampsByRows,
                 completion: completion,
                 meter: meter,
                 deadline: processor.meter(origin)
@@ -212,6 +217,7 @@ struct WriteExecution: Sendable {
             consistency,
             serialConsistency: parameters.serialConsistency ?? .serial,
             type: type,
+            stampsByRows: stampsByRows,
             completion: completion
         ).start()
     }

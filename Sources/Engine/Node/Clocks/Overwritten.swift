@@ -1,0 +1,115 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Bytes
+internal import Cluster
+package import Model
+package import Storage
+
+/// The stored cells and tombstones that a mutation of a CQL table competes with.
+///
+/// Other columns and rows do not count, so a timestamp from the future spreads no further than it must.
+package struct Overwritten {
+    /// The most entries of a deleted range that are looked at, since the shard cannot yield meanwhile.
+    private static let rangeWorkMax: Int = 1 << 16
+
+    /// Their latest timestamp among those that were asked for.
+    package private(set) var latest: Int64?
+    /// The written rows that the lookup lacks.
+    package private(set) var unreadRows: [[UInt8]] = []
+    /// Whether the mutation deletes a range or a partition that the lookup lacks.
+    package private(set) var hasUnreadRanges: Bool = false
+    private let table: TableSchema
+    private let timestamps: ClosedRange<Int64>
+
+    package init(
+        by mutation: [UInt8],
+        of table: TableSchema,
+        in lookup: RowLookup,
+        among timestamps: ClosedRange<Int64>
+    ) throws(StorageError) {
+        self.table = table
+        self.timestamps = timestamps
+        var store: TableStore?
+        if case .shard(let shard) = lookup {
+            store = shard.store.table(storageID: table.storageID)
+            guard let store, store.maxTimestamp >= timestamps.lowerBound else { return }
+        }
+        var failure: StorageError?
+        // Storage refuses a malformed mutation.
+        try? MutationReader.forEachEntry(of: mutation) { (_, key, value) throws(MalformedBytes) in
+            let end = value[0] == RangeDeletion.header ? try RangeDeletion(start: key, value: value).end : nil
+            // It goes on after a lookup that must wait for the disk, so that the blocks are read together.
+            do throws(StorageError) {
+                if let end {
+                    try addRange(from: key.array, to: end.array, in: store)
+                } else if value[0] != EntryHeader.partitionDeletion {
+                    try addRow(key.array, written: value, in: lookup)
+                } else if table.clustering.isEmpty {
+                    try addRow(Key.partition(of: key).array + [Key.clustered, Key.endRow], written: nil, in: lookup)
+                } else {
+                    try addRange(from: key.array, to: Key.partition(of: key).array + [Key.clustered + 1], in: store)
+                }
+            } catch {
+                failure = failure ?? error
+            }
+        }
+        if let failure { throw failure }
+    }
+
+    private mutating func add(_ timestamp: Int64?) {
+        if let timestamp, timestamps.contains(timestamp) { latest = max(latest ?? timestamp, timestamp) }
+    }
+
+    private mutating func addRange(from lower: [UInt8], to upper: [UInt8], in store: TableStore?) throws(StorageError) {
+        guard let store else { return hasUnreadRanges = true }
+        let rest = try store.forEachEntry(
+            writtenFrom: timestamps.lowerBound,
+            lower: lower,
+            upper: upper,
+            workMax: Self.rangeWorkMax
+        ) {
+            add($1)
+        }
+        if rest != nil { hasUnreadRanges = true }
+    }
+
+    /// - Parameter written: the mutation's fragment; nil if it deletes the row's partition.
+    private mutating func addRow(_ key: [UInt8], written: ByteView?, in lookup: RowLookup) throws(StorageError) {
+        try key.withView { (view) throws(StorageError) in
+            let partition = Key.partition(of: view)
+            switch lookup {
+            case .shard(let shard):
+                var shadow: Deletion?
+                let store = shard.store.table(storageID: table.storageID)
+                add(try store?.get(view, partitionLength: partition.count, shadow: &shadow), under: written)
+                add(shadow?.timestamp)
+            case .answers(let answers, let reads):
+                guard let place = RowLookup.place(of: key, in: table, among: reads), place < answers.count else {
+                    return unreadRows.append(key)
+                }
+                guard answers[place].onlyRow(view, { add($0, under: written) }) == nil else { return }
+                let memtable = try answers[place].memtable
+                add(memtable.row(view), under: written)
+                add(memtable.shadow(of: view, in: partition, isStatic: key[partition.count] == Key.staticRow)?.timestamp)
+            case .overlay(let base, let earlier):
+                try addRow(key, written: written, in: base)
+                try earlier.fragment(at: key, of: table, stored: nil)?.withView { add($0, under: written) }
+            case .fragments: unreadRows.append(key)
+            }
+        }
+    }
+
+    private mutating func add(_ stored: ByteView?, under written: ByteView?) {
+        guard let stored, var old = try? RowFragment(stored) else { return }
+        var new = written.flatMap { try? RowFragment($0) }
+        let deletesRow = new == nil || new?.deletion != nil
+        add(old.deletion?.timestamp)
+        if deletesRow || new?.liveness != nil { add(old.liveness?.timestamp) }
+        // The cells of both fragments are in the order of their columns.
+        var column = try? new?.nextCell()?.column
+        while let cell = try? old.nextCell() {
+            while let current = column, current < cell.column { column = try? new?.nextCell()?.column }
+            if deletesRow || column == cell.column { add(cell.timestamp) }
+        }
+    }
+}

@@ -1,0 +1,83 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Bytes
+internal import CQLProtocol
+internal import Environment
+internal import Model
+internal import Node
+internal import Storage
+
+/// Chooses the timestamp of a write that reads first (docs/internals/clocks.md).
+extension PartitionWrite {
+    /// Evaluates the write with a timestamp that is above all that it overwrites, and otherwise close to the clock.
+    ///
+    /// - Parameter proposed: a lone node's time, or a time above the partition's earlier conditional writes.
+    func evaluateInOrder(_ rows: RowLookup, proposed: Int64) throws(CQLError) -> ConditionalWrite {
+        var write = try evaluate(rows, proposed)
+        let planted = processor.node.environment.planted
+        guard let mutation = write.mutation, !planted.contains(.stampByWallClock) else { return write }
+        let now = processor.clock.now()
+        // One serial read under a fast clock leaves all later ballots of its partition ahead.
+        let isAhead =
+            proposed > now + WriteClock.leadMax && !table.options.isTransactional && !planted.contains(.stampByBallot)
+        var timestamp = isAhead ? now : proposed
+        let stored = try overwritten(by: mutation, in: rows, among: timestamp...max(timestamp, .max - 1))
+        if isAhead, stored.hasUnreadRanges || !stored.unreadRows.isEmpty {
+            if !stored.hasUnreadRanges, !readsWrittenRows, (try? reading(stored.unreadRows).rowKeys()) != nil {
+                return ConditionalWrite(mutation: nil, answer: nil, unreadRows: stored.unreadRows)
+            }
+            timestamp = proposed
+        }
+        if let latest = stored.latest { timestamp = max(timestamp, min(latest, .max - 1) + 1) }
+        if planted.contains(.stampAboveAllRows), case .shard(let shard) = rows {
+            timestamp = max(timestamp, (shard.store.table(storageID: table.storageID)?.maxTimestamp ?? 0) &+ 1)
+        }
+        if timestamp != proposed { write = try evaluate(rows, timestamp) }
+        if timestamp > now { processor.clock.noteRaised(timestamp) }
+        if !table.options.isTransactional { write.timestamp = timestamp }
+        return write
+    }
+
+    /// Evaluates a plain write. If a lone node's clock was set back, it still wins over the node's earlier writes.
+    func evaluatePlain(_ rows: RowLookup) throws(CQLError) -> ConditionalWrite {
+        let write = try evaluate(rows, nil)
+        guard stampsByRows, let mutation = write.mutation else { return write }
+        var own = Int64.min
+        try? MutationReader.forEachEntry(of: mutation) { (_, key, value) throws(MalformedBytes) in
+            own = max(own, try EntryHeader.latestTimestamp(key: key, value: value))
+        }
+        let peak = processor.clock.latestBeforeSetBack
+        guard own <= peak, let latest = try overwritten(by: mutation, in: rows, among: own...peak).latest else { return write }
+        processor.clock.noteRaised(latest + 1)
+        return try evaluate(rows, latest + 1)
+    }
+
+    /// The same write, which also reads some rows that it only writes.
+    func reading(_ rows: [[UInt8]]) -> PartitionWrite {
+        var write = self
+        write.readsWrittenRows = true
+        write.keys = { [keys] () throws(CQLError) in Set(try keys() + rows).sorted { $0.lexicographicallyPrecedes($1) } }
+        return write
+    }
+
+    private func overwritten(
+        by mutation: [UInt8],
+        in rows: RowLookup,
+        among timestamps: ClosedRange<Int64>
+    ) throws(CQLError) -> Overwritten {
+        do throws(StorageError) {
+            return try Overwritten(by: mutation, of: table, in: rows, among: timestamps)
+        } catch {
+            throw CQLError(storage: error)
+        }
+    }
+}
+
+extension QueryProcessor {
+    /// Whether a plain write must look at the rows that it overwrites, because this node stamps it and its clock was set back.
+    ///
+    /// - Parameter timestamp: the client's, if it has sent one.
+    func stampsByRows(given timestamp: Int64?, at time: Int64? = nil) -> Bool {
+        timestamp == nil && clock.isSetBack(at: time) && proxy.isAlone
+    }
+}

@@ -1,0 +1,171 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Writes keep their order with each driver's timestamps, and after the wall clock was wrong."""
+
+import contextlib
+import json
+import struct
+import subprocess
+import time
+
+import pytest
+from cql_frames import QUERY, STARTUP, frame
+from node import Node
+from ports import free_port
+from shifted_clock import ShiftedClock
+
+DAY = 86_400
+
+
+class Lab:
+    """A node whose clock can be set, and a driver with a right clock."""
+
+    def __init__(self, node, lines):
+        self.node = node
+        self.lines = lines
+        self.clock = ShiftedClock(node.folder)
+        node.prefix = self.clock.prefix
+        self.start()
+        self.run("CREATE KEYSPACE k WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1}")
+
+    def start(self):
+        self.session = self.node.start(self.lines).connect(schema_metadata_enabled=False).connect()
+
+    def restart(self):
+        self.session.cluster.shutdown()
+        assert self.node.terminate() == 0
+        self.start()
+
+    def run(self, statement, by_node=False):
+        self.session.use_client_timestamp = not by_node
+        return [tuple(row) for row in self.session.execute(statement)]
+
+    def table(self, name, options=""):
+        self.run(f"CREATE TABLE k.{name} (p int, c int, v int, w int, PRIMARY KEY (p, c)) {options}")
+        return f"k.{name}"
+
+    @contextlib.contextmanager
+    def shifted(self, seconds):
+        self.clock.shift(seconds)
+        try:
+            yield
+        finally:
+            self.clock.shift(0)
+
+    def future_rows(self, table):
+        command = [self.node.binary, "admin", "--host", "127.0.0.1", "--port", str(self.node.admin_port), "doctor", "--json"]
+        problems = json.loads(subprocess.run(command, capture_output=True, check=False).stdout)["problems"]
+        return [each["text"] for each in problems if each["kind"] == "future_timestamps" and f" {table} " in each["text"]]
+
+
+@pytest.fixture(scope="module")
+def lone(tmp_path_factory):
+    with Node(tmp_path_factory.mktemp("lone"), started=False) as node:
+        lab = Lab(node, "commitlog_sync: periodic\n")
+        yield lab
+        lab.session.cluster.shutdown()
+
+
+@pytest.fixture(scope="module")
+def pair(tmp_path_factory):
+    """Two nodes with one clock."""
+    port = free_port()
+    seeds = f"seeds: 127.0.0.1:{port}\nnum_tokens: 4\ncas_contention_timeout: 10s\nwrite_request_timeout: 10s\n"
+    with Node(tmp_path_factory.mktemp("pair"), started=False) as first, Node(first.folder / "second", started=False) as second:
+        lab = Lab(first, f"{seeds}storage_port: {port}\n")
+        second.prefix = first.prefix
+        second.start(f"{seeds}storage_port: {second.storage_port}\n")
+        yield lab
+        lab.session.cluster.shutdown()
+
+
+@pytest.fixture(params=["lone", "pair"])
+def lab(request):
+    return request.getfixturevalue(request.param)
+
+
+def test_a_write_with_whole_milliseconds_wins_over_an_earlier_conditional_one(lone):
+    table = lone.table("quick")
+    last = 0
+    # The Python driver takes too long to send two requests in one millisecond.
+    with lone.node.raw() as connection:
+        connection.sendall(frame(STARTUP, b"\0\1\0\x0bCQL_VERSION\0\x053.0.0"))
+        connection.recv(4096)
+        for _ in range(200):
+            for text in [f"INSERT INTO {table} (p, c) VALUES (0, 0) IF NOT EXISTS", f"DELETE FROM {table} WHERE p = 0 AND c = 0"]:
+                last = max(time.time_ns() // 1_000_000 * 1000, last + 1)
+                connection.sendall(frame(QUERY, struct.pack(">i", len(text)) + text.encode() + struct.pack(">HBq", 1, 0x20, last)))
+                # Both [applied] = true and an empty result end with this byte.
+                assert connection.recv(4096)[-1] == 1
+
+
+@pytest.mark.parametrize("cdc", ["false", "true"])
+def test_reads_under_a_fast_clock_leave_nothing_behind(lab, cdc):
+    table = lab.table(f"read_{cdc}", f"WITH cdc = {cdc} AND gc_grace_seconds = 0")
+    lab.run(f"INSERT INTO {table} (p, c, v) VALUES (0, 0, 1) USING TTL 3600")
+    lab.node.admin("flush", "k")
+    with lab.shifted(DAY):
+        assert lab.run(f"SELECT v FROM {table}") == []
+        assert lab.run(f"DELETE FROM {table} WHERE p = 1 AND c = 0 IF EXISTS") == [(False,)]
+        lab.node.admin("compact", "k")
+    assert not lab.run(f"INSERT INTO {table} (p, c, v) VALUES (0, 0, 2) IF NOT EXISTS")[0][0]
+    assert lab.run("SELECT toUnixTimestamp(currentTimestamp()) FROM system.local")[0][0] <= time.time() * 1000 + 1
+    insert = f"INSERT INTO {table} (p, c, v) VALUES (1, %d, 1)"
+    assert lab.run(f"BEGIN BATCH {insert % 0} IF NOT EXISTS; {insert % 1}; APPLY BATCH") == [(True,)]
+    lab.run(f"UPDATE {table} SET v = 2 WHERE p = 1 AND c IN (0, 1)")
+    assert lab.run(f"SELECT v FROM {table} WHERE p = 1") == [(2,), (2,)]
+    assert lab.future_rows(table) == []
+
+
+def test_only_cells_from_a_fast_clock_stay_ahead_and_doctor_names_them(lab, lone):
+    table = lab.table("written")
+    with lab.shifted(DAY):
+        lab.run(f"INSERT INTO {table} (p, c, v) VALUES (7, 0, 1) IF NOT EXISTS")
+        lab.run(f"DELETE FROM {table} WHERE p = 8", by_node=True)
+    if lab is lone:
+        in_memtables = lab.future_rows(table)
+        lab.restart()
+        assert lab.future_rows(table) == in_memtables
+        assert '"7"' in in_memtables[0]
+        assert '"8"' in in_memtables[0]
+    for row, column in [("p = 7 AND c = 0", "w"), ("p = 7 AND c = 1", "v"), ("p = 9 AND c = 0", "v")]:
+        assert lab.run(f"UPDATE {table} SET {column} = 1 WHERE {row} IF {column} = null") == [(True,)]
+        lab.run(f"UPDATE {table} SET {column} = 2 WHERE {row}")
+        assert lab.run(f"SELECT {column} FROM {table} WHERE {row}") == [(2,)]
+    assert lab.run(f"UPDATE {table} SET v = 0 WHERE p = 7 AND c = 0 IF v = 1") == [(True,)]
+    assert lab.run(f"INSERT INTO {table} (p, c, v) VALUES (8, 0, 0) IF NOT EXISTS") == [(True,)]
+    assert lab.run(f"SELECT v FROM {table} WHERE p IN (7, 8) AND c = 0") == [(0,), (0,)]
+    lab.run(f"BEGIN BATCH DELETE FROM {table} WHERE p = 7 AND c = 1 IF EXISTS; DELETE FROM {table} WHERE p = 7; APPLY BATCH")
+    assert lab.run(f"SELECT v FROM {table} WHERE p = 7") == []
+
+
+def test_stored_timestamps_do_not_move_the_clock_at_a_restart(lone):
+    table = lone.table("viewed")
+    present = " AND ".join(f"{column} IS NOT NULL" for column in "pcvw")
+    lone.run(f"CREATE MATERIALIZED VIEW k.by_v AS SELECT * FROM {table} WHERE {present} PRIMARY KEY (v, p, c)")
+    lone.run(f"INSERT INTO {table} (p, c, v, w) VALUES (0, 0, 1, 1) IF NOT EXISTS")
+    lone.run(f"INSERT INTO {table} (p, c) VALUES (1, 0) USING TIMESTAMP {time.time_ns()}")
+    lone.restart()
+    lone.run(f"INSERT INTO {table} (p, c, v) VALUES (2, 0, 1) IF NOT EXISTS")
+    lone.run(f"DELETE FROM {table} WHERE p = 2")
+    assert lone.run(f"SELECT v FROM {table} WHERE p = 2") == []
+    assert lone.future_rows(table) + lone.future_rows("k.by_v") == []
+
+
+def test_writes_that_a_lone_node_stamps_keep_their_order_when_its_clock_is_set_back(lone):
+    table = lone.table("slow")
+    update = f"UPDATE {table} SET v = %d WHERE c = 0 AND p IN (%s)"
+    lone.run(update % (9, "0, 1"), by_node=True)
+    prepared = lone.session.prepare(f"UPDATE {table} SET v = ? WHERE p = ? AND c = ?")
+    with lone.shifted(-3600):
+        for value, statement in [
+            (8, update % (8, "0")),
+            (7, update % (7, "0, 1")),
+            (6, prepared.bind([6, 0, 0])),
+            (5, f"BEGIN BATCH {update % (5, '0')}; {update % (5, '1')}; APPLY BATCH"),
+            (4, f"BEGIN BATCH {update % (4, '0')}; APPLY BATCH"),
+            (4, f"BEGIN BATCH USING TIMESTAMP 5 {update % (3, '0')}; APPLY BATCH"),
+        ]:
+            lone.run(statement, by_node=True)
+            assert lone.run(f"SELECT v FROM {table} WHERE p = 0") == [(value,)], statement
+        lone.run(f"DELETE FROM {table} WHERE p IN (0, 1)", by_node=True)
+        assert lone.run(f"SELECT v FROM {table}") == []
