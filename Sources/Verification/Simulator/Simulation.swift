@@ -106,6 +106,7 @@ package final class Simulation {
             options.store.concurrentCompactions = concurrentCompactions
             options.commitLog.segmentSize = segmentSize
             options.manifestRewriteSize = manifestRewriteSize
+            options.servesDrivers = true
             return options
         }
     }

@@ -40,6 +40,16 @@ import Testing
         )
     }
 
+    @Test(arguments: [(PlantedBug.skipCommitWait, 1), (.keepFastClock, 1), (.stampAboveAllRows, 1), (.stampByBallot, 3)])
+    func aWriteThatIsLostToATimestampIsFound(bug: PlantedBug, nodes: Int) throws {
+        try expectFound(
+            bug,
+            by: .writeOrder,
+            nodes: nodes,
+            [Fault(time: 1000, kind: .clockJump, duration: 1000, amount: 3_600_000)]
+        )
+    }
+
     /// With five nodes, the replicas of two documents need have no member in common.
     @Test func aReorderedSessionIsFound() throws {
         try expectFound(.reorderSession, by: .session, nodes: 5, [Fault(time: 0, kind: .clockJump, node: 4, amount: 250)])

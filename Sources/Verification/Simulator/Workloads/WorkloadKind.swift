@@ -3,6 +3,7 @@
 /// The workloads that there are.
 package enum WorkloadKind: String, Sendable, CaseIterable {
     case conditional
+    case writeOrder = "write-order"
     case list
     case register
     case set
@@ -41,6 +42,7 @@ package enum WorkloadKind: String, Sendable, CaseIterable {
         case .schema, .indexBuild, .catalog: [.write, .schemaChange]
         case .truncate: [.read, .write, .schemaChange]
         case .commitRetry: [.transaction]
+        case .writeOrder: [.read, .write]
         case .append: [.write, .transaction]
         case .bank, .cqlAppend: [.read, .write, .transaction]
         case .session: [.write, .event]
@@ -76,7 +78,7 @@ package enum WorkloadKind: String, Sendable, CaseIterable {
         case .rename: RenameWorkload(context)
         case .capped: CappedWorkload(context)
         case .cqlAppend: CQLAppendWorkload(context)
-        case .cdc: CDCWorkload(context)
+        case .cdc, .writeOrder: WriteOrderWorkload(context, kind: self)
         case .session: SessionWorkload(context)
         }
     }

@@ -18,7 +18,7 @@ package final class SimulatedClock: Clock, @unchecked Sendable {  // Owner: the 
     /// When it was last set, or changed its rate.
     private var changedAt: UInt64 = 0
     /// The share of the looks at the clock before which the job has lost its CPU for longer than a time slice.
-    var preemptionShare: Double = 0
+    var preemptionShare: Double = 0 { didSet { if oldValue > 0 { changedAt = world.now + lead } } }
     /// The world's time stands still within a job, so a preempted job sees this later time instead.
     private var preemptedUntil: UInt64 = 0
     private var random: SplitMix64
@@ -64,7 +64,7 @@ package final class SimulatedClock: Clock, @unchecked Sendable {  // Owner: the 
 
     /// Whether the wall clock has been less than `tolerance` nanoseconds off since a time of the world.
     func isRight(within tolerance: UInt64, since start: UInt64) -> Bool {
-        drift == 0 && changedAt < start && error.magnitude * 1000 < tolerance
+        drift == 0 && preemptionShare == 0 && changedAt < start && error.magnitude * 1000 < tolerance
     }
 
     /// The microseconds by which the wall clock is ahead.
