@@ -77,6 +77,16 @@ def test_foreign_table_options_load_with_a_warning(session):
     assert "read_repair_chance is ignored" in warnings(session, view)[0]
 
 
+def test_options_and_clauses_without_effect_get_a_warning(session):
+    told = warnings(session, "CREATE TABLE tuned (k int PRIMARY KEY) WITH crc_check_chance = 0.5 AND min_index_interval = 128")
+    assert told == ["The option crc_check_chance is stored, but has no effect"]
+    assert warnings(session, "ALTER TABLE tuned WITH comment = 'other'") == []
+    assert "BYPASS CACHE is ignored" in warnings(session, "SELECT * FROM tuned BYPASS CACHE")[0]
+    insert = "INSERT INTO tuned (k) VALUES (1)"
+    batch = f"BEGIN BATCH {insert} USING TIMESTAMP 5; {insert} IF NOT EXISTS APPLY BATCH"
+    assert "USING TIMESTAMP is ignored" in warnings(session, batch)[0]
+
+
 def test_scylladbs_keyspace_options_load_with_a_warning(session):
     told = warnings(
         session,

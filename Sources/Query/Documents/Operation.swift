@@ -44,6 +44,7 @@ final class Operation: MeteredRequest {
     let connection: ConnectionState?
     /// The client's privileges when the command started; nil if nothing is checked.
     let permissions: PermissionCheck?
+    let clientReads: Mutex<ClientReads> = Mutex(ClientReads())
     /// A write goes on when its client is gone; a read stops.
     private let isWrite: Bool
     /// On the monotonic clock; `.max` for none.

@@ -151,7 +151,18 @@ def test_options_without_effect_are_accepted_with_a_warning(node, client, db):
     for name, quorum in [("a", 9), ("b", "east")]:
         db.command("createIndexes", "c", indexes=[{"key": {name: 1}, "name": name}], commitQuorum=quorum)
     assert len(db.command("listIndexes", "c", includeIndexBuildInfo=True, includeBuildUUIDs=True)["cursor"]["firstBatch"]) == 3
+    assert db.c.find_one(allow_partial_results=True)
+    assert db.c.find({"a": 1, "b": 1}).explain()["queryPlanner"]["rejectedPlans"]
+    db.create_collection("tuned", storageEngine={"wiredTiger": {}}).create_index([("place", "2d")], bits=20)
+    db.command("dataSize", db.c.full_name, estimate=True)
+    db.command("validate", "c", enforceFastCount=True)
     for option in [
+        "allowPartialResults",
+        "allPlansExecution",
+        "storageEngine",
+        "bits",
+        "estimate",
+        "enforceFastCount",
         "hedge",
         "a tag set",
         "histograms",
@@ -162,6 +173,12 @@ def test_options_without_effect_are_accepted_with_a_warning(node, client, db):
         "includeBuildUUIDs",
     ]:
         wait_for(lambda option=option: re.search(f"{option} .*has no effect", node.read_log()), f"a warning about {option}")
+
+
+def test_the_cluster_time_variable_is_not_before_an_acknowledged_write(db):
+    written = db.command("insert", "c", documents=[{}])["operationTime"]
+    found = db.c.find_one({}, {"first": "$$CLUSTER_TIME", "second": "$$CLUSTER_TIME"})
+    assert written <= found["first"] == found["second"]
 
 
 def test_a_retry_knows_a_statement_by_its_id(node, db):

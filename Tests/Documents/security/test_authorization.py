@@ -427,16 +427,21 @@ def test_a_replaced_collection_keeps_its_grants(cql, db, user):
     assert (code(own, "find", "report"), code(own, "find", "open")) == (0, 13)
 
 
-def test_explaining_a_write_needs_permission_to_read(cql, db, user):
+def test_explaining_a_write_shows_no_stored_value(cql, db, user):
     db.c.insert_one({"pin": "hidden"})
     cql.execute(f"CREATE TABLE {db.name}.t (id int PRIMARY KEY, pin text)")
     cql.execute(f"INSERT INTO {db.name}.t (id, pin) VALUES (1, 'hidden')")
     own = user()
     cql.execute(f'GRANT MODIFY ON KEYSPACE {db.name} TO "{db.name}.{user.name}"')
     quoting = {"$expr": {"$toInt": "$pin"}}
-    for name in ["c", "t"]:
-        assert code(own, "explain", {"delete": name, "deletes": [{"q": quoting, "limit": 0}]}) == 13
-        assert code(own, "explain", {"update": name, "updates": [{"q": quoting, "u": {}}]}) == 13
+    for name, message in [("c", "need permission to read"), ("t", "may not read")]:
+        for write in [
+            {"delete": name, "deletes": [{"q": quoting, "limit": 0}]},
+            {"update": name, "updates": [{"q": quoting, "u": {}}]},
+        ]:
+            with pytest.raises(OperationFailure, match=message) as failure:
+                own.command("explain", write)
+            assert "hidden" not in str(failure.value)
     cql.execute(f"DROP TABLE {db.name}.t")
 
 

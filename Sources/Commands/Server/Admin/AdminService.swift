@@ -42,9 +42,9 @@ package struct AdminService: Sendable {
             let privileges: Privileges = context.node.privileges(of: caller.principal)
             let isGranted = command.isBackupStep(for: privileges)
             if !isGranted { try privileges.require(permission, on: .adminPort) }
-            if let needs = command.dataNeeds?(arguments) {
+            if !isGranted, let needs = command.dataNeeds?(arguments) {
                 for resource in needs.resources {
-                    if !isGranted { try privileges.require(needs.permissions, on: resource) }
+                    try privileges.require(needs.permissions, on: resource)
                     // A command that names single tables checks their masks itself.
                     if case .table = resource { continue }
                     // These commands show rows and keys as they are stored.

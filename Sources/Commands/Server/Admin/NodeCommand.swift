@@ -62,8 +62,7 @@ struct NodeCommand: Sendable {
 
     /// Whether it is a step of a backup, and the role `backup`, which may read all keyspaces, is among these.
     func isBackupStep(for privileges: Privileges) -> Bool {
-        description.name.hasPrefix("backup") && privileges.isLoggedIn
-            && privileges.roles.contains { $0.builtInRoles.contains { $0.kind == .backup } }
+        description.name.hasPrefix("backup") && privileges.takesBackups
     }
 
     /// Every command, by name.

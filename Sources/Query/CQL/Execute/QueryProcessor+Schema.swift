@@ -55,6 +55,7 @@ extension QueryProcessor {
         let now = if case .alterTable = statement { clock.next() } else { node.environment.clock.microsecondsSinceEpoch() }
         let nodeCounts = nodeCounts
         let planned = Collected<SchemaPlan?>(nil)
+        let before = node.schema
         let tracking: SchemaTracking = SchemaTracking(node)
         node.changeSchema({ [gate] (schema) throws(CQLError) -> [SchemaEdit] in
             try gate.authorizeAgain(statement, origin, in: schema)
@@ -83,7 +84,7 @@ extension QueryProcessor {
             case .failure(let error): completion(StatementOutcome(.failure(CQLError(schemaChange: error))))
             case .success:
                 tracking.finish { [self] more in
-                    let warnings = (plan?.warnings ?? []) + more
+                    let warnings = (plan.map { $0.warnings + $0.warningsOfStoredOptions(in: before) } ?? []) + more
                     guard let plan, let change = plan.change, !plan.edits.isEmpty else {
                         return completion(StatementOutcome(.success(.void), warnings: warnings))
                     }

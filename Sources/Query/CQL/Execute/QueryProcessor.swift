@@ -465,6 +465,7 @@ package final class QueryProcessor: Sendable {
         _ origin: StatementOrigin,
         _ completion: @escaping Completion
     ) throws(CQLError) {
+        let completion = statement.warningOfIgnoredClause(completion)
         switch statement.plan {
         case .select(let plan): try select(plan, statement, parameters, origin, completion)
         case .write(let plan):

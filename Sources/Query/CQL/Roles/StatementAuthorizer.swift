@@ -39,6 +39,7 @@ struct StatementAuthorizer {
         try privileges.requireLogin()
         switch statement.plan {
         case .select(let plan):
+            if plan.table.view != nil, privileges.allows(.select, on: plan.table.resource) { return }
             if let resource = resource(reading: plan.table, in: schema()) { try privileges.require(.select, on: resource) }
         case .write(let plan): try privileges.require(plan.neededPermissions, on: plan.table.resource)
         case .batch(let plan):

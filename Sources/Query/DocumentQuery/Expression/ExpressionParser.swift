@@ -113,8 +113,10 @@ struct ExpressionParser {
             return try call("$$ROOT", [.field(nil)]) { .document(MetadataFlow.stripped($0.scope.root)) }
         case "REMOVE": return .literal(nil)
         case "NOW": value = .date(context.now)
-        case "CLUSTER_TIME": value = .timestamp(seconds: UInt32(clamping: context.now / 1000), increment: 1)
-        case "USER_ROLES": value = .array([])
+        case "CLUSTER_TIME":
+            let second = Value.timestamp(seconds: UInt32(clamping: context.now / 1000), increment: 1)
+            value = (context.request as? any SystemVariables)?.clusterTime ?? second
+        case "USER_ROLES": value = (context.request as? any SystemVariables)?.userRoles ?? .array([])
         case "SEARCH_META": throw DocumentError(6_347_902, "$$SEARCH_META needs a $search stage")
         default:
             value = context.variables[name]

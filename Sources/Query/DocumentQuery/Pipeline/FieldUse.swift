@@ -23,6 +23,9 @@ struct FieldUse: Sendable {
 
     var isAll: Bool { excluded?.isEmpty == true }
 
+    /// Whether any part of a top-level field is read.
+    func contains(_ name: String) -> Bool { excluded.map { !$0.contains(Array(name.utf8)) } ?? (parts[Array(name.utf8)] != nil) }
+
     /// Adds a dotted path.
     mutating func add(path: some Sequence<UInt8>) {
         let names: [ArraySlice<UInt8>] = Array(path).split(

@@ -68,6 +68,9 @@ package struct Pipeline: Sendable {
     /// The fields of its input that it reads.
     var fieldsRead: FieldUse { stages.reversed().reduce(into: .all) { $1.addFieldsRead(to: &$0) } }
 
+    /// Tells whether a top-level field of its input can affect its result.
+    package var readsField: (String) -> Bool { fieldsRead.contains }
+
     /// Runs the stages after the leading ones.
     package func stream(over input: any DocumentStream, access: any CollectionAccess) -> any DocumentStream {
         stream(from: leadingCount, over: input, access: access)

@@ -83,17 +83,19 @@ struct CatalogEvents: Sendable {
     }
 
     /// The same for a statement of CQL, whose `DROP KEYSPACE` deletes the history.
-    static func addingTableEvents(to edits: [SchemaEdit], in schema: Schema, newID: () -> UUID) -> [SchemaEdit] {
+    static func addingTableEvents(to edits: [SchemaEdit], at time: Int64, in schema: Schema, newID: () -> UUID) -> [SchemaEdit] {
         var edits: [SchemaEdit] = edits
-        guard let database = edits.compactMap(\.tableKeyspace).last, let locks = TrackedKeyspace(database, in: schema)?.locks,
-            case let events = TableEvents.of(&edits, in: database, schema), !events.isEmpty
+        guard let database = edits.compactMap(\.tableKeyspace).last, let locks = TrackedKeyspace(database, in: schema)?.locks
         else { return edits }
+        let marked = HistoryAccessMark.marking(locks, for: edits, at: time, in: schema)
+        let events = TableEvents.of(&edits, in: database, schema)
+        guard !events.isEmpty else { return marked.map { edits + [.putTable($0)] } ?? edits }
         if schema.table(database, CollectionTables.receiptsName) == nil {
             edits.append(.putTable(CollectionTables.receipts(of: database, id: newID())))
         }
         let tables = DroppedCollections.keepingTables(of: database, in: &edits, schema)
         let new: Document = ["id": .string(newID().digits), "events": .array(events), "tables": .array(tables)]
-        return edits + [listing(pending(in: database, schema) + [CatalogEvents(stored: new)], in: locks)]
+        return edits + [listing(pending(in: database, schema) + [CatalogEvents(stored: new)], in: marked ?? locks)]
     }
 
     /// What `dropKeyspace` does, but to the hidden tables that outlast a database.

@@ -36,8 +36,8 @@ final class ChangeStream: DocumentStream {
     /// Whether its database does not exist, and its client may not create it. Whoever does that starts the history for it.
     private var awaitsDatabase: Bool
     private var isInvalidated: Bool = false
-    /// Those of the current command; nil without logins.
-    private var permissions: PermissionCheck?
+    /// For each table with events in the current chunk, the time of the first. Empty without logins.
+    private var held: [RowOrigin: Int64] = [:]
     /// Whether it has seen its table with `cdc`. An event then tells when that ends.
     private var hasSeenCDC: Bool = false
     /// The current command: when it arrived and until when it waits, on the monotonic clock, and what ends it early.
@@ -64,7 +64,6 @@ final class ChangeStream: DocumentStream {
             (invocation.service.admissionControl.running, invocation.service.clock.monotonicNanoseconds())
         ticket = running.add(ListedStream(invocation), shard: invocation.connection.id, now: now, timeLimit: nil)
         token = request.value(of: start)
-        permissions = invocation.permissions
         if case .fragment(let index) = start.kind { resumedFragment = (start.position, index) }
         resumedAt = start.kind == .catalogEvent || resumedFragment != nil ? start.position : nil
         position = resumedAt == nil ? start.position : History.position(after: start.time - 1)
@@ -125,7 +124,6 @@ final class ChangeStream: DocumentStream {
         operation.renewDeadline(service.admissionControl.documentTimeLimit.map { end + $0 })
         // Each batch has its own time slice, or an old stream's events would queue behind the costly requests.
         _ = operation.addShardTime(-operation.addShardTime(0))
-        permissions = getMore.permissions
         waiting = getMore.connection
         arrival = now
         wait = (now, end, { () throws(DocumentError) in try Self.checkStillWanted(getMore, cursor: id) })
@@ -139,7 +137,10 @@ final class ChangeStream: DocumentStream {
         if awaitsDatabase, try await !awaitDatabase() { return [] }
         while true {
             try operation.checkDeadline()
+            if chunk == nil { held = [:] }
             if chunk != nil {
+                // An error of the pipeline could quote an event.
+                try requireHeldEvents()
                 if case let batch = try await drainChunk(), !batch.isEmpty { return batch }
             } else if isInvalidated {
                 return nil
@@ -166,6 +167,12 @@ final class ChangeStream: DocumentStream {
                 try check()
             }
         }
+    }
+
+    /// Throws unless the client may now read the events that were made for it last.
+    func requireHeldEvents() throws(DocumentError) {
+        guard let check = operation.permissions?.current else { return }
+        for (origin, time) in held { try check.requireRows(of: origin.written(at: time, in: service.node.schema)) }
     }
 
     /// Waits until its database exists, and joins its history; false if the command is to end before.
@@ -231,8 +238,9 @@ final class ChangeStream: DocumentStream {
             // The events before a restore are delivered first.
             if entry.record.kind == .other, !events.isEmpty { break }
             try RestoreEvent.check(entry.record, for: request.collection)
-            if entry.record.isRow {
-                try permissions?.requireUnmasked(entry.record.collection, in: entry.database, wasMasked: entry.record.wasMasked)
+            if operation.permissions != nil, entry.record.kind != .other {
+                let origin = RowOrigin(entry.record, of: entry.database)
+                held[origin] = held[origin] ?? entry.record.time
             }
             if maker.lacksImages(entry.record) { try await ChangeLog.addImages(to: &entries, operation, where: maker.lacksImages) }
             let event: Document = try await maker.event(ofFirst: entries)

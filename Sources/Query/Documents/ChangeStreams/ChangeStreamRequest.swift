@@ -163,7 +163,7 @@ struct ChangeStreamRequest {
         case .view: throw Catalog.notCollection(namespace)
         case .table(let table):
             guard table.options.cdc else { throw withoutCDC(table) }
-            try invocation.permissions?.requireUnmasked(table.name, in: database, wasMasked: false)
+            try invocation.permissions?.requireUnmasked(RowOrigin(table))
             return (database, namespace.collection)
         case .collection, nil: return (database, namespace.collection)
         }

@@ -127,6 +127,15 @@ final class Invocation: Sendable {
     /// Whether it is a write of documents that has changed none so far.
     var isUnappliedWrite: Bool { step == nil && Self.retryable.contains(arguments.owner) && !operation.hasWritten }
 
+    /// Logs once that each of these options has no effect, if it is set.
+    ///
+    /// - Parameter options: where they stand, if not in the command itself.
+    func warn(ofIgnored names: [String], in options: Document? = nil) {
+        for field in options ?? arguments.body where names.contains(field.name) && field.value.isTruthy {
+            service.warn("\(field.name) of \(arguments.owner) has no effect")
+        }
+    }
+
     /// The value of the command's first field.
     var subject: Value { arguments.body.first?.value ?? .null }
 

@@ -8,6 +8,10 @@ internal import Model
 struct IndexRequest: Sendable {
     /// With `_id_`.
     private static let indexesMax = 64
+    private static let ignoredOptions: [String] = [
+        "storageEngine", "dropDups", "bucketSize", "bits", "finestIndexedLevel", "coarsestIndexedLevel", "textIndexVersion",
+        "2dsphereIndexVersion",
+    ]
 
     let definitions: [IndexDefinition]
 
@@ -15,6 +19,7 @@ struct IndexRequest: Sendable {
         let arguments = invocation.arguments
         let specifications = try arguments.require("indexes", invocation.documents("indexes"))
         guard !specifications.isEmpty else { throw DocumentError(.badValue, "createIndexes.indexes needs at least one index") }
+        for specification in specifications { invocation.warn(ofIgnored: Self.ignoredOptions, in: specification) }
         let isLenient = try arguments.flag("ignoreUnknownIndexOptions") ?? false
         let collation = try invocation.service.catalog.collection(invocation.namespace())?.collation
         definitions = try specifications.map { (specification) throws(DocumentError) in

@@ -138,7 +138,13 @@ final class CursorRegistry: Sendable {
         var reply = DocumentBuilder(capacity: 256 + (try await cursor.prepare(count: count, sizeMax: sizeMax)))
         let outer = reply.begin("cursor")
         let batch = reply.begin(batchName, isArray: true)
+        let emptySize = reply.size
         try await cursor.fill(&reply, count: count, sizeMax: sizeMax, mayShrink: !isLast)
+        // The schema may have changed while the batch was read.
+        if reply.size > emptySize, let check = cursor.operation.permissions?.current {
+            try check.requireBatch(of: cursor)
+            try cursor.changes?.requireHeldEvents()
+        }
         try cursor.operation.checkDeadline()
         if cursor.changes != nil { try await cursor.operation.service.quiesce.admitPin(cursor.operation) }
         reply.end(batch)

@@ -25,6 +25,8 @@ struct Query: Sendable {
     var grouped: GroupedPath?
     /// If set, the query may yield a random subset of at least this many documents.
     var sampleSize: Int?
+    /// The ids of the columns of a CQL table that the view which asks does not read.
+    var omittedColumns: Set<UInt32> = []
 
     init(_ filter: Filter, context: QueryContext) {
         self.filter = filter

@@ -40,6 +40,7 @@ final class QueryStream: FoldableStream {
     init(_ query: consuming Query, on source: Catalog.Source?, named namespace: Namespace? = nil, _ operation: Operation) {
         // A snapshot may drop any stored match, so it needs them all.
         if operation.snapshot != nil { (query.grouped, query.sampleSize) = (nil, nil) }
+        operation.noteRead(of: source, omitting: query.omittedColumns)
         self.query = query
         self.source = source
         self.namespace = source == nil ? namespace : nil

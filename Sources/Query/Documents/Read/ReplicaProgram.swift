@@ -54,6 +54,9 @@ struct ReplicaProgram {
         }
     }
 
+    /// A replica would parse `$$USER_ROLES` and `$$CLUSTER_TIME` too, but give them values of its own.
+    private static func isPortable(_ context: QueryContext) -> Bool { (context.request as? Operation)?.usesSystemVariables != true }
+
     private static func bytes(_ context: QueryContext, _ parts: Document) -> [UInt8] {
         var builder: DocumentBuilder = DocumentBuilder()
         builder.append("v", version)
@@ -67,7 +70,7 @@ struct ReplicaProgram {
 
     /// What a replica needs to make the scan's sink; empty if that is not possible.
     static func of(_ scan: ScanContext, _ fold: GroupFold?) -> [UInt8] {
-        guard fold == nil || fold?.source != nil, let context = scan.context else { return [] }
+        guard fold == nil || fold?.source != nil, let context = scan.context, isPortable(context) else { return [] }
         let program: [UInt8] = bytes(context, ["filter": .document(scan.filter.source), "group": fold?.source ?? .null])
         return program.count <= sizeMax.collection && ReplicaProgram(program, scan.operation.service)?.sink != nil ? program : []
     }
@@ -95,7 +98,8 @@ struct ReplicaProgram {
     static func of(_ scan: ScanContext, appliesFilter: Bool, keys: KeyFilter?, groups: KeyGroups? = nil) -> [UInt8]? {
         guard let context = scan.context else { return nil }
         // Each replica would draw other documents.
-        let hasFilter: Bool = appliesFilter && scan.filter.source.size <= sizeMax.index && !scan.filter.isRandom
+        let hasFilter: Bool =
+            appliesFilter && scan.filter.source.size <= sizeMax.index && !scan.filter.isRandom && isPortable(context)
         guard hasFilter || keys != nil || groups != nil else { return nil }
         let parts: Document = [
             "filter": hasFilter ? .document(scan.filter.source) : .null, "keys": keys.map { .document($0.source) } ?? .null,
@@ -106,7 +110,8 @@ struct ReplicaProgram {
 
     /// What a replica needs to group the matches; nil if it cannot.
     static func of(_ filter: Filter, _ fold: GroupFold, keys: KeyFilter?, _ context: QueryContext) -> [UInt8]? {
-        guard let group = fold.source, filter.source.size + (group.asDocument?.size ?? 0) <= sizeMax.index else { return nil }
+        guard isPortable(context), let group = fold.source, filter.source.size + (group.asDocument?.size ?? 0) <= sizeMax.index
+        else { return nil }
         let keys: Value = keys.map { .document($0.source) } ?? .null
         return bytes(context, ["filter": .document(filter.source), "keys": keys, "group": group])
     }

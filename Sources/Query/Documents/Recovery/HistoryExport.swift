@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+package import Access
 package import AdminProtocol
 package import BSON
 internal import Bytes
@@ -39,11 +40,17 @@ extension DocumentService {
         }
     }
 
+    /// Whether no mask keeps the rows of a table from a reader. The table may be a dropped one that is kept for the history.
+    package func showsStoredRows(of table: TableSchema, to reader: Principal) -> Bool {
+        node.privileges(of: reader).mayUnmask(RowOrigin(table), in: node.schema)
+    }
+
     /// One page of the changes after `start` and up to the closed time `end`.
     ///
     /// - Parameters:
     ///   - position: the previous page's `next`.
     ///   - tables: the ids of those whose writes are wanted; nil for all. Changes of the catalog are always included.
+    ///   - reader: gets a gap in place of each write that it may not see unmasked.
     /// - Returns: nil if the history does not reach back to `start`, or cannot rebuild a document.
     package func records(
         in database: String,
@@ -51,7 +58,8 @@ extension DocumentService {
         upTo end: Int64,
         from position: [UInt8]?,
         image: RecordImage,
-        of tables: Set<UUID>?
+        of tables: Set<UUID>?,
+        for reader: Principal
     ) async throws(DocumentError) -> (records: [BackupRecord], next: [UInt8]?)? {
         guard let history = history(of: database, reaching: start) else { return nil }
         let page: (records: [HistoryRecord], next: [UInt8]?)
@@ -64,10 +72,17 @@ extension DocumentService {
         }
         guard self.history(of: database, reaching: start) != nil else { return nil }
         var records: [BackupRecord] = []
+        let schema = node.schema
+        let privileges = node.privileges(of: reader)
         for record in page.records {
             if record.kind == .other {
                 records += Self.catalogChanges(of: record)
             } else if tables?.contains(record.table) != false {
+                let origin = RowOrigin(record, of: database)
+                if record.isRow, !privileges.mayUnmask(origin.written(at: record.time, in: schema), in: schema) {
+                    records.append(BackupRecord(.gap, time: record.time, table: record.table, name: "\(database).\(origin.name)"))
+                    continue
+                }
                 records +=
                     record.isRow ? Self.rows(of: record, image, in: history) : [Self.document(of: record, image, in: history)]
             }

@@ -88,17 +88,6 @@ struct PermissionCheck {
         try require(action, on: namespace.collection, in: namespace.database)
     }
 
-    /// Events hold stored values, so a table that has masks, or had them at the write, needs UNMASK.
-    func requireUnmasked(_ table: String, in keyspace: String, wasMasked: Bool) throws(DocumentError) {
-        guard wasMasked || node.schema.table(keyspace, table)?.masks.isEmpty == false else { return }
-        let name: String = "\(keyspace).\(table)"
-        try require(
-            privileges.allows(.unmask, on: .table(keyspace: keyspace, name: table)),
-            to: "follow the changes of \(name), which has masked columns; grant UNMASK on it",
-            resource: name
-        )
-    }
-
     /// The permission of the admin port: SELECT to look at the node, MODIFY to change it.
     func requireOnNode(_ permission: Permissions) throws(DocumentError) {
         if privileges.hasClusterAction(ActionGrant.clusterAction(for: command)) { return }
@@ -111,7 +100,7 @@ struct PermissionCheck {
         guard let cursor = cursors.cursor(id) else { return }
         try require(cursor.operation.user == privileges.principal.login?.id, to: "read another user's cursor", resource: nil)
         do throws(DocumentError) {
-            if let opener = cursor.opener { try opener.command.needs.check(self, opener) }
+            try requireBatch(of: cursor)
         } catch {
             _ = cursors.close(id)
             throw error

@@ -44,6 +44,14 @@ struct Requirement: Sendable {
         }
     }
 
+    /// `dbAdmin` may not write documents, but may convert their collection.
+    static let convertToCapped: Requirement = Requirement { (check, invocation) throws(DocumentError) in
+        let name = invocation.subject.asString
+        let administers = check.privileges.allows(.administer, on: name, in: invocation.database)
+        if !administers { try check.require(.write, on: name, in: invocation.database) }
+        try check.require(.drop, on: name, in: invocation.database)
+    }
+
     static let inspectDatabase: Requirement = Requirement { (check, invocation) throws(DocumentError) in
         try check.require(.inspect, on: nil, in: invocation.database)
     }
@@ -84,7 +92,11 @@ struct Requirement: Sendable {
     static func definition(_ action: CollectionAction) -> Requirement {
         Requirement { (check, invocation) throws(DocumentError) in
             let (body, database) = (invocation.arguments.body, invocation.database)
-            try check.require(action, on: invocation.subject.asString, in: database)
+            // An insert would create the collection too.
+            let isImplied =
+                action == .create && body["viewOn"] == nil && body["capped"]?.isTruthy != true
+                && check.privileges.actions(on: invocation.subject.asString, in: database).contains("insert")
+            try check.require(action, on: invocation.subject.asString, in: database, or: isImplied ? ["insert"] : nil)
             let (source, stages) = (body["viewOn"]?.asString, body["pipeline"]?.asArray)
             // The part that is not given could change between this check and the change.
             guard action == .create || (source == nil) == (stages == nil) else {
@@ -113,8 +125,9 @@ struct Requirement: Sendable {
         let references: PipelineReferences = PipelineReferences(stages)
         for name in references.inputs { try check.require(.read, on: name, in: database) }
         for target in references.outputs {
-            for action in invocation.operation.bypassesValidation ? [CollectionAction.write, .administer] : [.write] {
-                try check.require(action, on: target.collection, in: target.database ?? database)
+            try check.require(.write, on: target.collection, in: target.database ?? database, or: target.actions)
+            if invocation.operation.bypassesValidation {
+                try check.require(.administer, on: target.collection, in: target.database ?? database)
             }
             // `$out` fills a temporary collection, which it must be able to drop if it fails.
             for action in target.isReplaced ? [CollectionAction.create, .write, .drop] : [] {

@@ -15,11 +15,13 @@ struct RowDocuments {
     /// The static cells of the partition that is being read.
     private var statics: (partition: [UInt8], key: [KeyText.Part], cells: [UInt32: Value], hasRows: Bool)?
 
-    init(_ table: TableSchema, now: Int64) {
+    /// - Parameter omitted: the ids of static and regular columns that get no field.
+    init(_ table: TableSchema, now: Int64, omitting omitted: Set<UInt32> = []) {
         self.table = table
         self.now = now
         keys = KeyText(table: table)
-        cellColumns = Dictionary((table.statics + table.regulars).map { ($0.id, $0) }) { first, _ in first }
+        let shown = (table.statics + table.regulars).filter { !omitted.contains($0.id) }
+        cellColumns = Dictionary(shown.map { ($0.id, $0) }) { first, _ in first }
     }
 
     /// The field of a column.

@@ -94,7 +94,7 @@ final class TableChanges: ChangeRecorder {
     }
 
     func addingEvents(to edits: [SchemaEdit], in schema: Schema, of node: Node) -> [SchemaEdit] {
-        CatalogEvents.addingTableEvents(to: edits, in: schema, newID: Catalog(node: node).newID)
+        CatalogEvents.addingTableEvents(to: edits, at: node.clock.now(), in: schema, newID: Catalog(node: node).newID)
     }
 
     func writeEvents(in keyspace: String, of node: Node) async {

@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import Access
 internal import BSON
 internal import Bytes
 internal import DocumentQuery
@@ -21,14 +20,10 @@ final class TableScan: DocumentStream {
     private var ranges: [KeyBounds]
 
     init(_ query: Query, _ scan: ScanContext) throws(DocumentError) {
-        if let check = scan.operation.permissions, !scan.table.masks.isEmpty {
-            let name = "\(scan.table.keyspace).\(scan.table.name)"
-            try check.require(
-                !check.privileges.seesMasks(of: scan.table, in: check.node.schema),
-                to: "read \(name), which has masked columns; grant UNMASK on it, or read it with CQL",
-                resource: name
-            )
-        }
+        var origin = RowOrigin(scan.table, omitting: query.omittedColumns)
+        let masked = Set(scan.table.masks.byColumn.keys)
+        origin.wasMasked = !masked.isSubset(of: query.omittedColumns)
+        try scan.operation.permissions?.current.requireUnmasked(origin)
         let hintsID = query.hint == "_id_" || query.hint?.compare(["_id": 1]) == 0
         let isForward = query.hint.map { $0.compare(["$natural": 1]) == 0 || $0 == [:] } ?? true
         guard hintsID || isForward, query.sort?.natural != -1, query.min == nil, query.max == nil else {
@@ -46,7 +41,8 @@ final class TableScan: DocumentStream {
         isByKey = named != nil
         idRange = query.context.collator == nil ? TableIDRange(scan.table, filter: scan.filter.source) : nil
         ranges = named?.reversed() ?? [KeyBounds(TokenRange.all)]
-        rows = RowDocuments(scan.table, now: scan.operation.environment.clock.secondsSinceEpoch())
+        let now = scan.operation.environment.clock.secondsSinceEpoch()
+        rows = RowDocuments(scan.table, now: now, omitting: masked.intersection(query.omittedColumns))
     }
 
     func next(wanted: Int) async throws(DocumentError) -> [Document]? {

@@ -8,10 +8,17 @@ internal import BSON
 struct PipelineReferences {
     /// The collections of the pipeline's database that `$lookup`, `$graphLookup` and `$unionWith` read.
     private(set) var inputs: [String] = []
-    /// The targets of `$out` and `$merge`; a nil database is the pipeline's.
-    private(set) var outputs: [(database: String?, collection: String, isReplaced: Bool)] = []
+    /// The targets of `$out` and `$merge`; a nil database is the pipeline's. `actions` are those that a custom role needs.
+    private(set) var outputs: [(database: String?, collection: String, isReplaced: Bool, actions: Set<String>)] = []
 
     init(_ stages: [Value]) { add(stages) }
+
+    private static func actions(of output: Field) -> Set<String> {
+        guard output.name == "$merge" else { return ["insert", "remove"] }
+        let options = output.value.asDocument
+        if options?["whenMatched"] == "fail" { return ["insert"] }
+        return options?["whenNotMatched"]?.asString ?? "insert" == "insert" ? ["insert", "update"] : ["update"]
+    }
 
     private mutating func add(_ stages: [Value]) {
         for stage in stages.compactMap({ $0.asDocument?.first }) {
@@ -28,7 +35,8 @@ struct PipelineReferences {
             case "$out", "$merge":
                 let target: Value = stage.value.asDocument?["into"] ?? stage.value
                 guard let name = target.asString ?? target.asDocument?["coll"]?.asString else { continue }
-                outputs.append((target.asDocument?["db"]?.asString.flatMap { $0.isEmpty ? nil : $0 }, name, stage.name == "$out"))
+                let database = target.asDocument?["db"]?.asString.flatMap { $0.isEmpty ? nil : $0 }
+                outputs.append((database, name, stage.name == "$out", Self.actions(of: stage)))
             default: break
             }
         }

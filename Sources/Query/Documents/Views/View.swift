@@ -11,9 +11,12 @@ final class View: Sendable {
     let stages: [Value]
     /// Every query of the view uses it.
     let collation: Collation?
+    /// Its entry in the schema; nil if it is not stored yet.
+    let table: TableSchema?
 
     /// - Parameter options: `viewOn`, `pipeline` and `collation`, as `listCollections` shows them.
-    init(_ namespace: Namespace, options: Document) throws(DocumentError) {
+    init(_ namespace: Namespace, options: Document, table: TableSchema? = nil) throws(DocumentError) {
+        self.table = table
         self.namespace = namespace
         source = try Namespace(database: namespace.database, collection: options["viewOn"]?.asString ?? "")
         stages = options["pipeline"]?.asArray ?? []
@@ -25,7 +28,7 @@ final class View: Sendable {
         guard CollectionTables.definition(of: table)["v"] == CollectionTables.viewVersion else {
             throw Catalog.unreadable(namespace)
         }
-        try self.init(namespace, options: CollectionTables.options(of: table))
+        try self.init(namespace, options: CollectionTables.options(of: table), table: table)
     }
 
     /// The names of the source and of all collections that the stages read.

@@ -2,6 +2,7 @@
 
 internal import BSON
 internal import DocumentQuery
+internal import Model
 
 /// A query of a view: the view's pipeline followed by the query's filter, sort and limit, so that the source's indexes serve them.
 ///
@@ -46,6 +47,11 @@ struct ViewQuery {
         let access: DatabaseAccess = DatabaseAccess(invocation: definer, context: query.context)
         let ownInput: (any DocumentStream)? = try pipeline.ownInput(of: view.source.collection, access: access)
         let source: Catalog.Source? = ownInput == nil ? try operation.service.catalog.source(view.source) : nil
+        if case .table(let table) = source, operation.permissions != nil {
+            let isRead = pipeline.readsField
+            let unread = (table.statics + table.regulars).filter { !isRead(RowDocuments.fieldName(of: $0, in: table)) }
+            leading.omittedColumns = Set(unread.map(\.id))
+        }
         input = QueryStream(leading, on: source, named: view.source, operation)
         let results: any DocumentStream = pipeline.stream(over: ownInput ?? input, access: access)
         output = isComplete ? results : results.compactMap(in: query.context) { try query.filter.matches($0) ? $0 : nil }

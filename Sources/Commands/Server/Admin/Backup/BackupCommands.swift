@@ -156,6 +156,9 @@ enum BackupCommands {
             table.keyspace == saved.keyspace,
             !SchemaText.systemKeyspaces.contains(table.keyspace)
         else { throw AdminFailure(.failed, "\(saved.qualifiedName) was altered, truncated or dropped during the backup") }
+        guard context.documents.showsStoredRows(of: table, to: arguments.principal) else {
+            throw AdminFailure(.failed, "\(saved.qualifiedName) was dropped, and had masked columns; grant UNMASK on its keyspace")
+        }
         let name: String = arguments.text("consistency") ?? "ALL"
         guard let level = Consistency(name: name), [.all, .quorum, .localQuorum, .one, .localOne].contains(level) else {
             throw AdminFailure(

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import Access
 import AdminProtocol
 internal import BSON
 import Bytes
@@ -24,6 +25,7 @@ enum HistoryCommands {
         let start: Int64
         let end: Int64
         let position: [UInt8]?
+        let reader: Principal
 
         init(_ arguments: AdminArguments) throws(AdminFailure) {
             guard let database = arguments.text("keyspace"), let start = arguments.text("after").flatMap({ Int64($0) }),
@@ -32,6 +34,7 @@ enum HistoryCommands {
             self.database = database
             self.start = start
             self.end = end
+            reader = arguments.principal
             position = arguments.text("from") == nil ? nil : try arguments.bytes("from")
         }
 
@@ -41,7 +44,15 @@ enum HistoryCommands {
             _ context: AdminContext
         ) async throws(AdminFailure) -> (records: [BackupRecord], next: [UInt8]?)? {
             try await retrying(context) { () async throws(DocumentError) in
-                try await context.documents.records(in: database, after: start, upTo: end, from: position, image: image, of: tables)
+                try await context.documents.records(
+                    in: database,
+                    after: start,
+                    upTo: end,
+                    from: position,
+                    image: image,
+                    of: tables,
+                    for: reader
+                )
             }
         }
     }

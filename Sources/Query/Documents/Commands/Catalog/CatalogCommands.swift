@@ -32,7 +32,7 @@ enum CatalogCommands {
         Command("renameCollection", needs: .rename, fields: ["to", "dropTarget", "stayTemp"], isAdminOnly: true, isWrite: true) {
             (invocation) throws(DocumentError) in try await Rename(invocation).run()
         },
-        Command("convertToCapped", needs: .collection(.write, .drop), fields: ["size"], isWrite: true) {
+        Command("convertToCapped", needs: .convertToCapped, fields: ["size"], isWrite: true) {
             (invocation) throws(DocumentError) in try await Rename(capping: invocation).run()
         },
         Command("cloneCollectionAsCapped", needs: .collection(.read), fields: ["toCollection", "size"], isWrite: true) {

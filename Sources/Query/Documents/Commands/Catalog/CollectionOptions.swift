@@ -53,6 +53,7 @@ enum CollectionOptions {
         if let index = try arguments.document("idIndex") { try checkIDIndex(index, collation: collation) }
         // Dumps of old servers have it, and MongoDB gives it no meaning any more.
         _ = try arguments.integer("flags")
+        invocation.warn(ofIgnored: ["flags", "storageEngine", "indexOptionDefaults"])
         var kept = DocumentBuilder()
         kept.append(contentsOf: limits)
         if let collation { kept.append("collation", .document(collation.specification)) }

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import Access
 internal import BSON
 internal import DocumentQuery
 internal import Environment
@@ -48,7 +49,12 @@ enum StatisticsCommands {
             switch source {
             case .view(let view): throw Catalog.notCollection(view.namespace)
             case .table(let table):
-                try await scan(Query(filter: nil, context: operation.context), on: source, invocation)
+                var query = try Query(filter: nil, context: operation.context)
+                // The sizes leave out the values that the client may not see.
+                if operation.permissions?.privileges.seesMasks(of: table, in: invocation.service.node.schema) == true {
+                    query.omittedColumns = Set((table.statics + table.regulars).map(\.id)).intersection(table.masks.byColumn.keys)
+                }
+                try await scan(query, on: source, invocation)
                 storage += disk.size(of: table)
             case .collection(let collection):
                 if let head = try await collection.capped?.head(operation) {
@@ -134,6 +140,7 @@ enum StatisticsCommands {
         let arguments = invocation.arguments
         let namespace = try arguments.namespace("dataSize")
         _ = try arguments.flag("estimate")
+        invocation.warn(ofIgnored: ["estimate"])
         var query = try Query(filter: nil, context: invocation.operation.context)
         (query.min, query.max) = try (arguments.document("min"), arguments.document("max"))
         guard (query.min == nil) == (query.max == nil) else {

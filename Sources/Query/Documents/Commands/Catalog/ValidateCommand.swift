@@ -45,6 +45,7 @@ struct ValidateCommand {
         guard let collection = try invocation.service.catalog.collection(namespace) else {
             throw DocumentError(.namespaceNotFound, "\(namespace) does not exist")
         }
+        invocation.warn(ofIgnored: ["fixMultikey", "enforceFastCount"])
         var validation: ValidateCommand = try ValidateCommand(collection, invocation.operation, isFull: isSet("full"))
         if !isSet("metadata") { try await validation.checkDocuments() }
         return validation.reply(hasCounts: !isSet("metadata"))

@@ -70,9 +70,11 @@ struct DatabaseAccess: CollectionAccess {
                 if let field = invocation.arguments.body.field(name) { body.append(field) }
             }
         }
+        // `$merge` and `$out` look at the indexes of their target, which the client need not be allowed to list.
+        let isInternal = command.first?.name == "listIndexes"
         return try Invocation(
             CommandRequest(body: body.finish()),
-            connection: invocation.connection,
+            connection: isInternal ? ConnectionState(client: invocation.connection.client) : invocation.connection,
             service: invocation.service,
             // What cleans up must also run after the deadline.
             outer: isWrite ? invocation.operation : nil

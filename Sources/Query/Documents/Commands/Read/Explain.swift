@@ -27,14 +27,24 @@ enum Explain {
             service: invocation.service,
             outer: invocation.operation
         )
-        return try await describe(inner, verbosity: verbosity)
+        do throws(DocumentError) {
+            return try await describe(inner, verbosity: verbosity)
+        } catch {
+            guard inner.command.isWrite, let namespace = try? inner.namespace() else { throw error }
+            throw inner.operation.withholdingValues(error, of: namespace)
+        }
     }
 
     static func describe(_ invocation: Invocation, verbosity: String) async throws(DocumentError) -> Document {
         let statement = try await invocation.parse { () throws(DocumentError) in try Self.statement(of: invocation) }
         let clock = invocation.service.clock
-        // Explaining a write only reads, and so also works on a CQL table.
-        if statement != nil { try invocation.permissions?.require(.read, on: invocation.namespace()) }
+        // Explaining a write only reads, and so also works on a CQL table or a view, where the write itself would reveal nothing.
+        if statement != nil, case let namespace = try invocation.namespace() {
+            switch try invocation.service.catalog.source(namespace) {
+            case .table, .view: try invocation.permissions?.require(.read, on: namespace)
+            case .collection, nil: break
+            }
+        }
         let (aggregate, stream) = try await invocation.parse { () throws(DocumentError) in
             let aggregate = invocation.arguments.owner == "aggregate" ? try Aggregate(invocation) : nil
             let stream = if let aggregate { aggregate.input } else { try Self.stream(of: invocation, statement: statement) }
@@ -81,6 +91,9 @@ enum Explain {
                     "totalDocsExamined": .integer(stream.scan?.documentsExamined.load(ordering: .relaxed) ?? 0),
                     "executionStages": plan(hasCounts: true),
                 ]
+                if verbosity == "allPlansExecution", !stream.rejected.isEmpty {
+                    invocation.service.warn("allPlansExecution of explain has no effect beyond executionStats; see rejectedPlans")
+                }
                 let others: Document = verbosity == "allPlansExecution" ? ["allPlansExecution": []] : Document()
                 cursor = PlanReport.joined(cursor, ["executionStats": .document(PlanReport.joined(statistics, others))])
             }

@@ -46,6 +46,7 @@ enum ReadCommands {
                 guard let isSet = field.value.asBool else { throw arguments.wrongType(field.name, field.value, expected: "bool") }
                 if field.name == "allowDiskUse" { query.context.allowsDiskUse = isSet }
                 if isSet, field.name == "returnKey" { query.showsIndexKey = true }
+                if isSet, field.name == "allowPartialResults" { invocation.warn(ofIgnored: [field.name]) }
                 if isSet { try refuseUnsupported(field.name, arguments) }
             default: break
             }

@@ -1,0 +1,43 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Model
+
+// Warnings about what Cassandra or ScyllaDB obey, and Tholos only accepts.
+
+extension PreparedStatement {
+    /// The same completion, which also warns if a clause of the statement has no effect.
+    func warningOfIgnoredClause(_ completion: @escaping QueryProcessor.Completion) -> QueryProcessor.Completion {
+        let warning: String
+        if case .select(let select) = statement, select.bypassesCache {
+            warning = "BYPASS CACHE is ignored: the node decides which blocks it caches"
+        } else if case .batch(let batch) = plan, batch.writes.contains(where: \.condition.isConditional),
+            batch.writes.contains(where: { $0.timestamp != nil })
+        {
+            warning = "USING TIMESTAMP is ignored: a conditional batch gets its timestamp from Paxos"
+        } else {
+            return completion
+        }
+        return { outcome in
+            var warned = outcome
+            warned.warnings.append(warning)
+            completion(warned)
+        }
+    }
+}
+
+extension SchemaPlan {
+    private static let storedOnlyOptions: Set<String> = [
+        "additional_write_policy", "caching", "crc_check_chance", "incremental_backups", "max_index_interval",
+        "memtable_flush_period_in_ms", "min_index_interval",
+    ]
+
+    /// A warning for each option without effect that the plan changes.
+    func warningsOfStoredOptions(in schema: Schema) -> [String] {
+        edits.flatMap { edit -> [String] in
+            guard case .putTable(let table) = edit else { return [] }
+            let old = (schema.table(id: table.id)?.options ?? TableOptions()).all
+            let changed = table.options.all.filter { option in !old.contains { $0 == option } }.map(\.name)
+            return changed.filter(Self.storedOnlyOptions.contains).map { "The option \($0) is stored, but has no effect" }
+        }
+    }
+}
