@@ -36,6 +36,11 @@ import Testing
         #expect(try settings("\u{FEFF}" + Self.file.replacing("\n", with: " \r\n")).credentials == Self.keys)
     }
 
+    @Test func fipsAndDualStackChooseTheHost() throws {
+        let found = try settings(config: "[default]\nuse_dualstack_endpoint = true", ["AWS_USE_FIPS_ENDPOINT": "True"])
+        #expect(found.url(of: "b") == "https://b.s3-fips.dualstack.us-east-1.amazonaws.com")
+    }
+
     @Test func theAddressingStyleIsObeyed() throws {
         let endpoint = ["AWS_ENDPOINT_URL": "https://s3.example.com:9000"]
         #expect(try settings(Self.file, endpoint).url(of: "b") == "https://s3.example.com:9000/b")

@@ -6,7 +6,7 @@ internal import S3
 final class ObjectUpload {
     private let connection: S3Connection
     private let key: String
-    private var buffer: [UInt8] = []
+    private var buffer: PartBuffer
     private var upload: S3Connection.Upload?
 
     /// Nil for a path that is not in S3.
@@ -16,6 +16,7 @@ final class ObjectUpload {
             throw .usage("\(path) is a folder; name a file, or pass --parts")
         }
         self.connection = connection
+        buffer = PartBuffer(for: connection)
         key = String(address.prefix.dropLast())
     }
 
@@ -32,21 +33,19 @@ final class ObjectUpload {
     }
 
     func append(_ bytes: [UInt8]) throws(S3Error) {
-        buffer += bytes
-        // An upload has at most 10,000 parts, so they grow.
-        if buffer.count >= (8 << 20) * (1 + (upload?.tags.count ?? 0) / 500) { try sendPart() }
+        bytes.withUnsafeBufferPointer { buffer.append($0) }
+        while let part = buffer.takePart() { try send(part) }
     }
 
     func finish() throws(S3Error) {
-        if upload != nil, !buffer.isEmpty { try sendPart() }
-        _ = if let upload { try connection.complete(upload) } else { try connection.put(key, buffer) }
+        if upload != nil, !buffer.rest.isEmpty { try send(buffer.rest) }
+        _ = if let upload { try connection.complete(upload) } else { try connection.put(key, buffer.rest) }
         upload = nil
     }
 
-    private func sendPart() throws(S3Error) {
+    private func send(_ part: [UInt8]) throws(S3Error) {
         var current = if let upload { upload } else { try connection.beginUpload(key) }
         defer { upload = current }
-        try connection.append(buffer, to: &current)
-        buffer.removeAll(keepingCapacity: true)
+        try connection.append(part, to: &current)
     }
 }

@@ -15,7 +15,9 @@ package struct S3Address: Equatable {
     package let prefix: String
 
     /// Nil if the text has no `s3://`.
-    package init?(_ text: String) throws(AdminFailure) {
+    ///
+    /// - Parameter allowsEmptyParts: whether two slashes may follow each other, as in keys that other programs have written.
+    package init?(_ text: String, allowsEmptyParts: Bool = false) throws(AdminFailure) {
         guard text.lowercased().utf8.starts(with: Self.scheme.utf8) else { return nil }
         var parts: [String] = text.utf8.dropFirst(Self.scheme.count)
             .split(separator: UInt8(ascii: "/"), omittingEmptySubsequences: false).map { String(decoding: $0, as: UTF8.self) }
@@ -28,7 +30,9 @@ package struct S3Address: Equatable {
                 "\"\(bucket)\" is not the name of a bucket; write s3://BUCKET/PREFIX, and name a server in AWS_ENDPOINT_URL"
             )
         }
-        guard !parts.contains(where: ["", ".", ".."].contains), prefix.utf8.allSatisfy({ $0 >= 32 }) else {
+        guard !parts.contains(where: [".", ".."].contains), allowsEmptyParts || !parts.contains(""),
+            prefix.utf8.allSatisfy({ $0 >= 32 })
+        else {
             throw AdminFailure(.badRequest, "the prefix of \(text) has an empty part, \".\", \"..\" or a control character")
         }
         guard prefix.utf8.count <= Self.prefixSizeMax else {

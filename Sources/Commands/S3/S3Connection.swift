@@ -114,7 +114,8 @@ package final class S3Connection: @unchecked Sendable {  // `lock` guards the ha
             signing = (credentials, credentials.expiry.map { max($0 - 600, now + ($0 - now) / 2) } ?? .max)
         } catch {
             guard let expiry = signing?.credentials.expiry, expiry > now else {
-                throw Failure(reason: "cannot get credentials: \(error)", attemptsMax: wasReached ? .max : 3)
+                let firstAttempts = (error as? S3Error)?.code == S3Credentials.processTimeoutCode ? 1 : 3
+                throw Failure(reason: "cannot get credentials: \(error)", attemptsMax: wasReached ? .max : firstAttempts)
             }
             signing?.renewal = now + 5
         }

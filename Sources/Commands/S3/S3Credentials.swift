@@ -35,6 +35,9 @@ struct S3Credentials: Equatable {
         let expiration: String?
     }
 
+    static let processTimeoutCode: String = "ProcessTimeout"
+    private static let processSecondsMax: UInt64 = 60
+
     let accessKey: String
     let secretKey: String
     let sessionToken: String?
@@ -78,7 +81,7 @@ struct S3Credentials: Equatable {
         return try checked(
             answer.key,
             answer.secret,
-            answer.sessionToken ?? answer.token,
+            [answer.sessionToken, answer.token].compactMap { $0 }.first { !$0.isEmpty },
             expiration: answer.expiration,
             from: origin
         )
@@ -91,7 +94,7 @@ struct S3Credentials: Equatable {
         expiration: String?,
         from origin: String
     ) throws -> S3Credentials {
-        let expiry = expiration.map { TimestampText.parse(Array($0.utf8)[...]) }
+        let expiry = (expiration == "" ? nil : expiration).map { TimestampText.parse(Array($0.utf8)[...]) }
         guard [key, secret, token ?? ""].allSatisfy({ $0.utf8.allSatisfy { $0 >= 32 } }), expiry != .some(nil) else {
             throw S3Error(description: "\(origin) gave credentials with a control character, or an Expiration that is no time")
         }
@@ -107,12 +110,28 @@ struct S3Credentials: Equatable {
     }
 
     private static func output(of command: String) throws -> [UInt8] {
-        guard let pipe = popen(command, "re") else { throw S3Error(description: "cannot start credential_process") }
-        var bytes = [UInt8](repeating: 0, count: 1 << 16)
-        let count = fread(&bytes, 1, 1 << 16, pipe)
+        // If the parent has ignored this signal, Linux would discard the exit status.
+        signal(SIGCHLD, SIG_DFL)
+        // The first line is the id of the process, which popen does not tell.
+        guard let pipe = popen("echo $$\n" + command, "re") else { throw S3Error(description: "cannot start credential_process") }
+        let deadline = SystemClock().monotonicNanoseconds() + processSecondsMax * 1_000_000_000
+        var waiting = pollfd(fd: fileno(pipe), events: Int16(POLLIN), revents: 0)
+        var bytes: [UInt8] = []
+        var block = [UInt8](repeating: 0, count: 4096)
+        while bytes.count < 1 << 16 {
+            guard SystemClock().monotonicNanoseconds() < deadline else {
+                if let id = pid_t(String(decoding: bytes.prefix { $0 != 0x0A }, as: UTF8.self)) { kill(id, SIGKILL) }
+                pclose(pipe)
+                throw S3Error(code: processTimeoutCode, description: "credential_process did not end within \(processSecondsMax) s")
+            }
+            guard poll(&waiting, 1, 1000) > 0 else { continue }
+            let count = read(waiting.fd, &block, 4096)
+            guard count > 0 else { break }
+            bytes += block.prefix(count)
+        }
         let status = pclose(pipe)
         guard status == 0 else { throw S3Error(description: "credential_process failed with exit code \(status >> 8 & 255)") }
-        return Array(bytes.prefix(Int(count)))
+        return Array(bytes.drop { $0 != 0x0A })
     }
 }
 
@@ -121,7 +140,7 @@ extension S3Credentials.Source {
     private static let agentHosts: Set<String> = ["localhost", "::1", "169.254.170.2", "169.254.170.23", "fd00:ec2::23"]
 
     /// Chooses in the order of the AWS CLI: keys in variables, a web identity, the profile, and a container's agent.
-    init(variables: [String: String], profile: [String: String], region: String, hasOwnEndpoint: Bool) throws(AdminFailure) {
+    init(variables: [String: String], profile: [String: String], tokenService: String, hasOwnEndpoint: Bool) throws(AdminFailure) {
         let hasKeyVariables = variables["AWS_ACCESS_KEY_ID"] != nil || variables["AWS_SECRET_ACCESS_KEY"] != nil
         func credential(_ name: String) throws(AdminFailure) -> String? {
             let value = hasKeyVariables || name.hasPrefix("AWS_CONTAINER") ? variables[name] : profile[name.lowercased()]
@@ -141,7 +160,7 @@ extension S3Credentials.Source {
                 throw AdminFailure(.badRequest, "a web identity with AWS_ENDPOINT_URL_S3 needs AWS_ENDPOINT_URL_STS")
             }
             let url =
-                try S3Settings.endpoint(named, variable: "AWS_ENDPOINT_URL_STS") ?? "https://sts.\(S3Settings.domain(of: region))"
+                try S3Settings.endpoint(named, variable: "AWS_ENDPOINT_URL_STS") ?? tokenService
             let session = variables["AWS_ROLE_SESSION_NAME"] ?? profile["role_session_name"] ?? "tholos"
             self = .webIdentity(url: url, role: role, session: session, tokenFile: tokenFile)
         } else if !hasKeyVariables, profile["role_arn"] != nil {

@@ -9,6 +9,8 @@ struct S3Settings {
     let region: String
     /// Nil for AWS.
     let endpoint: String?
+    /// The URL of S3 in AWS.
+    private let awsEndpoint: String
     let authorityFile: String?
     let attemptsMax: Int
     /// Whether the bucket is a part of the host name; nil to decide by the endpoint and the bucket's name.
@@ -33,10 +35,19 @@ struct S3Settings {
             throw AdminFailure(.badRequest, "AWS_REGION: expected a name such as eu-west-1, got \"\(region)\"")
         }
         endpoint = try Self.endpoint(ownEndpoint ?? profile["endpoint_url"], variable: "AWS_ENDPOINT_URL")
+        func isOn(_ name: String) -> Bool { (variables["AWS_" + name.uppercased()] ?? profile[name])?.lowercased() == "true" }
+        let fips = isOn("use_fips_endpoint") ? "-fips" : ""
+        let isDualStack = isOn("use_dualstack_endpoint")
+        let isChina = region.hasPrefix("cn-")
+        let domain = isChina ? "amazonaws.com.cn" : "amazonaws.com"
+        awsEndpoint = "https://s3\(fips)\(isDualStack ? ".dualstack" : "").\(region).\(domain)"
+        // GovCloud's usual STS is the one for FIPS.
+        let service = region.hasPrefix("us-gov-") && !isDualStack ? "sts" : "sts" + fips
+        let dualStackDomain = isChina ? "api.amazonwebservices.com.cn" : "api.aws"
         credentials = try S3Credentials.Source(
             variables: variables,
             profile: profile,
-            region: region,
+            tokenService: "https://\(service).\(region).\(isDualStack ? dualStackDomain : domain)",
             hasOwnEndpoint: endpoint != nil
         )
         let style = variables["THOLOS_S3_ADDRESSING_STYLE"] ?? profile["s3.addressing_style"] ?? "auto"
@@ -61,12 +72,10 @@ struct S3Settings {
     func url(of bucket: String) -> String {
         // The certificate of AWS covers only one more label.
         let isLabel: Bool = bucket.allSatisfy { $0.isLowercase || $0.isNumber || $0 == "-" }
-        let server = endpoint ?? "https://s3.\(Self.domain(of: region))"
+        let server = endpoint ?? awsEndpoint
         guard isVirtualHosted ?? (endpoint == nil && isLabel) else { return "\(server)/\(bucket)" }
         return server.replacing("://", with: "://\(bucket).", maxReplacements: 1)
     }
-
-    static func domain(of region: String) -> String { "\(region).amazonaws.com" + (region.hasPrefix("cn-") ? ".cn" : "") }
 
     /// A checked URL without a last slash.
     static func endpoint(_ text: String?, variable: String) throws(AdminFailure) -> String? {

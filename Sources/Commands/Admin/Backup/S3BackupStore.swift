@@ -25,37 +25,27 @@ final class S3BackupStore: BackupStore, @unchecked Sendable {  // Only jobs of `
     private final class Output: BackupOutput {
         private let store: S3BackupStore
         private let name: String
-        private var partCount: Int
-        private var buffer: [UInt8]
-
-        /// Some servers need parts of one size. An upload has at most 10,000, so by default they grow after 31 GiB, to reach 2.9 TiB.
-        private var partSize: Int { store.connection.partSize ?? (8 << 20) << max(0, (partCount - 3250) / 750) }
+        private var buffer: PartBuffer
 
         init(_ store: S3BackupStore, _ name: String, partCount: Int, tail: [UInt8] = []) {
-            (self.store, self.name, self.partCount) = (store, name, partCount)
-            buffer = tail
+            self.store = store
+            self.name = name
+            buffer = PartBuffer(for: store.connection, partCount: partCount, rest: tail)
         }
 
-        func append(_ bytes: ByteView) {
-            if !buffer.isEmpty { buffer.reserveCapacity(partSize + (4 << 20)) }
-            buffer.append(contentsOf: bytes.buffer.bindMemory(to: UInt8.self))
-        }
+        func append(_ bytes: ByteView) { buffer.append(bytes.buffer.bindMemory(to: UInt8.self)) }
 
         func flushIfFull(_ checkpoint: () -> BackupCheckpoint?) throws {
-            while buffer.count >= partSize {
-                var part = buffer
-                buffer = Array(part[partSize...])
-                part.removeLast(buffer.count)
-                partCount += 1
-                let reached = buffer.count < partSize ? checkpoint().map { ($0, Data(buffer)) } : nil
+            while let part = buffer.takePart() {
+                let reached = buffer.hasPart ? nil : checkpoint().map { ($0, Data(buffer.rest)) }
                 try store.inBackground { [store, name, part] in try store.upload(part, to: name, reached) }
             }
         }
 
         func finish() throws {
             // A small file is one request, whatever the size of a part.
-            if partCount > 0 { try flushIfFull { nil } }
-            try store.inTurn { try store.finish(name, with: buffer) }
+            if buffer.partCount > 0 { try flushIfFull { nil } }
+            try store.inTurn { try store.finish(name, with: buffer.rest) }
         }
     }
 
