@@ -74,6 +74,8 @@ package struct ImportOptions: Equatable, Sendable {
     package var nulls: [String]?
     /// Whether a field that the table lacks is left out, instead of being an error.
     package var ignoreUnknown = false
+    /// Whether the files of a Delta Lake, Iceberg or Hudi table are imported instead of refused.
+    package var takesRawFiles: Bool = false
     /// Whether to create the table (and the keyspace) when missing.
     package var create = false
     /// The primary key to create the table with, as CQL writes it.

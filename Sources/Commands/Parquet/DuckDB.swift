@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import BSON
+internal import Environment
 @preconcurrency import Glibc
 internal import Model
 internal import ToolSupport
@@ -28,8 +30,16 @@ package final class DuckDB {
     /// Nothing is downloaded or spilled. One thread keeps the order of the rows, and holds one row group in memory.
     private static let settings: String = """
         SET autoinstall_known_extensions = false; SET autoload_known_extensions = false;
-        SET threads = 1; SET temp_directory = '';
+        SET threads = 1; SET temp_directory = ''; SET enable_geoparquet_conversion = false;
         """
+
+    /// The bytes of memory that a process can get: the machine's, or less under a cgroup or `ulimit`.
+    static let memoryLimit: Int = [RLIMIT_AS, RLIMIT_DATA].reduce(
+        min(sysconf(Int32(_SC_PHYS_PAGES)) * Int(getpagesize()), ControlGroup().memoryLimit ?? .max)
+    ) { lowest, resource in
+        var limit = rlimit()
+        return getrlimit(__rlimit_resource_t(resource.rawValue), &limit) == 0 ? min(lowest, Int(clamping: limit.rlim_cur)) : lowest
+    }
 
     /// Linux's F_SETPIPE_SZ, which Glibc's module lacks.
     private static let setPipeSize: Int32 = 1031
@@ -49,7 +59,7 @@ package final class DuckDB {
         reading file: OpenFile? = nil,
         interruption: Interruption
     ) throws(ParquetError) {
-        // Safe mode locks the settings, and turns off the commands that run programs or write files.
+        // Safe mode turns off the commands that run programs or write files.
         let text = """
             \(Self.settings) \(settings)
             SET allowed_paths = ['\(file?.path ?? "/dev/stdin")', '/dev/stdout']; SET enable_external_access = false;
@@ -129,11 +139,18 @@ package final class DuckDB {
             }
             guard let status = waitForExit() else { throw .system("cannot get the exit status of DuckDB") }
             guard status != 0 else { break }
-            let message = errors.beginning.split(separator: "\n").first.map(String.init)
+            let message = String(decoding: try errors.read(0..<1024), as: UTF8.self).split(separator: "\n").first.map(String.init)
             let ending = status & 0x7F == 0 ? "exit code \(status >> 8)" : "signal \(status & 0x7F)"
             throw .failure(files.reduce(message ?? "DuckDB ended with \(ending)") { $0.replacing(" '\($1.path)'", with: "") })
         }
         return 0
+    }
+
+    /// The results of statements that each select one JSON array.
+    func answers(count: Int) throws(ParquetError) -> [[Value]] {
+        let answers = try readToEnd().split(separator: 0x0A).compactMap { (try? ExtendedJSON.parse(Array($0)))?.asArray }
+        guard answers.count == count else { throw .failure("DuckDB gave an unexpected answer; is it version 1.4 or later?") }
+        return answers
     }
 
     /// Ends its input, and returns the rest of its output.

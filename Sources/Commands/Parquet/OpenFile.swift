@@ -33,10 +33,16 @@ package final class OpenFile {
         if let reason = StandardOutput.write(bytes, to: descriptor) { throw .failure("cannot write a file in TMPDIR: \(reason)") }
     }
 
-    /// The first kilobyte.
-    var beginning: String {
-        var bytes = [UInt8](repeating: 0, count: 1024)
-        let count = pread(descriptor, &bytes, 1024, 0)
-        return String(decoding: bytes.prefix(max(count, 0)), as: UTF8.self)
+    package var size: Int { max(lseek(descriptor, 0, SEEK_END), 0) }
+
+    /// Returns fewer bytes at the end of the file.
+    func read(_ range: Range<Int>) throws(ParquetError) -> [UInt8] {
+        var count = 0
+        let bytes = [UInt8](unsafeUninitializedCapacity: range.count) { buffer, filled in
+            count = pread(descriptor, buffer.baseAddress, range.count, range.lowerBound)
+            filled = max(count, 0)
+        }
+        guard count >= 0 else { throw .system("cannot read it") }
+        return bytes
     }
 }

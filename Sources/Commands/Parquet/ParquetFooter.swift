@@ -4,6 +4,21 @@ internal import Bytes
 
 /// The metadata at the end of a Parquet file. The numbers are the field ids of `FileMetaData` and its parts in parquet.thrift.
 struct ParquetFooter {
+    /// A node of the schema.
+    struct Element {
+        let name: String
+        let precision: Int
+        let isTimeInNanoseconds: Bool
+        let isTimestampInNanoseconds: Bool
+
+        fileprivate init(_ value: Thrift) {
+            name = value[4]?.text ?? ""
+            precision = value[8]?.number ?? 0
+            isTimeInNanoseconds = value[10]?[7]?[2]?[3] != nil
+            isTimestampInNanoseconds = value[10]?[8]?[2]?[3] != nil
+        }
+    }
+
     static let magic: [UInt8] = Array("PAR1".utf8)
 
     private var root: Thrift
@@ -18,15 +33,35 @@ struct ParquetFooter {
         }
         offset = size - 8 - Int(trailer.withView { $0.loadLittleEndian(0, as: UInt32.self) })
         let bytes = offset < 0 ? [] : try read(offset..<size - 8)
-        let root = try? bytes.withView { view in
-            var reader = ByteReader(view)
-            return try Thrift.read(from: &reader)
-        }
-        guard let root else { throw .failure("its footer is damaged") }
+        guard let root = Thrift.record(startingWith: bytes)?.value else { throw .failure("its footer is damaged") }
         self.root = root
     }
 
     var rowCount: Int? { root[3]?.number }
+
+    /// For each column, its own node and those below it.
+    var columns: [[Element]] {
+        var columns: [[Element]] = []
+        var missing = 0
+        for node in (root[2]?.elements ?? []).dropFirst() {
+            if missing == 0 { columns.append([]) } else { missing -= 1 }
+            columns[columns.count - 1].append(Element(node))
+            missing += Int(UInt32(clamping: node[5]?.number ?? 0))
+        }
+        return columns
+    }
+
+    func metadata(_ key: String) -> String? { root[5]?.elements.last { $0[1]?.text == key }?[2]?.text }
+
+    /// Where the pages of each column chunk are.
+    var chunks: [(column: String, range: Range<Int>)] {
+        (root[4]?.elements ?? []).flatMap { $0[1]?.elements ?? [] }.compactMap { $0[3] }.compactMap { chunk in
+            // Some writers give a missing dictionary the offset 0.
+            let starts = [chunk[9]?.number, chunk[11]?.number].compactMap { $0 }.filter { $0 > 0 && $0 < offset }
+            guard let start = starts.min(), let size = chunk[7]?.number, size > 0 else { return nil }
+            return (chunk[3]?.elements.first?.text ?? "", start..<start + min(size, offset - start))
+        }
+    }
 
     /// Renames fields in the schema and in the paths of the column chunks.
     mutating func rename(_ names: [String: String]) {

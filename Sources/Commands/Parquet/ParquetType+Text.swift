@@ -20,8 +20,10 @@ extension ParquetType: LosslessStringConvertible {
     }
 
     /// Nil for a type that is not supported.
-    package init?(_ text: String) {
-        var parser = Parser(rest: Array(text.utf8)[...])
+    package init?(_ text: String) { self.init(text, depthMax: Self.depthMax) }
+
+    init?(_ text: String, depthMax: Int) {
+        var parser = Parser(rest: Array(text.utf8)[...], depthMax: depthMax)
         guard let type = parser.type(depth: 0), parser.rest.isEmpty else { return nil }
         self = type
     }
@@ -33,6 +35,7 @@ extension ParquetType: LosslessStringConvertible {
         private static let longestFirst: [Scalar] = Scalar.allCases.sorted { $0.rawValue.count > $1.rawValue.count }
 
         var rest: ArraySlice<UInt8>
+        let depthMax: Int
 
         mutating func type(depth: Int) -> ParquetType? {
             guard depth <= depthMax, var type = element(depth: depth) else { return nil }

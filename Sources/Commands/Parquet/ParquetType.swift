@@ -40,6 +40,11 @@ package indirect enum ParquetType: Equatable, Sendable {
         case uuidText = "UUID_TEXT"
         case objectID = "OBJECT_ID"
         case extendedJSON = "EXTENDED_JSON"
+        // These durations are stored as BIGINT, and only Arrow's metadata names them.
+        case seconds = "SECONDS"
+        case milliseconds = "MILLISECONDS"
+        case microseconds = "MICROSECONDS"
+        case nanoseconds = "NANOSECONDS"
     }
 
     package struct Field: Equatable, Sendable {
@@ -96,6 +101,16 @@ package indirect enum ParquetType: Equatable, Sendable {
         case .list(let element): .list(element.stored)
         case .map(let key, let value): .map(key.stored, value.stored)
         case .record(let fields): .record(fields.map { Field($0.name, $0.type.stored) })
+        }
+    }
+
+    var scalars: [Scalar] {
+        switch self {
+        case .scalar(let scalar): [scalar]
+        case .decimal: []
+        case .list(let element): element.scalars
+        case .map(let key, let value): key.scalars + value.scalars
+        case .record(let fields): fields.flatMap(\.type.scalars)
         }
     }
 

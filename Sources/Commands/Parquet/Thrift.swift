@@ -42,7 +42,15 @@ enum Thrift {
         return result
     }
 
-    static func read(from reader: inout ByteReader, type: UInt8 = recordType, depth: Int = 0) throws(MalformedBytes) -> Thrift {
+    /// The record at the start of some bytes, and its size; nil if it is malformed or incomplete.
+    static func record(startingWith bytes: [UInt8]) -> (value: Thrift, size: Int)? {
+        try? bytes.withView { view in
+            var reader = ByteReader(view)
+            return (try read(from: &reader, type: recordType, depth: 0), reader.offset)
+        }
+    }
+
+    private static func read(from reader: inout ByteReader, type: UInt8, depth: Int) throws(MalformedBytes) -> Thrift {
         guard depth <= depthMax else { throw MalformedBytes(offset: reader.offset, expected: "at most \(depthMax) levels") }
         switch type {
         case 1...3: return .fixed([try reader.readByte()], type: type)

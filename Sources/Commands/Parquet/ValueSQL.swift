@@ -25,8 +25,32 @@ struct ValueSQL {
             || microsecond(\(value)) || 'us'
             """
         case .scalar(let scalar) where scalar.isTimestamp: timestamp(value, scalar)
-        case .scalar, .decimal: value
+        case .scalar(let scalar): scalar.durationUnit.map { "\(value) || '\($0)'" } ?? value
+        case .decimal: value
         }
+    }
+
+    /// About how many bytes a value has; nil if its type has a fixed size.
+    static func size(_ value: String, _ type: ParquetType, depth: Int = 0) -> String? {
+        switch type {
+        case .scalar(.blob): return "octet_length(\(value))"
+        case .scalar, .decimal: return type.stored == .scalar(.text) || type == .scalar(.json) ? "strlen(\(value))" : nil
+        case .list(let element):
+            let fixed = "len(\(value)) * \(8 * max(element.scalars.count, 1))"
+            guard let each = size("e\(depth)", element, depth: depth + 1) else { return fixed }
+            return sum([fixed, "list_sum(list_transform(\(value), lambda e\(depth): \(each)))"])
+        case .map(let key, let member):
+            return size("map_entries(\(value))", .list(.record([.init("key", key), .init("value", member)])), depth: depth)
+        case .record(let fields):
+            let sizes = fields.enumerated().compactMap { size("struct_extract_at(\(value), \($0 + 1))", $1.type, depth: depth) }
+            return sizes.isEmpty ? nil : sum(sizes)
+        }
+    }
+
+    /// A sum that takes null for 0. It is a balanced tree, because DuckDB limits the depth of an expression.
+    static func sum(_ terms: [String]) -> String {
+        guard terms.count > 1 else { return terms.first.map { "coalesce(\($0), 0)" } ?? "0" }
+        return "(\(sum(Array(terms.prefix(terms.count / 2)))) + \(sum(Array(terms.dropFirst(terms.count / 2)))))"
     }
 
     /// ISO 8601 with all its digits, so that the import can warn of those that it drops; milliseconds where that has no year.
@@ -58,7 +82,7 @@ struct ValueSQL {
         let inner = ValueSQL(isForDocuments: isForDocuments, depth: depth + 1)
         let element = "e\(depth)"
         func joined(_ list: String, _ member: String) -> String {
-            "array_to_string(list_transform(\(list), lambda \(element): \(member)), ',')"
+            "coalesce(list_aggregate(list_transform(\(list), lambda \(element): \(member)), 'string_agg', ','), '')"
         }
         let whole: String
         switch type {
@@ -66,7 +90,8 @@ struct ValueSQL {
         case .map(let keyType, let valueType):
             let plain = ValueSQL(isForDocuments: false, depth: depth + 1)
             let key = quoted(plain.text("struct_extract_at(\(element), 1)", keyType))
-            let entry = "\(key) || ':' || coalesce(\(inner.json("struct_extract_at(\(element), 2)", valueType)), 'null')"
+            let name = isForDocuments ? #"regexp_replace(\#(key), '^"\$', '"\\u0024')"# : key
+            let entry = "\(name) || ':' || coalesce(\(inner.json("struct_extract_at(\(element), 2)", valueType)), 'null')"
             whole = "'{' || \(joined("map_entries(\(value))", entry)) || '}'"
         case .record(let fields):
             let members = fields.enumerated().map { ("struct_extract_at(\(value), \($0 + 1))", $1) }
@@ -83,8 +108,9 @@ struct ValueSQL {
     func object(_ members: [(value: String, field: ParquetType.Field)]) -> String {
         let parts = members.map { value, field in
             let text = json(value, field.type)
+            let name = isForDocuments ? ExtendedJSON.escapedName(field.name) : ExtendedJSON.quoted(field.name)
             // concat_ws leaves out a NULL.
-            return DuckDB.constant(ExtendedJSON.quoted(field.name) + ":")
+            return DuckDB.constant(name + ":")
                 + " || " + (field.isSparse ? "(\(text))" : "coalesce(\(text), 'null')")
         }
         return "'{' || concat_ws(',', \(parts.joined(separator: ", "))) || '}'"
@@ -114,8 +140,10 @@ struct ValueSQL {
         case .blob: return #"'{"$binary":{"base64":"' || to_base64(\#(value)) || '","subType":"00"}}'"#
         case .uuid, .uuidText: return #"'{"$uuid":' || \#(quoted(value)) || '}'"#
         case .objectID: return #"'{"$oid":' || \#(quoted(value)) || '}'"#
-        // Parsing it keeps a changed value from ending its document.
-        case .extendedJSON: return "json(\(value))::VARCHAR"
+        // A changed value must not end its document or its line. `json` reports what is wrong, but would undo escapes.
+        case .extendedJSON:
+            return
+                #"CASE WHEN json_valid(\#(value)) THEN regexp_replace(\#(value), '[\r\n]', ' ', 'g') ELSE json(\#(value))::VARCHAR END"#
         case .date: return midnight(value)
         default: return scalar.isTimestamp ? timestamp(value, scalar) : plainJSON(value, type)
         }
@@ -128,6 +156,9 @@ extension ParquetType.Scalar {
     package var isTimestamp: Bool {
         [.timestamp, .timestampNanoseconds, .localTimestamp, .localTimestampNanoseconds].contains(self)
     }
+
+    /// CQL's symbol for the unit of a duration.
+    var durationUnit: String? { [.seconds: "s", .milliseconds: "ms", .microseconds: "us", .nanoseconds: "ns"][self] }
 
     /// The size of the smallest signed integer that holds its values; nil if it is no integer.
     package var integerBits: Int? {

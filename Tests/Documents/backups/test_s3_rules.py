@@ -13,6 +13,9 @@ import subprocess
 import threading
 import urllib.parse
 
+import duckdb_cli
+import pyarrow as pa
+import pyarrow.parquet as pq
 import pytest
 from nodes import BINARY, wait_for
 from object_storage import fill
@@ -120,6 +123,60 @@ def test_a_bucket_with_locks_encryption_equal_parts_and_no_deletes(mock, node, d
     assert [each["state"] for each in admin(None, "listbackups", "s3://bucket", environment=environment)["backups"]] == [
         "complete"
     ] * 2
+
+
+@pytest.fixture
+def tool(node, db, tmp_path):
+    """Runs the import or the export with a mock. `@` stands for the test's database."""
+
+    def run(s3, command, code=0, **variables):
+        port = ["--document-port", str(node.port)] if "--documents" in command else ["--port", str(node.cql_port)]
+        words = [BINARY, *command.replace("@", db.name).split(), "--host", "127.0.0.1", *port]
+        done = subprocess.run(
+            words, cwd=tmp_path, env=s3.environment | KEYS | variables, capture_output=True, text=True, check=False
+        )
+        assert done.returncode == code, done.stdout + done.stderr
+        return done.stdout + done.stderr
+
+    return run
+
+
+def test_an_export_sends_parts_of_the_chosen_size(mock, tool, db):
+    s3 = mock()
+    db.a.insert_many({"_id": n, "text": "x" * (1 << 20)} for n in range(6))
+    tool(s3, "export --documents @.a s3://bucket/a.ndjson", THOLOS_S3_PART_MIB="5")
+    assert [len(part) for part in s3.parts[:-1]] == [5 << 20]
+    assert [json.loads(line) for line in s3.objects["a.ndjson"].splitlines()] == list(db.a.find())
+
+
+def test_an_import_reads_or_names_every_object(mock, tool, db):
+    s3 = mock(lambda request: None if request.query.get("prefix", "in").startswith("in") else refusal(403, "AccessDenied"))
+    keys = ["in//a.json", "in/b///a.json", "in/c.json", "in/c.json/a.json", "in/\u00e9.json", "in/e\u0301.json", "in/"]
+    s3.objects.update({key: json.dumps({"_id": key}).encode() for key in keys})
+    assert "s3://bucket/in/ is skipped" in tool(s3, "import --documents @.a s3://bucket/in/")
+    tool(s3, "import --documents @.b s3://bucket/in/**/*.json")
+    assert set(db.a.distinct("_id")) == set(db.b.distinct("_id")) == set(keys[:-1])
+    s3.objects["in/_delta_log/0.json"] = b"{}"
+    assert "Delta" in tool(s3, "import --documents @.a s3://bucket/in/b", code=2)
+
+
+def test_small_parquet_files_are_downloaded_once(mock, tool, table_tools):
+    keys = []
+    s3 = mock(lambda request: keys.append(request.key))
+    for number in range(3):
+        pq.write_table(pa.table({"id": [number]}), file := pa.BufferOutputStream())
+        s3.objects[f"{number}.parquet"] = file.getvalue().to_pybytes()
+    tool(s3, "import --create --key id @.t s3://bucket", THOLOS_DUCKDB=f"{os.path.dirname(duckdb_cli.__file__)}/duckdb")
+    assert list(filter(None, keys)) == list(s3.objects)
+    assert len(table_tools.query("SELECT id FROM t")) == 3
+
+
+def test_an_empty_session_token_is_none(mock, tmp_path):
+    s3 = mock(lambda request: refusal(403, "SignatureDoesNotMatch") if "token" in request.headers["authorization"] else None)
+    keys = json.dumps({"AccessKeyId": "made-up", "SecretAccessKey": "made-up", "SessionToken": ""})
+    (tmp_path / "config").write_text(f"[default]\ncredential_process = echo '{keys}'\n")
+    environment = s3.environment | {"AWS_CONFIG_FILE": str(tmp_path / "config")}
+    assert admin(None, "listbackups", "s3://bucket", environment=environment) == {"backups": []}
 
 
 def test_a_series_is_pruned_and_followed_in_a_bucket(mock, node, db):

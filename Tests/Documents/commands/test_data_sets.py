@@ -1,6 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
 """`tholos import` of many files: folders with fields, patterns, shared types and repeated keys."""
 
+import shutil
+
 import pytest
 from nodes import BINARY
 
@@ -40,6 +42,25 @@ def test_folders_give_fields_also_to_rejected_records(load, table_tools):
     ]
     assert 'no column for "run"' in load("run=1/*.csv", {"run=1/a.csv": "id\n5\n"})
     assert "no file matches" in load("run=1/*.tsv", code=2)
+
+
+def test_a_folder_gives_the_empty_text(load, table_tools):
+    files = {"set/city=/a.csv": "id,n\n1,1\n2\n", "set/city=/b.json": '{"id": 3}', "set/city=Oslo/a.csv": "id\n4\n"}
+    load("--create --key id set", files, code=1)
+    load(f"--pad-rows {table_tools.database}.t.rejects.csv")
+    assert rows(table_tools, "id, city") == [(1, ""), (2, ""), (3, ""), (4, "Oslo")]
+
+
+@pytest.mark.parametrize(
+    ("name", "log"), [("Delta", "_delta_log/0.json"), ("Iceberg", "metadata/00002-a.metadata.json"), ("Hudi", ".hoodie/1.commit")]
+)
+def test_a_table_format_is_refused_from_any_path_inside_it(load, db, tmp_path, name, log):
+    load("--documents --raw-files lake", {f"lake/{log}": '{"log": 1}', "lake/data/day=1/a.json": '{"_id": 1}'})
+    assert list(db.t.find()) == [{"_id": 1, "day": 1}]
+    (tmp_path / "link").symlink_to("lake/data")
+    shutil.make_archive(tmp_path / "packed", "zip", tmp_path / "lake")
+    for path in ["lake", "lake/data", "l?ke/**/a.json", "lake/data/day=1/a.json", "link"] + ["packed.zip"] * (name != "Hudi"):
+        assert name in load(f"--documents {path}", code=2)
 
 
 def test_a_column_of_documents_has_one_type_in_all_files(load, db):

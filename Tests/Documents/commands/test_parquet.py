@@ -11,6 +11,8 @@ from decimal import Decimal
 
 import bson
 import duckdb_cli
+import pandas as pd
+import polars as pl
 import pyarrow as pa
 import pyarrow.parquet as pq
 import pytest
@@ -166,6 +168,71 @@ def test_damage_and_unsupported_types_are_named_before_anything_is_written(run, 
     for command in ["import --documents @.c good.parquet", "export --documents @.c out.parquet"]:
         assert "pip install duckdb-cli" in run(command, code=2)
     assert not list(tmp_path.glob("out*"))
+
+
+def test_an_index_and_durations_are_kept_where_the_target_has_a_place(run, table_tools, tmp_path):
+    waits = pd.to_timedelta([3600, -1], unit="s").as_unit("us")
+    pd.DataFrame({"id": [1, 2], "wait": waits}, pd.RangeIndex(9, 5, -2, name="ticket")).to_parquet(tmp_path / "in.parquet")
+    run("import --create --key ticket @.t in.parquet")
+    assert table_tools.query("SELECT id, wait FROM t WHERE ticket IN (7, 9)") == [{"id": 2, "wait": "-1s"}, {"id": 1, "wait": "1h"}]
+    table_tools.shell("-e", f"CREATE TABLE {table_tools.database}.old (id int PRIMARY KEY, wait bigint)")
+    said = run("import @.old in.parquet")
+    assert '"ticket" is left out' in said and '"wait" has durations, which are imported as numbers of microseconds' in said
+    assert table_tools.query("SELECT wait FROM old WHERE id = 1") == [{"wait": 3600 * 10**6}]
+
+
+def test_a_lost_meaning_is_named(run, tmp_path):
+    frame = pd.DataFrame({"month": pd.period_range("2024-01", periods=2, freq="M")}, pd.RangeIndex(2, name="n"))
+    pq.write_table(pa.table(frame).slice(1), tmp_path / "a.parquet")
+    pl.DataFrame([pl.Series("wide", [1], pl.Int128)]).write_parquet(tmp_path / "b.parquet")
+    said = run("import --documents @.c a.parquet b.parquet")
+    assert '"month" has the type pandas.period' in said and "2 values for 1 rows" in said and '"wide" has integers of 128' in said
+
+
+def test_a_first_text_keeps_its_byte_order_mark(run, tmp_path):
+    pq.write_table(pa.table({"id": ["\ufeffx", "x"]}), tmp_path / "in.parquet")
+    run("import --create --key id @.t in.parquet")
+    run("export @.t out.parquet")
+    assert rows(tmp_path / "out.parquet") == rows(tmp_path / "in.parquet")
+
+
+def test_names_of_type_wrappers_stay_names_also_in_rejected_records(run, db):
+    documents = [{"_id": 1, "a": {"$numberLong": "5"}, "mixed": [{"$oid": "x"}, bson.ObjectId()], "none": []}]
+    db.c.insert_many(documents)
+    run("export --documents @.c c.parquet")
+    run("import --documents @.c c.parquet", code=1)
+    run("import --documents @.again @.c.rejects.csv")
+    assert list(db.again.find()) == documents
+
+
+def test_a_wrong_page_checksum_names_its_column(run, db, tmp_path):
+    path = tmp_path / "in.parquet"
+    options = {"compression": "none", "write_statistics": False, "write_page_checksum": True, "row_group_size": 1}
+    pq.write_table(pa.table({"_id": [1, 2], "word": ["first", "right"]}), path, **options)
+    path.write_bytes(path.read_bytes().replace(b"right", b"wrong"))
+    assert '"word" is damaged' in run("import --documents @.c in.parquet", code=2)
+    run("import --documents --map word=- @.c in.parquet")
+    assert list(db.c.find().sort("_id")) == [{"_id": 1}, {"_id": 2}]
+
+
+def test_large_rows_are_read_in_slices_or_refused_by_column(table_tools, db, tmp_path, monkeypatch):
+    wrap_duckdb(monkeypatch, tmp_path, 'cat "$script" > last; duck "$@"')
+    table = pa.table({"_id": range(34), "text": ["x" * (500 << 10)] * 34, "huge": ["x" * (17 << 20)] + [None] * 33})
+    pq.write_table(table, tmp_path / "in.parquet")
+    command = [
+        "prlimit",
+        f"--data={512 << 20}",
+        BINARY,
+        "import",
+        *table_tools.import_place,
+        "--documents",
+        f"{db.name}.c",
+        "in.parquet",
+    ]
+    assert '"huge" has a value of about 17 MiB' in table_tools.run(command, code=2).stderr
+    table_tools.run([*command, "--map", "huge=-"])
+    assert list(db.c.find().sort("_id")) == table.drop_columns("huge").to_pylist()
+    assert (tmp_path / "last").read_text().count("COPY") == 2
 
 
 def wrap_duckdb(monkeypatch, tmp_path, commands):

@@ -112,12 +112,22 @@ final class DocumentShape {
         }
     }
 
+    /// Canonical Extended JSON, from which the import can tell a field named `$oid` from an ObjectId.
+    private static func extendedJSON(_ value: Value) -> String {
+        switch value {
+        case .array(let values): "[" + values.map(extendedJSON).joined(separator: ",") + "]"
+        case .document(let fields):
+            "{" + fields.map { "\(ExtendedJSON.escapedName($0.name)):\(extendedJSON($0.value))" }.joined(separator: ",") + "}"
+        default: ExtendedJSON.text(value, .canonical)
+        }
+    }
+
     /// Appends a value as the JSON that `ParquetWriter` takes.
     static func append(_ value: Value, as type: ParquetType, to bytes: inout [UInt8]) throws(ExportError) {
         func quote(_ text: String) { ExtendedJSON.append(.string(text), .relaxed, to: &bytes) }
         switch (value, type) {
         case (.null, _): bytes += "null".utf8
-        case (_, .scalar(.extendedJSON)): quote(ExtendedJSON.text(value, .canonical))
+        case (_, .scalar(.extendedJSON)): quote(extendedJSON(value))
         case (.bool, .scalar(.boolean)), (.string, .scalar(.text)), (.int32, .scalar(.int32)), (.int32, .scalar(.int64)),
             (.int32, .scalar(.double)), (.int64, .scalar(.int64)):
             ExtendedJSON.append(value, .relaxed, to: &bytes)

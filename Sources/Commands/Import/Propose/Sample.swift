@@ -73,6 +73,18 @@ struct Sample {
         for (place, field) in zip(places.dropFirst(firstOwn), file.parquetFields ?? []) {
             columns[place].declared = columns[place].declared?.holding(field) ?? field
         }
+        if file.needsDownload {
+            // Its own types are declared, so only those of its folders are missing.
+            for (place, field) in zip(places.dropFirst(file.rowNumber == nil ? 0 : 1), file.folderFields) {
+                Array((field.text ?? "").utf8).withView { text in
+                    guard !format.nulls.contains(text, isQuoted: false, isText: false) else { return }
+                    _ = columns[place].inference.observe(text, kind: .text, isString: false, line: 1)
+                    // The value belongs to no record of the sample.
+                    columns[place].declaredCount -= 1
+                }
+            }
+            return
+        }
         // Each earlier record, also a malformed one, had at least one byte, so no row number repeats.
         let reader = try file.records(job.environment, again: true, at: ImportPosition(read: size))
         var offset = reader.offset

@@ -7,8 +7,8 @@ internal import ToolSupport
 /// A field that all records of a file get from a folder in its path, such as `year=2024`. Spark, Hive and DuckDB write such folders.
 struct FolderField {
     let name: String
-    /// Empty for null.
-    let text: String
+    /// Nil for null.
+    let text: String?
     /// Whether documents get it as a number, because it is one in all folders of its name.
     var isInteger: Bool = true
 
@@ -20,15 +20,18 @@ struct FolderField {
             let name = folder[..<sign].percentDecoded
             let text = folder[sign...].dropFirst()
             fields.removeAll { $0.name == name }
-            fields.append(FolderField(name: name, text: text == "__HIVE_DEFAULT_PARTITION__" ? "" : text.percentDecoded))
+            fields.append(FolderField(name: name, text: text == "__HIVE_DEFAULT_PARTITION__" ? nil : text.percentDecoded))
         }
         return fields
     }
 
     /// Whether a number would lose nothing of the text.
-    var isPlainInteger: Bool { text.isEmpty || Int(text)?.description == text }
+    var isPlainInteger: Bool { text.flatMap { Int($0) }?.description == text }
 
-    var value: Value { text.isEmpty ? .null : Int(text).flatMap { isInteger ? .integer($0) : nil } ?? .string(text) }
+    var value: Value {
+        guard let text else { return .null }
+        return Int(text).flatMap { isInteger ? .integer($0) : nil } ?? .string(text)
+    }
 
     func isNamed(_ other: String) -> Bool { FieldName.folded(other) == FieldName.folded(name) }
 
@@ -45,8 +48,8 @@ struct FolderField {
             let comma = rest.first { $0 > 0x20 } == UInt8(ascii: "}") ? "" : ","
             return Array("{\(key):\(ExtendedJSON.text(value))\(comma)".utf8) + rest
         }
-        let escaped = text.utf8.flatMap { $0 == dialect.quote || $0 == dialect.escape ? [$0, $0] : [$0] }
-        let quote = dialect.quote == 0 || text.isEmpty ? [] : [dialect.quote]
+        let escaped = (text ?? "").utf8.flatMap { $0 == dialect.quote || $0 == dialect.escape ? [$0, $0] : [$0] }
+        let quote = dialect.quote == 0 || text == nil ? [] : [dialect.quote]
         return quote + escaped + quote + [dialect.delimiter] + record
     }
 }

@@ -40,6 +40,8 @@ extension RecordReader {
         var padsShortRows: Bool = false
         var lineEnd: UInt8 = 0x0A
         var framing: Framing = .lines
+        /// The rows of a Parquet file have no byte order mark, and escape the names that begin with `$`.
+        var isFromParquet: Bool = false
         /// Nil takes every row as it is.
         var cleanup: Cleanup?
         /// Whether rows are examined for signs of a wrong dialect.

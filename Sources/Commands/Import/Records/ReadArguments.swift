@@ -44,6 +44,9 @@ package struct ReadArguments: ParsableArguments {
     @Flag(help: "CSV: read the missing last fields of a short row as null, instead of rejecting it.")
     var padRows: Bool = false
 
+    @Flag(help: "Import the data files of a Delta Lake, Iceberg or Hudi table, including its deleted rows.")
+    var rawFiles: Bool = false
+
     @Option(
         help: ArgumentHelp(
             "The text encoding, such as windows-1252 or utf-16. (default: UTF-8; UTF-16 is detected)",
@@ -97,6 +100,7 @@ package struct ReadArguments: ParsableArguments {
         options.skipLines = skip
         options.trims = trim
         options.padsShortRows = padRows
+        options.takesRawFiles = rawFiles
         if let encoding { _ = try TranscodingSource(BytesSource([]), encoding: TranscodingSource.name(of: encoding)) }
         options.encoding = encoding
         if let decimal {

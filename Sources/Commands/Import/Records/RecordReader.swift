@@ -89,7 +89,7 @@ package final class RecordReader {
             return
         }
         while filled < 3, !sourceEnded { try fill() }
-        if filled >= 3, (load(0), load(1), load(2)) == (0xEF, 0xBB, 0xBF) { position = 3 }
+        if filled >= 3, !dialect.isFromParquet, (load(0), load(1), load(2)) == (0xEF, 0xBB, 0xBF) { position = 3 }
     }
 
     deinit { window.deallocate() }
@@ -157,10 +157,10 @@ package final class RecordReader {
         return .record
     }
 
-    private func prepend(_ text: String) {
+    private func prepend(_ text: String?) {
         let start = fields.pointee.bytes.count
-        fields.pointee.bytes.append(utf8: text)
-        fields.pointee.endField(from: start, isQuoted: false)
+        fields.pointee.bytes.append(utf8: text ?? "")
+        fields.pointee.endField(from: start, isQuoted: text == "")
         fields.pointee.rotate()
     }
 
@@ -174,14 +174,14 @@ package final class RecordReader {
     }
 
     /// Returns false if the object has the field already.
-    private func add(_ text: String, named name: String) -> Bool {
+    private func add(_ text: String?, named name: String) -> Bool {
         scratch.removeAll()
         scratch.append(utf8: name)
         let slot = slot(max(names.count - 1, 0))
         guard fields.pointee.kind(slot) == .absent else { return false }
         let start = fields.pointee.bytes.count
-        fields.pointee.bytes.append(utf8: text)
-        fields.pointee.set(slot, kind: text.isEmpty ? .null : .literal, from: start)
+        fields.pointee.bytes.append(utf8: text ?? "")
+        fields.pointee.set(slot, kind: text == nil ? .null : text == "" ? .text : .literal, from: start)
         return true
     }
 

@@ -22,6 +22,8 @@ struct InputFile {
     private(set) var folderFields: [FolderField] = []
     /// The columns of a Parquet file, whose rows are read as CSV or JSON; nil for other formats.
     private(set) var parquetFields: [ParquetType.Field]?
+    /// Whether reading a single record would download the whole file again.
+    private(set) var needsDownload: Bool = false
     /// The first of the examined lines that is not UTF-8, if no encoding is known.
     private(set) var undecodedLine: Int?
     /// Whether the file has nothing but blanks.
@@ -53,13 +55,17 @@ struct InputFile {
     }
 
     /// The rows of a Parquet file.
-    init(parquet bytes: InputBytes, copies: ParquetCopies, job: ImportJob) throws(ImportError) {
-        let (fields, rows) = try ParquetSource.open(bytes, copies: copies, job: job)
+    init(parquet bytes: InputBytes, copies: ParquetCopies, table: ImportTable?, job: ImportJob) throws(ImportError) {
+        let (reader, rows) = try ParquetSource.open(bytes, copies: copies, table: table, job: job)
+        let fields = reader.columns.map(\.field)
         self.bytes = rows
         parquetFields = fields
+        notes = ParquetSource.warnings(of: reader, table: table, options: job.options)
+        needsDownload = InputStore.isInS3(bytes.path) && !copies.keeps(bytes)
         rowNumber = job.options.rowNumber
         dialect = RecordReader.Dialect(format: job.options.isDocuments ? .ndjson : .csv)
         dialect.escape = 0
+        dialect.isFromParquet = !job.options.isDocuments || reader.mayEscapeNames
         guard !job.options.isDocuments else { return }
         header = fields.map(\.name) + (fields.count == 1 ? ["-"] : [])
         try addRowNumberToHeader()

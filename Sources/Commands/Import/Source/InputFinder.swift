@@ -11,6 +11,7 @@ struct InputFinder {
     /// The table that the files go into, if it exists: its column names identify a header row.
     private let table: ImportTable?
     private let store: InputStore
+    private let tables: TableFormatFinder
     private let copies: ParquetCopies = ParquetCopies()
 
     private static let dataEndings: Set<Substring> = ["csv", "tsv", "tab", "psv", "json", "ndjson", "jsonl", "bson"]
@@ -23,6 +24,7 @@ struct InputFinder {
         self.job = job
         self.table = table
         store = InputStore(environment: job.environment, interruption: job.interruption)
+        tables = TableFormatFinder(takesRawFiles: job.options.takesRawFiles, names: store.names)
     }
 
     /// Returns the files in order, and reports what was detected in them.
@@ -30,16 +32,22 @@ struct InputFinder {
         guard job.options.files.count(where: { $0 == "-" }) <= 1 else { throw .usage("standard input (-) can be read only once") }
         var files: [InputFile] = []
         for path in job.options.files {
-            guard let listed = try listedFiles(path) else {
+            guard let all = try listedFiles(path) else {
+                if path != "-" { _ = try admits(path) }
                 files += try open(path, isListed: false)
                 continue
             }
+            var listed: [String] = []
+            for file in all where try admits(file) { listed.append(file) }
             var found: [InputFile] = []
             let names = listed.map { String($0.trimmingPrefix(InputStore.join(path, ""))) }
             for index in select(names, in: path) { found += try open(listed[index], isListed: true) }
             guard !found.isEmpty else { throw .usage("\(path) has no files to import") }
             say("\(path): \(found.count.grouped) \(found.count == 1 ? "file" : "files"), read in the order of their names")
             files += found
+        }
+        for path in store.namelessObjects.sorted() {
+            say("warning: the object \(path) is skipped, because its key ends with a slash")
         }
         report(files)
         if job.options.detects { try addFolderFields(to: &files) }
@@ -81,6 +89,8 @@ struct InputFinder {
 
     // MARK: Folders
 
+    private func admits(_ path: String) throws(ImportError) -> Bool { try tables.admits(InputStore.resolved(path)) }
+
     /// The files that a folder or a pattern stands for; nil for any other path.
     private func listedFiles(_ path: String) throws(ImportError) -> [String]? {
         guard path != "-" else { return nil }
@@ -101,11 +111,6 @@ struct InputFinder {
         let entries = try store.entries(of: folder) { name in
             names.insert(name)
             return isWanted(name)
-        }
-        guard names.isDisjoint(with: ["_delta_log", ".hoodie"]) else {
-            throw .usage(
-                "\(folder) is a Delta Lake or Hudi table, whose files also hold deleted rows; write it as plain Parquet first"
-            )
         }
         if names.contains(ExportFolder.manifest), !names.contains(ExportFolder.success) {
             say("warning: \(folder) is an export that is not complete; run that export again to finish it")
@@ -171,7 +176,14 @@ struct InputFinder {
         }
         let entries = try ArchiveSource.entries(of: try bytes.open(job.environment, true))
         var files: [InputFile] = []
-        for index in select(entries.map(\.name), in: path).sorted(by: { entries[$0].name < entries[$1].name }) {
+        let folders = Dictionary(grouping: entries.map(\.name)) { FilePath.parent(of: $0) ?? "" }
+        let tables = TableFormatFinder(takesRawFiles: job.options.takesRawFiles) { folder in
+            folders[folder]?.map { FilePath.name(of: $0) }
+        }
+        var admitted: [Int] = []
+        for index in entries.indices where try tables.admits(entries[index].name) { admitted.append(index) }
+        let chosen = select(admitted.map { entries[$0].name }, in: path).map { admitted[$0] }
+        for index in chosen.sorted(by: { entries[$0].name < entries[$1].name }) {
             var entry = bytes.converted { (source) throws(ImportError) in try ArchiveSource(source, packing: .zip, entry: index) }
             entry.path = TerminalText.escaped("\(path)/\(entries[index].name)")
             entry.identity = FileIdentity(path: entry.path, size: entries[index].size, checksum: identity.checksum)
@@ -189,7 +201,7 @@ struct InputFinder {
             bytes = bytes.converted(by: packing.unpacking)
             head = try bytes.head(job.environment)
         }
-        if isParquet(bytes.path, head: head) { return [try InputFile(parquet: bytes, copies: copies, job: job)] }
+        if isParquet(bytes.path, head: head) { return [try InputFile(parquet: bytes, copies: copies, table: table, job: job)] }
         if let advice = Packing.unsupported(head: head) { throw .usage("\(bytes.path) is \(advice)") }
         if head.isEmpty, isListed { return [] }
         // A table with these columns is meant to hold a reject file as it is.

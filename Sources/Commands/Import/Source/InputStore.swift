@@ -15,8 +15,12 @@ final class InputStore {
     private let environment: Environment
     private let interruption: Interruption
     private var buckets: [String: S3Bucket] = [:]
-    /// The objects that have been listed, by their addresses.
-    private var objects: [String: S3Connection.Object] = [:]
+    /// The objects that have been listed, by the bytes of their addresses: equal strings may be different keys.
+    private var objects: [[UInt8]: S3Connection.Object] = [:]
+    /// The subfolders of the folders in S3 that have been listed.
+    private var subfolders: [String: Set<String>] = [:]
+    /// The listed objects that have content, although their keys are those of folders.
+    private(set) var namelessObjects: Set<String> = []
 
     init(environment: Environment, interruption: Interruption) {
         self.environment = environment
@@ -28,16 +32,16 @@ final class InputStore {
     /// Nil if there is nothing.
     func kind(_ path: String) throws(ImportError) -> Kind? {
         try explained {
-            guard let address = try S3Address(path) else {
+            guard let address = try S3Address(path, allowsEmptyParts: true) else {
                 return try environment.fileSystem.kind(path).map { $0 == .directory ? .folder : .file }
             }
             let isKey = !address.prefix.isEmpty && !path.hasSuffix("/")
-            if isKey, objects[path] == nil {
-                objects[path] = try bucket(address).connection.object(String(address.prefix.dropLast()))
+            if isKey, objects[Array(path.utf8)] == nil {
+                objects[Array(path.utf8)] = try bucket(address).connection.object(String(address.prefix.dropLast()))
             }
             // Hadoop marks a folder with an empty object of its name.
-            if objects[path]?.size ?? 0 > 0 { return .file }
-            return try !entries(of: path).isEmpty ? .folder : objects[path] == nil ? nil : .file
+            if objects[Array(path.utf8)]?.size ?? 0 > 0 { return .file }
+            return try !entries(of: path).isEmpty ? .folder : objects[Array(path.utf8)] == nil ? nil : .file
         }
     }
 
@@ -47,27 +51,62 @@ final class InputStore {
     func entries(of folder: String, isWanted: (String) -> Bool = { _ in true }) throws(ImportError) -> [(name: String, kind: Kind)]
     {
         try explained {
-            guard let address = try S3Address(folder) else {
+            guard let address = try S3Address(folder, allowsEmptyParts: true) else {
                 return try environment.fileSystem.list(folder.isEmpty ? "." : folder).filter(isWanted).map {
                     ($0, try kind(Self.join(folder, $0)) ?? .file)
                 }
             }
             let listed = try bucket(address).connection.list(address.prefix)
             func name(_ key: String) -> String { String(decoding: key.utf8.dropFirst(address.prefix.utf8.count), as: UTF8.self) }
-            var kinds: [String: Kind] = [:]
+            // The empty name between two slashes is listed as a slash, so that `join` keeps it.
+            let folders = listed.prefixes.map(name).map { $0 == "/" ? $0 : String($0.unicodeScalars.dropLast()) }
+            let folderNames = Set(folders)
+            subfolders[Self.join(folder, "")] = folderNames
+            var found: [(name: String, kind: Kind)] = folders.map { ($0, .folder) }
             for object in listed.objects {
-                objects[Self.join(folder, name(object.key))] = object
-                kinds[name(object.key)] = .file
+                let name = name(object.key)
+                let path = Self.join(folder, name)
+                let isFolderMarker = object.size == 0 && (name.isEmpty || folderNames.contains(name))
+                guard !isFolderMarker else { continue }
+                if name.isEmpty {
+                    namelessObjects.insert(path)
+                } else {
+                    objects[Array(path.utf8)] = object
+                    found.append((name, .file))
+                }
             }
-            for prefix in listed.prefixes { kinds[String(name(prefix).dropLast())] = .folder }
-            return kinds.filter { !$0.key.isEmpty && isWanted($0.key) }.sorted { $0.key < $1.key }.map { ($0.key, $0.value) }
+            return found.filter { isWanted($0.name) }.sorted { $0.name < $1.name }
         }
+    }
+
+    /// The names of the files in a folder that may be outside the input; nil if it is missing or may not be listed.
+    func names(in folder: String) throws(ImportError) -> [String]? {
+        try explained {
+            guard let address = try S3Address(folder, allowsEmptyParts: true) else {
+                return try? environment.fileSystem.list(folder)
+            }
+            let name = FilePath.name(of: folder)
+            guard subfolders[String(folder.dropLast(name.count))]?.contains(name) != false else { return nil }
+            do {
+                let keys = try bucket(address).connection.list(address.prefix).objects.map(\.key)
+                return keys.isEmpty ? nil : keys.map { FilePath.name(of: $0) }
+            } catch let error as S3Error where error.code == "AccessDenied" {
+                return nil
+            }
+        }
+    }
+
+    /// The absolute path without links, if it is that of a local file.
+    static func resolved(_ path: String) -> String {
+        guard !isInS3(path), let resolved = realpath(path, nil) else { return path }
+        defer { free(resolved) }
+        return String(cString: resolved)
     }
 
     func bytes(_ path: String) throws(ImportError) -> InputBytes {
         guard Self.isInS3(path) else { return try InputBytes(path: path, environment: environment, interruption: interruption) }
         return try explained {
-            guard let address = try S3Address(path), let object = objects[path] else {
+            guard let address = try S3Address(path, allowsEmptyParts: true), let object = objects[Array(path.utf8)] else {
                 throw ImportError.usage("\(path) does not exist")
             }
             let bucket = try bucket(address)
@@ -90,7 +129,8 @@ final class InputStore {
         let fixed = parts.prefix { !Self.isPattern($0) }
         let root = fixed.map { $0 + "/" }.joined()
         let rest = parts.dropFirst(fixed.count).filter { !$0.isEmpty }.map(String.init) + (parts.last == "**" ? ["*"] : [])
-        var found: [String: Kind] = [:]
+        var found: [(path: String, kind: Kind)] = []
+        var seen: [Kind: Set<[UInt8]>] = [:]
         func visit(_ folder: String, _ parts: ArraySlice<String>, depth: Int) throws(ImportError) {
             guard let part = parts.first else { return }
             try Self.check(depth: depth, of: folder)
@@ -98,7 +138,8 @@ final class InputStore {
             for (name, kind) in try entries(of: folder, isWanted: { isWanted($0) && fnmatch(part, $0, 0) == 0 }) {
                 let path = Self.join(folder, name)
                 if parts.count == 1 {
-                    if kind == .file || !rest.contains("**") { found[path] = kind }
+                    guard kind == .file || !rest.contains("**") else { continue }
+                    if seen[kind, default: []].insert(Array(path.utf8)).inserted { found.append((path, kind)) }
                 } else if kind == .folder {
                     try visit(path, part == "**" ? parts : parts.dropFirst(), depth: depth + 1)
                 }
@@ -106,7 +147,7 @@ final class InputStore {
         }
         let start = root.isEmpty ? .folder : try kind(root)
         if start == .folder { try visit(root, rest[...], depth: 0) }
-        return found.sorted { $0.key < $1.key }.map { ($0.key, $0.value) }
+        return found.sorted { $0.path < $1.path }
     }
 
     static func check(depth: Int, of folder: String) throws(ImportError) {

@@ -1,19 +1,25 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import Bytes
+internal import CQL
 internal import Environment
+internal import Model
 internal import Parquet
 
 /// Gives DuckDB files in which it can seek. What is in S3, in an archive or in a pipe is copied to a temporary file.
 final class ParquetCopies {
-    /// Only the last copy is kept, unless it is that of a pipe.
-    private var last: (path: String, file: OpenFile)?
-    private var pipes: [String: OpenFile] = [:]
+    private static let keptSizeMax: Int = 256 << 20
+    private static let keptCountMax: Int = 100
+
+    /// By the bytes of their paths: the copies of pipes, and of the first files, which are read again for a sample.
+    private var kept: [[UInt8]: OpenFile] = [:]
+    private var copiedSize: Int = 0
+
+    func keeps(_ bytes: InputBytes) -> Bool { kept[Array(bytes.path.utf8)] != nil }
 
     func file(of source: any ByteSource, _ bytes: InputBytes, _ job: ImportJob) throws -> OpenFile {
         if source is FileByteSource { return try OpenFile(path: bytes.path) }
-        if let file = pipes[bytes.path] ?? (last?.path == bytes.path ? last?.file : nil) { return file }
-        last = nil
+        if let file = kept[Array(bytes.path.utf8)] { return file }
         let file = try OpenFile()
         let window = try InputWindow(source, offset: 0)
         while try window.has(1) {
@@ -21,7 +27,10 @@ final class ParquetCopies {
             try file.append(window.bytes.array)
             window.consume(window.bytes.count)
         }
-        if bytes.identity == nil { pipes[bytes.path] = file } else { last = (bytes.path, file) }
+        if bytes.identity == nil || copiedSize < Self.keptSizeMax && kept.count < Self.keptCountMax {
+            kept[Array(bytes.path.utf8)] = file
+        }
+        copiedSize += file.size
         return file
     }
 }
@@ -45,12 +54,14 @@ final class ParquetSource: ByteSource {
     static func open(
         _ bytes: InputBytes,
         copies: ParquetCopies,
+        table: ImportTable?,
         job: ImportJob
-    ) throws(ImportError) -> (fields: [ParquetType.Field], rows: InputBytes) {
+    ) throws(ImportError) -> (reader: ParquetReader, rows: InputBytes) {
+        let destination = try destinations(in: table, options: job.options)
         let reader: ParquetReader
         do {
             let file = try copies.file(of: try bytes.open(job.environment, false), bytes, job)
-            reader = try ParquetReader(file, interruption: job.interruption)
+            reader = try ParquetReader(file, interruption: job.interruption, destination: destination)
         } catch ParquetError.failure(let reason) {
             throw .usage("\(bytes.path) cannot be read as Parquet: \(reason)")
         } catch {
@@ -61,7 +72,7 @@ final class ParquetSource: ByteSource {
             let option = "--map " + TableProposal.argument(column.field.name + "=-")
             throw .usage("\(bytes.path): the column \"\(column.field.name)\" \(flaw); \(option) leaves it out")
         }
-        let rows = bytes.converted { (source) throws(ImportError) in
+        var rows = bytes.converted { (source) throws(ImportError) in
             do {
                 let file = try copies.file(of: source, bytes, job)
                 let process = job.options.isDocuments ? try reader.json(of: file) : try reader.csv(of: file)
@@ -70,7 +81,52 @@ final class ParquetSource: ByteSource {
                 throw ImportError(error, reading: bytes.path)
             }
         }
-        return (reader.columns.map(\.field), rows)
+        // Release 0.3.0 made other text of such files, so its offsets must not be resumed.
+        if reader.usesMetadata || job.options.isDocuments && reader.mayEscapeNames {
+            rows.identity = rows.identity.map { FileIdentity(path: $0.path, size: $0.size, checksum: ~$0.checksum) }
+        }
+        return (reader, rows)
+    }
+
+    /// Tells where a field goes. Durations stay numbers in a document, in a key, and in a column of another type.
+    private static func destinations(
+        in table: ImportTable?,
+        options: ImportOptions
+    ) throws(ImportError) -> (String) -> ParquetReader.Destination {
+        if options.isDocuments { return { _ in .withoutDurations } }
+        let renames = options.values.fieldColumns
+        guard let table else {
+            let keys = options.key.map { (try? KeyClause($0))?.columns ?? [$0] } ?? []
+            let typed = try options.values.chosenTypes().filter { !$0.type.containsDuration }.map(\.column)
+            let others = Set((keys + typed).map { FieldName.folded($0) })
+            return { name in
+                [name, renames[name] ?? name].contains { others.contains(FieldName.folded($0)) }
+                    ? .withoutDurations : .withDurations
+            }
+        }
+        let mapping = try FieldMapping(table, renames: renames)
+        return { name in
+            guard let target = mapping.target(name) else { return .missing }
+            guard case .column(let index) = target, table.columns[index].type.containsDuration else { return .withoutDurations }
+            return .withDurations
+        }
+    }
+
+    /// What the file means and the import does not keep.
+    static func warnings(of reader: ParquetReader, table: ImportTable?, options: ImportOptions) -> [String] {
+        var texts = reader.warnings
+        for column in reader.columns where options.values.fieldColumns[column.field.name] != "-" {
+            let name = column.field.name
+            texts += column.warnings.map { "the column \"\(name)\" \($0)" }
+            guard table == nil, !options.isDocuments, column.field.origin == nil, options.values.fieldColumns[name] == nil,
+                let time = FieldMapping.cellTime(name),
+                time.name.isEmpty || reader.columns.contains(where: { $0.field.name == time.name })
+            else { continue }
+            texts.append(
+                "the column \"\(name)\" is applied as a \(time.isWriteTime ? "write time" : "TTL"); --map FIELD=COLUMN stores it"
+            )
+        }
+        return texts.map { "warning: " + $0 }
     }
 
     /// An estimate from the lines that have been read.

@@ -37,7 +37,9 @@ final class S3ByteSource: ByteSource {
 
     /// The bytes from `consumed` to the end of their block.
     private func rest() throws(ImportError) -> ArraySlice<UInt8> {
-        if let block = bucket.block, block.key == object.key, block.bytes.indices.contains(consumed - block.start) {
+        if let block = bucket.block, block.key.utf8.elementsEqual(object.key.utf8),
+            block.bytes.indices.contains(consumed - block.start)
+        {
             return block.bytes[(consumed - block.start)...]
         }
         let end = min(consumed + (consumed == 0 ? Self.firstBlockSize : S3Connection.responseSizeMax), object.size)

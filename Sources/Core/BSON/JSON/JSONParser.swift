@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import Bytes
+package import Bytes
 internal import Model
 
 /// Encodes JSON as BSON in one pass, without a tree.
@@ -9,15 +9,18 @@ internal import Model
 struct JSONParser: ~Copyable {
     private var scanner: JSONScanner
     private var output: ByteWriter
+    /// The text, if a name in it whose `$` is escaped is no wrapper's key.
+    private var escapedText: ByteView?
 
     private init(_ text: ByteView) {
         scanner = JSONScanner(text)
         output = ByteWriter(capacity: text.count + 64)
     }
 
-    static func parse(_ text: ByteView) throws(JSONProblem) -> Value {
+    static func parse(_ text: ByteView, keepsEscapedNames: Bool = false) throws(JSONProblem) -> Value {
         if let offset = text.firstInvalidUTF8Index { throw JSONProblem(offset: offset, reason: "the text is not UTF-8") }
         var parser = JSONParser(text)
+        if keepsEscapedNames { parser.escapedText = text }
         return try parser.topValue()
     }
 
@@ -58,10 +61,11 @@ struct JSONParser: ~Copyable {
                 guard scanner.peek() == UInt8(ascii: "\"") else { throw scanner.problem("expected a name in double quotes") }
                 let typeAt = output.count
                 output.append(0 as UInt8)
+                let nameAt = scanner.offset + 1
                 try scanner.string(into: &output)
                 let name = output.view.dropFirst(typeAt + 1)
                 guard name.cStringLength == name.count else { throw scanner.problem("a field name cannot contain NUL") }
-                if !name.isEmpty, name[0] == UInt8(ascii: "$") { hasDollarName = true }
+                if !name.isEmpty, name[0] == UInt8(ascii: "$"), escapedText?[nameAt] != UInt8(ascii: "\\") { hasDollarName = true }
                 output.append(0 as UInt8)
                 try scanner.expect(UInt8(ascii: ":"))
                 try value(typeAt: typeAt, depth: depth)
@@ -140,5 +144,22 @@ struct JSONParser: ~Copyable {
         output.append(0 as UInt8)
         guard output.count <= 1 << 30 else { throw scanner.problem("the value takes more than 1 GiB as BSON") }
         output.putLittleEndian(Int32(output.count - start - uncounted), at: start)
+    }
+}
+
+extension ExtendedJSON {
+    /// Like `parse`, but a name that `escapedName` has written stays a name, even `$oid`. Extended JSON itself has no such escape.
+    package static func parseKeepingEscapedNames(_ text: ByteView) throws(DocumentError) -> Value {
+        do {
+            return try JSONParser.parse(text, keepsEscapedNames: true)
+        } catch {
+            throw DocumentError(.failedToParse, "invalid JSON at byte \(error.offset + 1): \(error.reason)")
+        }
+    }
+
+    /// A name in quotes, with a leading `$` written as `\u0024`.
+    package static func escapedName(_ name: String) -> String {
+        let text = quoted(name)
+        return name.utf8.first == UInt8(ascii: "$") ? #""\u0024"# + String(decoding: text.utf8.dropFirst(2), as: UTF8.self) : text
     }
 }

@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import CQLProtocol
-internal import Model
+package import Model
 
 extension CQLType {
     /// Whether durations, which have no order, are in values of the type.
-    var containsDuration: Bool {
+    package var containsDuration: Bool {
         switch self {
         case .duration: true
         case .list(let element, _), .set(let element, _), .vector(let element, _): element.containsDuration
