@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import BSON
+internal import MongoProtocol
 internal import ToolSupport
 
 /// Applies events by reading what they name from the source again.
@@ -20,6 +21,7 @@ struct ChangeApplier {
     func apply(_ events: [Document]) async throws {
         var changed: [CollectionName: [Value]] = state.entries.mapValues(\.blocked).filter { !$0.value.isEmpty }
         var deleted: [CollectionName: [Value]] = [:]
+        var inserted: [CollectionName: Set<[UInt8]>] = [:]
         var databases: Set<String> = []
         for event in events {
             // Only an `_id` can make an event unreadable, and the event does not even tell its collection then.
@@ -30,6 +32,7 @@ struct ChangeApplier {
                 guard source.client.database ?? name.database == name.database else { continue }
                 if let id = event["documentKey"]?.asDocument?["_id"] {
                     changed[name, default: []].append(id)
+                    if type == "insert", catalog.wanted[name]?.isCapped != false { inserted[name, default: []].insert(id.key) }
                     if type == "delete" { deleted[name, default: []].append(id) }
                     if catalog.listed[name] != nil { continue }
                 }
@@ -47,7 +50,10 @@ struct ChangeApplier {
             let ids: [Value] = all.filter { seen.insert($0.key).inserted }
             state.forgetSetAside(ids, of: name)
             if definition.isCapped {
-                if try await refreshInOrder(ids, of: name, deleted: Set((deleted[name] ?? []).map(\.key))) { continue }
+                // Stored documents shrink or go before new ones need their room.
+                let new = inserted[name] ?? []
+                let ordered = ids.filter { !new.contains($0.key) } + ids.filter { new.contains($0.key) }
+                if try await refreshInOrder(ordered, of: name, deleted: Set((deleted[name] ?? []).map(\.key))) { continue }
                 state.reset(name)
                 try await catalog.apply()
                 continue
@@ -83,7 +89,7 @@ struct ChangeApplier {
         return blocked
     }
 
-    /// Writes the documents of a capped collection in the order of their events. Returns false if only a new copy keeps the order.
+    /// Writes the documents of a capped collection in the given order. Returns false if only a new copy keeps the order.
     private func refreshInOrder(_ ids: [Value], of name: CollectionName, deleted: Set<[UInt8]>) async throws -> Bool {
         let writer: BatchWriter = migration.writer(for: name)
         var (start, step): (Int, Int) = (0, 64)
@@ -106,6 +112,17 @@ struct ChangeApplier {
             guard try await writer.replace(part.compactMap { held[$0.key] }, isOrdered: true).isEmpty else { return false }
             start += part.count
         }
-        return true
+        return try await !hasEvictedTooMuch(name)
+    }
+
+    /// Whether the copy has evicted a document that the source still has, as it may if documents have changed their sizes.
+    private func hasEvictedTooMuch(_ name: CollectionName) async throws -> Bool {
+        let oldest = name.command("find", ["sort": ["$natural": 1], "limit": 1, "projection": ["_id": 1]])
+        let own = DocumentCursor(try await migration.target.require(oldest, in: name.database)).batch.first
+        let wanted = DocumentCursor(try await source.client.require(oldest.adding(source.readOptions), in: name.database)).batch
+            .first
+        guard let own, let wanted, own.id.key != wanted.id.key else { return false }
+        // If the source has lost the copy's oldest document, the copy is only behind.
+        return try await source.client.lookUp([own.id], in: name, options: source.readOptions) { _ in }.isEmpty
     }
 }

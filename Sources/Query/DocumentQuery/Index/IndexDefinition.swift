@@ -101,6 +101,11 @@ package final class IndexDefinition: Sendable {
         return Document(specification.map { ($0.name, $0.value) } + [("collation", ["locale": "simple"])])
     }
 
+    /// `specification` for clients. MongoDB restores a collection only if `_id_` has the collation of its `options`.
+    package func listed(inCollection options: Document) -> Document {
+        isID ? specification.settingField("collation", to: options["collation"]) : specification
+    }
+
     /// The form that the schema keeps.
     package var stored: [UInt8] { [Self.extractorVersion] + specification.array + keyVersion }
 

@@ -19,6 +19,8 @@ package struct Update: Sendable {
     private var mayDropID: Bool = false
     /// The command's `bypassEmptyTsReplacement`: whether `Timestamp(0, 0)` in a replacement is stored as it is.
     package var keepsEmptyTimestamps = false
+    /// With `upsertSupplied`, the document that an upsert inserts without running the pipeline.
+    package var supplied: Document?
 
     package init(_ specification: Value, arrayFilters: [Document] = [], context: QueryContext) throws(DocumentError) {
         self.context = context
@@ -75,6 +77,10 @@ package struct Update: Sendable {
     ///
     /// It is ready to store.
     package func upserted(from filter: Filter, newID: () -> ObjectID) throws(DocumentError) -> Document {
+        if let supplied {
+            let id = try filter.equalities(onlyID: true).filter { $0.0 == "_id" }
+            return try replace(Document(id.map { ($0.0, $0.1) }), with: supplied, newID: newID)
+        }
         let seed = try seed(from: filter)
         switch form {
         case .operators(let operators):

@@ -31,7 +31,8 @@ enum DefinitionEvents {
         let (before, after): ([IndexDefinition], [IndexDefinition]) = (old.map(indexes) ?? [], indexes(of: new))
         var events: [Value] = []
         if old == nil {
-            let idIndex: Document = new.isDocumentView ? [:] : ["idIndex": .document(IndexDefinition.id.specification)]
+            let idIndex: Document =
+                new.isDocumentView ? [:] : ["idIndex": .document(IndexDefinition.id.listed(inCollection: options))]
             events.append(event("create", new, PlanReport.joined(options, idIndex)))
         } else if old.map(CollectionTables.options) != options || old === new {
             events.append(event("modify", new, options))

@@ -108,7 +108,9 @@ enum IndexCommands {
         let indexes: [(specification: Document, build: UUID?)] =
             switch try invocation.service.catalog.source(namespace) {
             case .collection(let collection):
-                collection.indexes.map { ($0.definition.specification, buildID(of: $0, in: collection, invocation.operation)) }
+                collection.indexes.map {
+                    ($0.definition.listed(inCollection: collection.options), buildID(of: $0, in: collection, invocation.operation))
+                }
             case .table: [(IndexDefinition.id.specification, nil)]
             case .view: throw Catalog.notCollection(namespace)
             case nil: throw DocumentError(.namespaceNotFound, "ns does not exist: \(namespace)")

@@ -50,7 +50,14 @@ final class DocumentValidator: Sendable {
         return changes.map { change in
             var validated: DocumentChange = change
             validated.decide = { [self, decide = change.decide] (current) throws(DocumentError) in
-                let (effect, result) = try decide(current)
+                let outcome = Result { () throws(DocumentError) in try decide(current) }
+                // As in MongoDB, a new document is validated before its `_id` is found to be taken.
+                if case .failure(let error) = outcome, error.code == .duplicateKey, case .put(let new) = try decide(nil).0,
+                    !isValid(new)
+                {
+                    try report(new, operation)
+                }
+                let (effect, result) = try outcome.get()
                 if case .put(let new) = effect, !isValid(new), !isModerate || current.map(isValid) != false {
                     try report(new, operation)
                 }

@@ -18,9 +18,20 @@ struct MergeStage: Stage {
         "keepExisting": [["$replaceWith": "$$ROOT"]],
     ]
 
+    /// How the target's unique index finds a match.
+    private struct Matching {
+        /// Whether the index also covers documents in which the key is null or missing.
+        var allowsNull: Bool = true
+        /// Nil for the target's default.
+        var collation: Value?
+    }
+
+    private static let simple: Value = ["locale": "simple"]
+
     private let target: OutputCollection
     private let keyPaths: [ExpressionPath]
     private let update: [Value]?
+    private let hasOwnPipeline: Bool
     private let whenNotMatched: String
     private let variables: [(name: String, value: ExpressionNode)]
     private let context: QueryContext
@@ -48,6 +59,7 @@ struct MergeStage: Stage {
             throw DocumentError(51181, "whenMatched keepExisting and fail need whenNotMatched insert")
         }
         whenNotMatched = mode
+        hasOwnPipeline = matched.type == .array
         guard let definitions = (given[4].nonNull ?? [:]).asDocument else {
             throw DocumentError(.typeMismatch, "let", needs: "a document", got: given[4])
         }
@@ -79,24 +91,29 @@ struct MergeStage: Stage {
     func stream(over input: any DocumentStream, access: any CollectionAccess) -> any DocumentStream {
         DeferredStream {
             let database = target.database ?? access.database
-            let allowsNull = try await checkUniqueIndex(in: database, access)
+            let matching = try await matching(in: database, access)
             try await OutputCollection.forEachBatch(of: input, context) { batch in
-                let filters = try await context.compactMap(batch) { Document??.some(try filter(for: $0, allowsNull: allowsNull)) }
-                try await write(batch, filters: filters, in: database, access)
+                try await write(batch, matching, in: database, access)
             }
             return ArrayStream([])
         }
     }
 
-    /// Returns whether the index also covers documents in which the key is null or missing.
-    private func checkUniqueIndex(in database: String, _ access: any CollectionAccess) async throws -> Bool {
+    private func matching(in database: String, _ access: any CollectionAccess) async throws -> Matching {
         let names = keyPaths.map(\.text).sorted()
-        if names == ["_id"] { return true }
-        let unique = try await access.indexes(of: target.name, in: database).filter {
+        // Ids are compared exactly, but the expressions of a pipeline need the collation.
+        if names == ["_id"] { return Matching(collation: hasOwnPipeline ? nil : Self.simple) }
+        let indexes = try await access.indexes(of: target.name, in: database)
+        let unique = indexes.filter {
             $0["unique"].isTruthy && $0["partialFilterExpression"] == nil && $0["key"]?.asDocument?.map(\.name).sorted() == names
         }
-        guard !unique.isEmpty else { throw DocumentError(51183, "$merge needs a unique index on exactly the fields of on") }
-        return unique.contains { !$0["sparse"].isTruthy }
+        // The first index is that on `_id`, which is listed with the target's default collation.
+        for collator in [context.collator, try Collation.ofCollection(options: indexes.first ?? Document())] {
+            let fitting = try unique.filter { Collation.areSame(try Collation.ofCollection(options: $0), collator) }
+            guard let index = fitting.first else { continue }
+            return Matching(allowsNull: fitting.contains { !$0["sparse"].isTruthy }, collation: index["collation"] ?? Self.simple)
+        }
+        throw DocumentError(51183, "$merge needs a unique index on exactly the fields of on, with the collation of the pipeline")
     }
 
     /// Nil if the key includes `_id` and the document has none, so that it matches nothing.
@@ -118,51 +135,55 @@ struct MergeStage: Stage {
         )
     }
 
-    /// Inserts first: the unique index then tells which documents have a match, also among concurrent writers.
-    private func write(_ batch: [Document], filters: [Document?], in database: String, _ access: any CollectionAccess) async throws
+    /// Applies the documents in order, each as an update of its match, or as an insert if it can have none.
+    private func write(_ batch: [Document], _ matching: Matching, in database: String, _ access: any CollectionAccess) async throws
     {
-        var indexes = Array(batch.indices)
-        var unmatched =
-            whenNotMatched == "fail" ? DocumentError(13113, "$merge found no matching document in \(target.name.excerpt)") : nil
-        if whenNotMatched == "insert" {
-            let insert: Document = [
-                "insert": .string(target.name), "documents": .array(batch.map(Value.document)), "ordered": false,
-            ]
-            let errors = OutputCollection.errors(in: try await access.run(insert, in: database))
-            if let fatal = errors.first(where: { update == nil || $0.error.code != .duplicateKey }) { throw fatal.error }
-            // A duplicate that then matches nothing is one in another unique index.
-            (indexes, unmatched) = (errors.map(\.index), errors.first?.error)
-        }
-        var (rest, matched) = (indexes[...], 0)
+        var rest = try await context.compactMap(batch) { document -> (document: Document, filter: Document?)? in
+            let filter = try filter(for: document, allowsNull: matching.allowsNull)
+            return (document, update == nil ? nil : filter)
+        }[...]
+        var writtenCount = 0
         while !rest.isEmpty {
+            let new = rest.prefix { $0.filter == nil }.map { Value.document($0.document) }
+            rest.removeFirst(new.count)
+            if !new.isEmpty, whenNotMatched == "insert" {
+                _ = try await run(["insert": .string(target.name), "documents": .array(new), "ordered": false], database, access)
+            }
             // Each statement repeats the update and the variables, so it may be much larger than its document.
             var statements = Batch(wanted: .max, context)
             try await context.compute {
-                while !statements.isFull, let index = rest.first {
-                    if let filter = filters[index] {
-                        statements.append(try step(on: batch[index]) { try statement(batch[index], filter: filter) })
-                    }
+                while !statements.isFull, let next = rest.first, let filter = next.filter {
+                    statements.append(try step(on: next.document) { try statement(next.document, filter: filter, matching) })
                     rest.removeFirst()
                 }
             }
-            guard !statements.documents.isEmpty else { break }
+            guard !statements.documents.isEmpty else { continue }
             let updates = Value.array(statements.documents.map(Value.document))
-            let reply = try await access.run(["update": .string(target.name), "updates": updates], in: database)
-            if let first = OutputCollection.errors(in: reply).first { throw first.error }
-            matched += reply["n"].asExactInt32 ?? 0
+            writtenCount += try await run(["update": .string(target.name), "updates": updates], database, access)
         }
-        if let unmatched, matched < indexes.count { throw unmatched }
+        guard whenNotMatched != "fail" || writtenCount == batch.count else {
+            throw DocumentError(13113, "$merge found no matching document in \(target.name.excerpt)")
+        }
     }
 
-    private func statement(_ document: Document, filter: Document) throws -> Document {
+    /// Returns how many documents a write command has matched or inserted.
+    private func run(_ command: Document, _ database: String, _ access: any CollectionAccess) async throws -> Int {
+        let reply = try await access.run(command, in: database)
+        if let first = OutputCollection.errors(in: reply).first { throw first.error }
+        return reply["n"].asExactInt32 ?? 0
+    }
+
+    private func statement(_ document: Document, filter: Document, _ matching: Matching) throws -> Document {
         var constants = context.variables
         for variable in variables { constants[variable.name] = try variable.value.evaluate(document) ?? .null }
         let size = try (Array(constants.values) + (update ?? [])).reduce(filter.size) { try $0 + ValueLimits.size(of: $1) }
         try ValueLimits.checkTotalSize(size)
         try charge(64 + size / 8)
         try allocate(3 * size)
+        let isUpsert = Value.bool(whenNotMatched == "insert")
         return [
-            "q": .document(filter), "u": .array(update ?? []),
+            "q": .document(filter), "u": .array(update ?? []), "upsert": isUpsert, "upsertSupplied": isUpsert,
+            "collation": matching.collation ?? [:],
             "c": .document(Document(constants.sorted { $0.key < $1.key }.map { ($0, $1) })),
         ]
     }

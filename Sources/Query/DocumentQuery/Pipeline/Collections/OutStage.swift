@@ -57,10 +57,11 @@ struct OutStage: Stage {
         let uuid: Value? = try await access.listing(of: name, in: database)?["info"]?.asDocument?["uuid"]
         let indexes = try await access.indexes(of: target.name, in: database).filter { $0["name"]?.asString != "_id_" }
         if !indexes.isEmpty {
-            _ = try await access.run(
-                ["createIndexes": .string(name), "indexes": .array(indexes.map(Value.document))],
-                in: database
-            )
+            // An index that is listed without a collation must not get the collection's.
+            let exact = indexes.map {
+                Value.document($0["collation"] == nil ? $0.settingField("collation", to: ["locale": "simple"]) : $0)
+            }
+            _ = try await access.run(["createIndexes": .string(name), "indexes": .array(exact)], in: database)
         }
         try await OutputCollection.forEachBatch(of: input, context) { batch in
             let reply = try await access.run(

@@ -90,7 +90,7 @@ enum CatalogCommands {
                 entry.append("info", ["readOnly": true])
             } else if !isNameOnly {
                 entry.append("info", ["readOnly": .bool(table.collection == nil), "uuid": .binary(subtype: 4, table.id.bytes)])
-                entry.append("idIndex", .document(IndexDefinition.id.specification))
+                entry.append("idIndex", .document(IndexDefinition.id.listed(inCollection: CollectionTables.options(of: table))))
             }
             listed.append(entry.finish())
         }

@@ -18,7 +18,7 @@ struct StatementParser {
     }
 
     /// The fields that update statements have in both `update` and `bulkWrite`.
-    static let updateOptions: Set<String> = ["upsert", "multi", "arrayFilters", "hint", "collation", "sort"]
+    static let updateOptions: Set<String> = ["upsert", "upsertSupplied", "multi", "arrayFilters", "hint", "collation", "sort"]
     /// A pipeline stage that does not have one field, and an unknown one.
     private static let stageShapeErrors: [ErrorCode] = [40323, 40324]
     private static let multiWithSort: DocumentError = DocumentError(.failedToParse, "multi cannot be combined with sort")
@@ -42,6 +42,7 @@ struct StatementParser {
         let (isMulti, isUpsert) = try (arguments.bool("multi") ?? false, arguments.bool("upsert") ?? false)
         let (arrayFilters, constants) = try (arguments.documents("arrayFilters"), arguments.document(names.constants))
         let sort = try arguments.document("sort")
+        let isSupplied = try arguments.bool("upsertSupplied") ?? false
         try checkOptions(arguments, isMulti: isMulti)
         if isMulti, sort != nil, invocation.arguments.owner == "update" { throw Self.multiWithSort }
         let parsed = Result { () throws(DocumentError) in
@@ -51,7 +52,13 @@ struct StatementParser {
             }
             for constant in constants ?? Document() { context.variables[constant.name] = constant.value }
             let query = try Query(filter: filter, sort: sort, hint: arguments.value("hint"), context: context)
-            let update = try update(specification, arrayFilters: arrayFilters, query: query, isUpsert: isUpsert)
+            var update = try update(specification, arrayFilters: arrayFilters, query: query, isUpsert: isUpsert)
+            if isSupplied {
+                guard isUpsert, let new = constants?["new"]?.asDocument else {
+                    throw DocumentError(.failedToParse, "upsertSupplied needs upsert and a document in \(names.constants).new")
+                }
+                update.supplied = new
+            }
             guard !isMulti || !update.isReplacement else { throw DocumentError(.failedToParse, "multi needs update operators") }
             guard !isMulti || sort == nil else { throw Self.multiWithSort }
             return WriteStatement(query: query, action: .update(update, isUpsert: isUpsert), isMulti: isMulti)
