@@ -6,7 +6,7 @@ import Testing
 @Suite struct ExtendedJSONTests {
     @Test(arguments: [
         (#"{"$binary": "//8=", "$type": "80"}"#, #"{"$binary":{"base64":"//8=","subType":"80"}}"#),
-        (#"{"$options": "mi", "$regex": "a"}"#, #"{"$regularExpression":{"pattern":"a","options":"im"}}"#),
+        (#"{"$options": "mi", "$regex": "a"}"#, #"{"$options":"mi","$regex":"a"}"#),
         (#"{"$regex": "a"}"#, #"{"$regex":"a"}"#),
         (#"{"$date": 1356351330501}"#, #"{"$date":{"$numberLong":"1356351330501"}}"#),
         (#"{"$date": "1970-01-01T01:00:01.5+01:00"}"#, #"{"$date":{"$numberLong":"1500"}}"#),

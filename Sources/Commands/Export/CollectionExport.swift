@@ -53,12 +53,12 @@ struct CollectionExport: Sendable {
     }
 
     private func forEachBatch(_ body: (ArraySlice<Document>) throws(ExportError) -> Void) async throws(ExportError) {
-        // CSV picks its fields itself, because a projection cannot name an array's element.
-        let paths = style.format == .csv || fields.isEmpty ? [] : Set(fields + ["_id"]).sorted()
-        let projection = Document(paths.map { ($0, .bool(fields.contains($0))) })
+        // CSV picks its fields itself.
+        let selection = FieldSelection(style.format == .csv ? [] : fields)
         let size = Value.int64(Int64(batchSize))
         let find: Document = [
-            "find": .string(collection), "filter": .document(filter), "projection": .document(projection), "batchSize": size,
+            "find": .string(collection), "filter": .document(filter), "projection": .document(selection.projection),
+            "batchSize": size,
         ]
         var cursor = DocumentCursor(try await command(find))
         do throws(ExportError) {
@@ -66,7 +66,7 @@ struct CollectionExport: Sendable {
                 let more: Document = ["getMore": .int64(cursor.id), "collection": .string(collection), "batchSize": size]
                 // The server reads the next batch while this one is encoded.
                 let reply = Task { try await command(more) }
-                let written = Result { () throws(ExportError) in try body(cursor.batch) }
+                let written = Result { () throws(ExportError) in try body(selection.narrowed(cursor.batch)) }
                 let next = await reply.result.mapError { $0 as? ExportError ?? .failure("\($0)") }
                 try written.get()
                 cursor = DocumentCursor(try next.get())
@@ -75,7 +75,7 @@ struct CollectionExport: Sendable {
             if let kill = cursor.kill { _ = try? await command(kill) }
             throw error
         }
-        try body(cursor.batch)
+        try body(selection.narrowed(cursor.batch))
     }
 
     // MARK: JSON
@@ -94,21 +94,7 @@ struct CollectionExport: Sendable {
     }
 
     static func append(_ value: Value, as format: ExportStyle.Format, to bytes: inout [UInt8]) {
-        if format == .extendedJSON {
-            ExtendedJSON.append(value, .canonical, to: &bytes)
-        } else {
-            ExtendedJSON.append(keepingLongs(value), .relaxed, to: &bytes)
-        }
-    }
-
-    /// Wraps the 64-bit integers that relaxed Extended JSON would read back as 32-bit ones.
-    private static func keepingLongs(_ value: Value) -> Value {
-        switch value {
-        case .int64(let number) where Int32(exactly: number) != nil: ["$numberLong": .string(String(number))]
-        case .array(let values): .array(values.map(keepingLongs))
-        case .document(let document): .document(Document(document.map { ($0.name, keepingLongs($0.value)) }))
-        default: value
-        }
+        ExtendedJSON.append(value, format == .extendedJSON ? .canonical : .relaxed, isExact: true, to: &bytes)
     }
 
     // MARK: Columns

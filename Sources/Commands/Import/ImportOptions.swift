@@ -72,6 +72,8 @@ package struct ImportOptions: Equatable, Sendable {
     package var writes = WriteOptions()
     /// Texts that stand for no value; nil is `NA` and the empty text, both in columns that are not text.
     package var nulls: [String]?
+    /// Whether an unquoted empty field is null in a text column too.
+    package var isEmptyNull: Bool = true
     /// Whether a field that the table lacks is left out, instead of being an error.
     package var ignoreUnknown = false
     /// Whether the files of a Delta Lake, Iceberg or Hudi table are imported instead of refused.

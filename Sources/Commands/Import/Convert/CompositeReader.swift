@@ -143,8 +143,6 @@ struct CompositeReader {
             try readValue(parts[count], as: .field, into: &data)
             count += 1
         }
-        // CQL may leave out the last fields, JSON may not.
-        guard close == ")" || count == parts.count else { throw Invalid() }
     }
 
     /// Reads fields in any order; those that are not named are null.
@@ -234,7 +232,7 @@ struct CompositeReader {
             if text.isEmpty, position != .field, converter.type == .duration, converter.format.isCqlsh {
                 // cqlsh writes a duration of zero as nothing.
                 data.append([0, 0, 0] as [UInt8])
-            } else if Self.isNull(text, converter.format, in: position) {
+            } else if Self.isNull(text, converter, in: position) {
                 if position == .field { return }
                 throw Invalid(reason: text.isEmpty ? nil : "an element is null, which a collection cannot hold")
             } else {
@@ -247,9 +245,9 @@ struct CompositeReader {
     }
 
     /// cqlsh writes a null field as its NULL option, which is empty by default, or as Python's `None`.
-    private static func isNull(_ text: ByteView, _ format: ValueFormat, in position: Position) -> Bool {
+    private static func isNull(_ text: ByteView, _ converter: ValueConverter, in position: Position) -> Bool {
         if text.isEmpty || (text.count == 4 && (text.isText("None") || text.text().lowercased() == "null")) { return true }
-        return position == .field && format.nulls.isChosen(text)
+        return position == .field && converter.format.nulls.isChosen(text) && (converter.isText || !converter.accepts(text))
     }
 
     private mutating func convert(

@@ -77,7 +77,7 @@ enum Conversion: Equatable {
             case .list: return "[a, b] in CQL or JSON"
             case .set: return "{a, b} or a JSON array"
             case .map: return "{key: value} in CQL or JSON"
-            case .tuple(let fields): return "(a, b) or a JSON array, with \(fields.count) fields"
+            case .tuple(let fields): return "(a, b) or a JSON array, with up to \(fields.count) fields"
             case .vector(_, let dimension): return "[a, b] with \(dimension) elements"
             case .userDefined(let type, _):
                 return "{field: value} in CQL or JSON, with the fields " + FieldName.list(type.fields.map(\.name))

@@ -61,8 +61,11 @@ final class RowConverter {
     private let isComposite: Bool
     private let hasStatics: Bool
     private let deletesNulls: Bool
+    /// Nil unless the records are CSV.
+    private let delimiter: UInt8?
 
-    init(columns: [ImportColumn], format: ValueFormat, deletesNulls: Bool) {
+    init(columns: [ImportColumn], format: ValueFormat, deletesNulls: Bool, delimiter: UInt8? = nil) {
+        self.delimiter = delimiter
         self.deletesNulls = deletesNulls && !columns.contains { $0.type == .counter }
         self.columns = columns.map { Column($0, format: format) }
         nulls = format.nulls
@@ -133,7 +136,8 @@ final class RowConverter {
         let (field, isQuoted) = (fields.view(column.slot), fields.isQuoted(column.slot))
         // An empty blob is empty in base64 too.
         if field.isEmpty, isQuoted, dialect == .dsbulk, column.converter.type == .blob { return false }
-        return kind != .composite && nulls.contains(field, isQuoted: isQuoted, isText: column.converter.isText)
+        guard kind != .composite, nulls.contains(field, isQuoted: isQuoted, isText: column.converter.isText) else { return false }
+        return !(isQuoted && nulls.isEscaped(column.slot, in: fields, delimiter: delimiter) && column.converter.accepts(field))
     }
 
     private func isDeleted(_ column: Column, _ fields: borrowing FieldList) -> Bool {

@@ -27,7 +27,12 @@ final class RowMapper {
         ignoresUnknown = job.options.ignoreUnknown
         mapping = try FieldMapping(table, renames: job.options.values.fieldColumns)
         let format = try ValueFormat(job.options)
-        converter = RowConverter(columns: columns, format: format, deletesNulls: job.options.writes.deletesNulls)
+        converter = RowConverter(
+            columns: columns,
+            format: format,
+            deletesNulls: job.options.writes.deletesNulls,
+            delimiter: file.delimiter
+        )
         times = CellTimes(converter.columns, format: format, options: job.options.writes)
         let byName = Dictionary(zip(columns.map(\.name), 0...)) { first, _ in first }
         places = table.columns.map { byName[$0.name] }

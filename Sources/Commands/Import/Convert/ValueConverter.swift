@@ -88,6 +88,12 @@ final class ValueConverter: Sendable {
         return convertOtherForms(field.trimmed, kind: kind, into: &data)
     }
 
+    /// Whether a text is a value of the type.
+    func accepts(_ field: ByteView) -> Bool {
+        var data = ByteWriter()
+        return convert(field, kind: .text, into: &data).isValid
+    }
+
     /// Why a field is invalid, as words that follow the column's name.
     func reason(_ field: ByteView, _ problem: Conversion.Problem) -> String {
         if isText { return "\(field.quoted) is not " + (path == .ascii ? "ASCII" : "UTF-8; " + RejectFile.encodingAdvice) }
@@ -152,6 +158,8 @@ final class ValueConverter: Sendable {
         // A fraction is expected to be rounded to binary; a whole number, or one with more digits than any double, is not.
         guard field.count > (path == .float ? 7 : 15), value.isFinite else { return .exact }
         if let whole = FieldParser.integer(field) { return Int64(exactly: value) == whole ? .exact : .caution(.rounded) }
+        // From here on, a double may also round the cents of an amount.
+        if path == .double, (1e13..<1e17).contains(value.magnitude), TypeInference.needsDecimal(field) { return .caution(.rounded) }
         return FieldParser.significantDigits(field) > 17 ? .caution(.rounded) : .exact
     }
 

@@ -40,7 +40,7 @@ final class ValueFormat: Sendable {
         let patterns = try options.values.dateFormats.map { (text) throws(ImportError) in try DatePattern(text) }
         self.init(
             options.values,
-            nulls: NullTexts(options.nulls),
+            nulls: NullTexts(options.nulls, isEmptyNull: options.isEmptyNull),
             patterns: patterns,
             zone: zone,
             ignoresUnknown: options.ignoreUnknown
@@ -54,9 +54,11 @@ struct NullTexts: Sendable {
     private let sizeMax: Int
     /// Whether the texts are null in text columns too.
     private let areChosen: Bool
+    private let isEmptyNull: Bool
 
     /// Nil means `NA`, except in text columns: there it may be Namibia.
-    init(_ texts: [String]?) {
+    init(_ texts: [String]?, isEmptyNull: Bool = true) {
+        self.isEmptyNull = isEmptyNull
         areChosen = texts != nil
         self.texts = (texts ?? ["NA"]).filter { !$0.isEmpty }.map { Array($0.utf8) }
         sizeMax = self.texts.map(\.count).max() ?? 0
@@ -64,9 +66,29 @@ struct NullTexts: Sendable {
 
     /// Whether a field is null in a column of text, or of another type.
     func contains(_ field: ByteView, isQuoted: Bool, isText: Bool) -> Bool {
-        if isText { return field.isEmpty ? !isQuoted : isChosen(field) }
+        if isText { return field.isEmpty ? !isQuoted && isEmptyNull : isChosen(field) }
         let field = field.isEmpty || field[0] > 0x20 ? field : field.trimmed
         return field.isEmpty || isListed(field)
+    }
+
+    /// Whether a field is a text of `--null` in quotes, which is how an export writes a value that looks like null.
+    ///
+    /// - Parameter delimiter: nil unless the record is CSV.
+    func isEscaped(_ slot: Int, in fields: borrowing FieldList, delimiter: UInt8?) -> Bool {
+        guard areChosen, let delimiter, fields.isQuoted(slot), isListed(fields.view(slot)),
+            fields.view(slot).firstIndex(of: delimiter) == nil
+        else { return false }
+        // Quotes mean nothing from a program that puts them around every field, also around plain words and numbers.
+        var hasNeedlessQuotes = false
+        for index in 0..<fields.count {
+            guard fields.isQuoted(index) else { return true }
+            let field = fields.view(index)
+            let isPlain = field.buffer.allSatisfy {
+                $0 != delimiter && $0 > 0x2C && $0 != UInt8(ascii: ";") && $0 != UInt8(ascii: "|")
+            }
+            if isPlain, !field.isEmpty, !isListed(field) { hasNeedlessQuotes = true }
+        }
+        return !hasNeedlessQuotes
     }
 
     /// Whether `--null` names the text.

@@ -5,6 +5,8 @@ internal import Bytes
 
 /// The texts that stand for null: those of `--null`, or else `NA` outside of string columns.
 struct NullValues {
+    static let none: NullValues = NullValues([])
+
     let areChosen: Bool
     private let texts: [[UInt8]]
 

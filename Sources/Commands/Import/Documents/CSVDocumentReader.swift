@@ -7,7 +7,7 @@ internal import Bytes
 final class CSVDocumentReader: DocumentReader {
     /// A field of the documents.
     ///
-    /// A dot in a column's name makes an embedded document.
+    /// A dot in a column's name makes an embedded document. An export gives it a column of its own too, if it is not always one.
     private struct Member {
         let name: String
         var column: Int?
@@ -16,6 +16,8 @@ final class CSVDocumentReader: DocumentReader {
 
     private let reader: RecordReader
     private let nulls: NullValues
+    private let format: ValueFormat
+    private let delimiter: UInt8?
     private var columns: [CSVColumn]
     private var members: [Member] = []
 
@@ -28,6 +30,8 @@ final class CSVDocumentReader: DocumentReader {
         let header = file.header ?? []
         nulls = NullValues(options.nulls)
         let format = try ValueFormat(options)
+        self.format = format
+        delimiter = file.delimiter
         columns = try header.indices.map { (index) throws(ImportError) in
             try CSVColumn(header[index], index: index, options: options, format: format)
         }
@@ -39,7 +43,8 @@ final class CSVDocumentReader: DocumentReader {
         while sample.offset < sampleEnd, case let outcome = try sample.next(), outcome != .end {
             guard outcome == .record, sample.fields.pointee.count == columns.count else { continue }
             for index in columns.indices {
-                columns[index].sample(sample.fields.pointee.view(index), line: sample.recordLine, nulls: nulls)
+                let isEscaped = format.nulls.isEscaped(index, in: sample.fields.pointee, delimiter: delimiter)
+                columns[index].sample(sample.fields.pointee.view(index), line: sample.recordLine, nulls: isEscaped ? .none : nulls)
             }
         }
         // One such column is the index that data frames write.
@@ -57,7 +62,7 @@ final class CSVDocumentReader: DocumentReader {
             let isPath = !path.contains("") && path.count < Document.depthMax
             guard Self.add(isPath ? path[...] : [name], column: index, to: &members) else {
                 throw .usage(
-                    "\(file.path): the field \(ExtendedJSON.quoted(name)) repeats or overlaps another one; \(file.renamingAdvice)"
+                    "\(file.path): the field \(ExtendedJSON.quoted(name)) repeats another one; \(file.renamingAdvice)"
                 )
             }
         }
@@ -93,10 +98,10 @@ final class CSVDocumentReader: DocumentReader {
     private static func add(_ path: ArraySlice<String>, column: Int, to members: inout [Member]) -> Bool {
         guard let name = path.first else { return false }
         let found = members.firstIndex { $0.name.utf8.elementsEqual(name.utf8) }
-        if found == nil { members.append(Member(name: name, column: path.count == 1 ? column : nil)) }
-        guard path.count > 1 else { return found == nil }
+        if found == nil { members.append(Member(name: name)) }
         let index = found ?? members.count - 1
-        return members[index].column == nil && add(path.dropFirst(), column: column, to: &members[index].members)
+        guard path.count > 1 else { return exchange(&members[index].column, with: column) == nil }
+        return add(path.dropFirst(), column: column, to: &members[index].members)
     }
 
     var offset: Int { reader.offset }
@@ -173,14 +178,57 @@ final class CSVDocumentReader: DocumentReader {
                 builder.end(mark)
                 continue
             }
-            let field = reader.fields.pointee.view(index)
+            guard member.members.isEmpty else {
+                builder.append(member.name, try combined(member, over: .null))
+                continue
+            }
             // A row without an id gets a new one, and spreadsheets leave empty columns behind the last one.
-            if field.isEmpty, columns[index].isUnnamed || columns[index].path == "_id" { continue }
-            let isQuoted = reader.fields.pointee.kind(index) == .quotedEmpty
-            builder.append(
-                member.name,
-                try columns[index].value(of: field, isQuoted: isQuoted, line: reader.recordLine, nulls: nulls)
-            )
+            if reader.fields.pointee.view(index).isEmpty, columns[index].isUnnamed || columns[index].path == "_id" { continue }
+            builder.append(member.name, try value(at: index))
         }
+    }
+
+    private func value(at index: Int) throws(DocumentError) -> Value {
+        let isEscaped = format.nulls.isEscaped(index, in: reader.fields.pointee, delimiter: delimiter)
+        return try columns[index].value(
+            of: reader.fields.pointee.view(index),
+            isQuoted: reader.fields.pointee.kind(index) == .quotedEmpty,
+            line: reader.recordLine,
+            nulls: isEscaped ? .none : nulls
+        )
+    }
+
+    /// The value of a field from its own column, with the values of the columns below it.
+    ///
+    /// - Parameter outer: its value in the JSON of an enclosing field's column.
+    private func combined(_ member: Member, over outer: Value) throws(DocumentError) -> Value {
+        var result = try member.column.map(value(at:)) ?? .null
+        if result.isNullish { result = outer }
+        if !member.members.isEmpty, let text = result.asString, let json = try? ExtendedJSON.parse(text), json.type == .document {
+            result = json
+        }
+        for inner in member.members {
+            let value = try combined(inner, over: result.asDocument?[inner.name] ?? .null)
+            if value.isNullish { continue }
+            guard let document = result.isNullish ? Document() : result.asDocument else {
+                let name = ExtendedJSON.quoted(member.name)
+                throw DocumentError(
+                    .badValue,
+                    "\(name) has both a value and the field \(ExtendedJSON.quoted(inner.name)); rename one with --map"
+                )
+            }
+            result = .document(document.setting([inner.name[...]], to: value))
+        }
+        return result
+    }
+}
+
+extension Document {
+    /// The document with a value at a path of embedded documents. A field that exists keeps its place.
+    func setting(_ path: ArraySlice<Substring>, to value: Value) -> Document {
+        guard let name = path.first.map(String.init) else { return self }
+        let new = path.count == 1 ? value : .document((self[name]?.asDocument ?? Document()).setting(path.dropFirst(), to: value))
+        let fields = map { ($0.name, $0.name == name ? new : $0.value) }
+        return Document(field(name) == nil ? fields + [(name, new)] : fields)
     }
 }

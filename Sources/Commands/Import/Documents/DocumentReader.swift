@@ -19,7 +19,9 @@ struct DocumentRecord: Sendable {
 
     mutating func reject(_ reason: String) {
         if text == nil, case .success(let document) = content {
-            text = Array(ExtendedJSON.text(.document(original ?? document), .canonical).utf8)
+            var json: [UInt8] = []
+            ExtendedJSON.append(.document(original ?? document), .canonical, isExact: true, to: &json)
+            text = json
         }
         content = .rejected(reason)
     }

@@ -97,7 +97,7 @@ struct Sample {
             while places.count < reader.names.count { places.append(place(of: reader.names[places.count], taken: &taken)) }
             for (slot, place) in places.enumerated() {
                 let isDeclared = file.parquetFields != nil && slot >= firstOwn
-                let hash = observe(reader, slot, in: place, isDeclared: isDeclared, isJSON: file.header == nil)
+                let hash = observe(reader, slot, in: place, isDeclared: isDeclared, of: file)
                 columns[place].hashes.append(hash)
             }
             recordCount += 1
@@ -129,12 +129,14 @@ struct Sample {
     }
 
     /// Returns the hash of a value of the reader's record; 0 for null.
-    private mutating func observe(_ reader: RecordReader, _ slot: Int, in index: Int, isDeclared: Bool, isJSON: Bool) -> UInt64 {
+    private mutating func observe(_ reader: RecordReader, _ slot: Int, in index: Int, isDeclared: Bool, of file: InputFile) -> UInt64 {
         let kind = reader.fields.pointee.kind(slot)
         guard kind != .absent, kind != .null else { return 0 }
         let view = reader.fields.pointee.view(slot)
         let isQuoted = reader.fields.pointee.isQuoted(slot)
-        guard kind == .composite || !format.nulls.contains(view, isQuoted: isQuoted, isText: false) else {
+        let isJSON = file.header == nil
+        let isEscaped = format.nulls.isEscaped(slot, in: reader.fields.pointee, delimiter: file.delimiter)
+        guard kind == .composite || isEscaped || !format.nulls.contains(view, isQuoted: isQuoted, isText: false) else {
             guard !format.nulls.contains(view, isQuoted: isQuoted, isText: true) else { return 0 }
             columns[index].textCount += 1
             return Checksum.xxh3(view) | 1

@@ -63,7 +63,10 @@ struct TableProposal {
             return index
         }
         let indices = try clause.columns.map(resolve)
-        for index in indices { try checkKey(columns[index]) }
+        for index in indices {
+            try checkKey(columns[index])
+            columns[index].type = columns[index].type.frozen
+        }
         let resolved = indices.map { names[$0] }
         key = KeyClause(partition: Array(resolved[..<clause.partition.count]), clustering: Array(resolved[clause.partition.count...]))
     }
@@ -151,7 +154,7 @@ struct TableProposal {
                 } else {
                     role = .regular
                 }
-                return ImportColumn(name: column.name, type: role.isKey ? column.type.frozen : column.type, role: role)
+                return ImportColumn(name: column.name, type: column.type, role: role)
             }
         )
     }

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import BSON
 internal import Bytes
 internal import Model
 
@@ -58,6 +59,12 @@ struct TypeInference {
     private var mayHaveThousands: Bool = false
     /// The collection types that take every value so far.
     private var collections: [ValueConverter] = TypeInference.collectionTypes
+    /// The opening bracket of the JSON arrays or objects, and the one inference for their elements; none if no collection holds them.
+    private var bracket: UInt8?
+    private var elements: [TypeInference] = []
+    private var hasEmptyCollection: Bool = false
+    /// Whether all values are strings or ObjectIds of JSON.
+    private var areStrings: Bool = true
     /// How many values there were, nulls apart.
     private(set) var valueCount: Int = 0
 
@@ -77,6 +84,8 @@ struct TypeInference {
             let isDate = !format.patterns.isEmpty && (look.form == .date || look.form == .timestamp)
             if isString, !isDate { look = Look(form: look.form.type == .text ? .other : .quoted) }
         }
+        if look.form == .composite, (try? observeElements(of: field, line: line)) != true { elements = [] }
+        if !isString, kind != .composite || look.form != .other { areStrings = false }
         if !collections.isEmpty {
             collections.removeAll { converter in
                 var data = ByteWriter()
@@ -93,6 +102,33 @@ struct TypeInference {
         valueCount += 1
         guard var value = look.value, seen < Form.code.bit else { return Checksum.xxh3(field) }
         return withUnsafeBytes(of: &value) { Checksum.xxh3(ByteView($0)) }
+    }
+
+    /// Returns whether one kind of collection may still hold all arrays or objects.
+    private mutating func observeElements(of field: ByteView, line: Int) throws(JSONProblem) -> Bool {
+        if bracket == nil {
+            bracket = field[0]
+            elements = [TypeInference(format: format)]
+            elements[0].collections = []
+        }
+        var scanner = JSONScanner(field)
+        guard !elements.isEmpty, let bracket, scanner.take(bracket) else { return false }
+        if scanner.take(UInt8(ascii: "]")) || scanner.take(UInt8(ascii: "}")) {
+            hasEmptyCollection = true
+            return true
+        }
+        repeat {
+            if bracket == UInt8(ascii: "{") {
+                _ = try scanner.value()
+                try scanner.expect(UInt8(ascii: ":"))
+            }
+            let value = try scanner.value().trimmed
+            guard !value.isText("null") else { return false }
+            let isString = value[0] == UInt8(ascii: "\"")
+            let kind: FieldKind = isString ? .text : "[{".utf8.contains(value[0]) ? .composite : .literal
+            _ = elements[0].observe(isString ? value[1..<value.count - 1] : value, kind: kind, isString: isString, line: line)
+        } while scanner.take(UInt8(ascii: ","))
+        return true
     }
 
     private static func form(ofWrapped type: CQLType) -> Form { Form.allCases.first { $0.type == type && type != .text } ?? .other }
@@ -152,9 +188,15 @@ struct TypeInference {
         guard let value = FieldParser.double(field), point != nil || hasExponent, FieldParser.significantDigits(field) <= 17 else {
             return Look(form: .longNumber)
         }
+        if needsDecimal(field) { return Look(form: .decimal) }
         let isPadded = field[field.count - 1] == 0x30 && point != field.count - 2
         let key = Int64(exactly: value) ?? Int64(bitPattern: value.bitPattern)
         return Look(form: .double, value: key, isRespelled: hasExponent ? !field.buffer.elementsEqual(value.description.utf8) : isPadded)
+    }
+
+    /// Whether a number has digits that no program writes for the nearest double, as 99999999999999.99 has.
+    static func needsDecimal(_ field: ByteView) -> Bool {
+        FieldParser.significantDigits(field) > 15 && FieldType.number.value(of: field, isChosen: false, decimal: nil)?.type == .decimal
     }
 
     /// Whether a number with a fraction or an exponent is written in another way as a double.
@@ -175,6 +217,9 @@ struct TypeInference {
     var type: CQLType {
         // "Nan" and "INF" alone are names.
         guard seen != 0, seen != Form.nonFinite.bit else { return .text }
+        if seen == Form.composite.bit, let inner = elements.first, case let element = inner.type.frozen, element != .text || inner.areStrings {
+            return bracket == UInt8(ascii: "[") ? .list(element, frozen: false) : .map(.text, element, frozen: false)
+        }
         return Self.types.first { seen & ~$0.forms == 0 }?.type ?? (seen & ~Self.decimalForms == 0 && has(.decimal) ? .decimal : .text)
     }
 
@@ -186,6 +231,7 @@ struct TypeInference {
     ///
     /// - Parameter option: the argument that gives this column a type.
     func remark(option: (String) -> String) -> String? {
+        if type.isCollection, hasEmptyCollection { return "an empty one is stored as null; \(option("\(type.frozen)")) keeps it" }
         guard type == .text else { return spellingRemark(option) }
         // The type that most values have.
         let nearest = Self.types.reduce(Self.types[0]) { count(of: $1.forms) > count(of: $0.forms) ? $1 : $0 }
@@ -206,10 +252,7 @@ struct TypeInference {
                 + (advice ?? "no list or map holds all values, but --documents keeps their structure")
         default:
             guard fitting > 0, fitting * 2 >= valueCount || nearest.forms & examples[0].form.bit != 0 else { return nil }
-            let isReadable = odd.text.withView { text in
-                var data = ByteWriter()
-                return ValueConverter(nearest.type, format: format).convert(text, kind: .text, into: &data).isValid
-            }
+            let isReadable = odd.text.withView(ValueConverter(nearest.type, format: format).accepts)
             let advice = isReadable ? "converts it" : "rejects such records, and --null makes the value null"
             return "text, because \(value) is not \(isReadable ? "written as " : "")\(nearest.type.withArticle); "
                 + "\(option("\(nearest.type)")) \(advice)"
@@ -217,6 +260,8 @@ struct TypeInference {
     }
 
     private func spellingRemark(_ option: (String) -> String) -> String? {
+        if type.isCollection { return elements.first?.spellingRemark(option) }
+        if type == .decimal { return nil }
         let thousands = mayHaveThousands ? "if the point separates thousands, pass --decimal ," : nil
         guard let respelled else { return thousands }
         var data = ByteWriter()

@@ -27,8 +27,10 @@ struct DialectDetector {
         let width: Int
         /// Whether a space follows every delimiter before an unquoted field; nil if the row has no such field.
         let isPadded: Bool?
+        /// Whether it is a first row whose quotes keep a name such as "# of seats" from being a comment.
+        var isQuotedHeader: Bool = false
 
-        var isComment: Bool { ["#", "// ", "-- ", "```"].contains(where: fields[0].hasPrefix) }
+        var isComment: Bool { !isQuotedHeader && ["#", "// ", "-- ", "```"].contains(where: fields[0].hasPrefix) }
         var isLabel: Bool { fields[0].hasSuffix(":") && filledCount <= 2 }
         /// Whether its numbers are years or dates in order, which may well be the names of columns.
         var hasPeriods: Bool {
@@ -162,7 +164,8 @@ struct DialectDetector {
         guard !header.isComment, !reading.standsOut(reading.header) else { return nil }
         return reading.rows[..<reading.header].lastIndex { row in
             let words = row.fields[0].split(separator: " ").count { $0.contains(where: \.isLetter) }
-            return row.isComment && row.filledCount == header.fields.count && !row.hasNumber && (row.width > 1 || words == 1)
+            return row.isComment && row.filledCount == header.fields.count && !row.hasNumber
+                && (row.width > 1 || words == 1 || header.hasNumber)
         }
     }
 
@@ -212,6 +215,11 @@ struct DialectDetector {
                     isPadded: isPadded
                 )
             )
+        }
+        if let first = rows.first, Self.text(head).starts(with: [dialect.quote, UInt8(ascii: "#")]),
+            !first.fields[0].utf8.contains(delimiter)
+        {
+            rows[0].isQuotedHeader = rows.allSatisfy { $0.fields.count == first.filledCount }
         }
         return Reading(delimiter: delimiter, rows: rows)
     }

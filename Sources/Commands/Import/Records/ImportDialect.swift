@@ -27,6 +27,8 @@ extension RecordReader {
             /// Whether comment rows stand above the header.
             var hasComments: Bool = false
             var headerText: [UInt8] = []
+            /// Whether an empty line is a record, or is counted as skipped; nil unless the file has one field.
+            var isEmptyLineNull: Bool?
         }
 
         var format: ImportOptions.Format

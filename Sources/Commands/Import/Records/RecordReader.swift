@@ -214,6 +214,9 @@ package final class RecordReader {
             switch tokenizer.feed(text) {
             case .record where inspector.keeps(&fields.pointee, record: record, line: recordLine, lineCount: line - recordLine):
                 return .record
+            case .blank where text.buffer.last == lineEnd && inspector.keepsEmptyLine():
+                fields.pointee.endField(from: 0, isQuoted: false)
+                return .record
             case .record, .blank:
                 tokenizer.begin()
                 recordStart = position

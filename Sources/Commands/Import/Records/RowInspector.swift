@@ -14,6 +14,7 @@ struct RowInspector {
     private var watchesQuotes: Bool
     private var warnings: [(line: Int, text: String)] = []
     private var emptyCount: Int = 0
+    private var nullCount: Int = 0
     private var comments: (count: Int, firstLine: Int) = (0, 0)
 
     init(_ dialect: RecordReader.Dialect) {
@@ -50,6 +51,13 @@ struct RowInspector {
         else { return true }
         comments = (comments.count + 1, comments.count == 0 ? line : comments.firstLine)
         return false
+    }
+
+    /// Whether an empty line is the null of a file's only field.
+    mutating func keepsEmptyLine() -> Bool {
+        guard let isNull = dialect.cleanup?.isEmptyLineNull else { return false }
+        if isNull { nullCount += 1 } else { emptyCount += 1 }
+        return isNull
     }
 
     private mutating func watchQuotes(_ fields: borrowing FieldList, line: Int, lineCount: Int) {
@@ -90,6 +98,8 @@ struct RowInspector {
         warnings.removeAll()
         guard isAtEnd else { return remarks }
         if emptyCount > 0 { remarks.append("\(path): skipped \(emptyCount.grouped) empty \(emptyCount == 1 ? "row" : "rows")") }
+        if nullCount > 0 { remarks.append("\(path): read \(Text.count(nullCount, "empty line")) as null, since it has one field") }
+        nullCount = 0
         if comments.count > 0 {
             let rows = comments.count == 1 ? "row, at" : "rows, the first at"
             remarks.append("\(path): skipped \(comments.count.grouped) comment \(rows) line \(comments.firstLine)")

@@ -35,6 +35,8 @@ struct InputFile {
     var path: String { bytes.path }
     /// `ndjson` for every kind of JSON.
     var format: ImportOptions.Format { dialect.format }
+    /// Nil unless the file is CSV or TSV.
+    var delimiter: UInt8? { header == nil || parquetFields != nil ? nil : dialect.delimiter }
     var identity: FileIdentity? { bytes.identity }
     /// A pipe is read once, and cannot be resumed.
     var isPipe: Bool { identity == nil }
@@ -210,6 +212,11 @@ struct InputFile {
         }
         dialect.cleanup?.fieldCount = header?.count ?? 0
         dialect.cleanup?.headerText = text
+        if header?.count == 1 {
+            // A table's only field is its key, unless the import adds one.
+            let takesNull = (job.options.isDocuments && header != ["_id"]) || rowNumber != nil
+            dialect.cleanup?.isEmptyLineNull = takesNull && job.options.nulls?.contains("") != false
+        }
         dialect.isWatched = true
         start = (reader.offset, reader.line)
     }

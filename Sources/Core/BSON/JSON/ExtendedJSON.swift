@@ -19,7 +19,7 @@ package enum ExtendedJSON {
     /// A whole number becomes an int32, an int64 or a double, whichever holds it first. Fields keep their order.
     package static func parse(_ text: ByteView) throws(DocumentError) -> Value {
         do {
-            return try JSONParser.parse(text)
+            return try JSONParser.parse(text, keepsEscapedNames: true)
         } catch {
             throw DocumentError(.failedToParse, "invalid JSON at byte \(error.offset + 1): \(error.reason)")
         }
@@ -41,8 +41,11 @@ package enum ExtendedJSON {
     }
 
     /// Appends the UTF-8 of `text`.
-    package static func append(_ value: Value, _ mode: Mode, to bytes: inout [UInt8]) {
-        var writer = JSONWriter(mode: mode)
+    ///
+    /// With `isExact`, `parse` gives the same value back: small 64-bit integers are wrapped in either mode, and a stored field
+    /// with a name such as `$date` has its dollar sign escaped.
+    package static func append(_ value: Value, _ mode: Mode, isExact: Bool = false, to bytes: inout [UInt8]) {
+        var writer = JSONWriter(mode: mode, isExact: isExact)
         swap(&writer.bytes, &bytes)
         writer.append(value)
         swap(&writer.bytes, &bytes)

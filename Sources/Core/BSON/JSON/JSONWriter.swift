@@ -9,6 +9,8 @@ struct JSONWriter {
     /// Only the first so many bytes must be right; what follows may be left out.
     var limit = Int.max
     var bytes: [UInt8] = []
+    /// See `ExtendedJSON.append`.
+    var isExact: Bool = false
 
     /// The years 1970 to 9999, which relaxed mode writes as text.
     private static let readableDates: Range<Int64> = 0..<253_402_300_800_000
@@ -27,6 +29,7 @@ struct JSONWriter {
         case .null: bytes += "null".utf8
         case .bool(let flag): bytes += String(flag).utf8
         case .int32(let number): appendNumber(String(number), as: "$numberInt")
+        case .int64(let number) where isExact && Int32(exactly: number) != nil: wrap("$numberLong", .string(String(number)))
         case .int64(let number): appendNumber(String(number), as: "$numberLong")
         case .double(let number):
             if number.isFinite { return appendNumber(number.description.uppercased(), as: "$numberDouble") }
@@ -35,7 +38,7 @@ struct JSONWriter {
         case .objectID(let id): wrap("$oid", .string(id.description))
         case .date(let milliseconds):
             guard mode == .relaxed, Self.readableDates.contains(milliseconds) else {
-                return wrap("$date", ["$numberLong": .string(String(milliseconds))])
+                return bytes += #"{"$date":{"$numberLong":"\#(milliseconds)"}}"#.utf8
             }
             let text = TimestampText.iso(milliseconds: milliseconds)
             wrap("$date", .string(milliseconds % 1000 == 0 ? text.dropLast(".000Z".count) + "Z" : text))
@@ -47,7 +50,8 @@ struct JSONWriter {
             wrap("$regularExpression", ["pattern": .string(pattern), "options": .string(options.sortedOptions)])
         case .dbPointer(let name, let id): wrap("$dbPointer", ["$ref": .string(name), "$id": .objectID(id)])
         case .code(let text): wrap("$code", .string(text))
-        case .codeWithScope(let text, let scope): appendFields(["$code": .string(text), "$scope": .document(scope)])
+        case .codeWithScope(let text, let scope):
+            appendFields(["$code": .string(text), "$scope": .document(scope)], isWrapper: true)
         case .symbol(let text): wrap("$symbol", .string(text))
         case .undefined: wrap("$undefined", true)
         case .minKey: bytes += #"{"$minKey":1}"#.utf8
@@ -67,12 +71,17 @@ struct JSONWriter {
         bytes.append(UInt8(ascii: "}"))
     }
 
-    private mutating func appendFields(_ document: Document) {
+    private mutating func appendFields(_ document: Document, isWrapper: Bool = false) {
+        lazy var looksLikeWrapper = document.contains(where: TypeWrapper.isKey)
         bytes.append(UInt8(ascii: "{"))
         for (index, field) in document.enumerated() {
             guard bytes.count < limit else { break }
             if index > 0 { bytes.append(UInt8(ascii: ",")) }
-            appendString(field.nameBytes)
+            if isExact, !isWrapper, field.nameBytes.buffer.first == UInt8(ascii: "$"), looksLikeWrapper {
+                bytes += ExtendedJSON.escapedName(field.name).utf8
+            } else {
+                appendString(field.nameBytes)
+            }
             bytes.append(UInt8(ascii: ":"))
             if field.type == .string, let text = field.stringBytes { appendString(text) } else { append(field.value) }
             extendLifetime(field)

@@ -25,10 +25,11 @@ struct TypeWrapper {
             }
             return value
         }
-        // Any other `$regex` is the query operator.
-        guard let (pattern, options) = pair(.document(object), "$regex", "$options") else { return nil }
-        return regex(pattern, options)
+        return nil
     }
+
+    /// Whether a field would make its document a wrapper, or a malformed one.
+    static func isKey(_ field: Field) -> Bool { TypeWrapper(object: Document(), offset: 0).read(field.name, field) != nil }
 
     /// Nil if the name is no wrapper's key; otherwise the value if it is well-formed, and the form for the error message.
     private func read(_ name: String, _ field: Field) -> (Value?, form: String)? {
