@@ -72,7 +72,7 @@ struct ExportRun {
         export.onMissingLiveness = { lacksLiveness.withLock { $0 = true } }
         try await output.writing("row") { write throws(ExportError) in
             guard let count = command.parts else { return try await export.run(selection, write: write) }
-            try await exportParts(count, of: selection, export, write)
+            try await exportParts(count, of: selection, id: try await Self.id(of: table, fetch), export, write)
         }
         guard lacksLiveness.withLock({ $0 }) else { return }
         let cause = command.noHeader ? "--no-header leaves out" : "nodes before 0.3.0 do not give"
@@ -83,9 +83,27 @@ struct ExportRun {
 
     /// CQL shows a collection as a table (id, doc) with a fixed comment.
     private static func isCollection(_ name: TableName, _ fetch: RowExport.Fetch) async throws(ExportError) -> Bool {
-        let (keyspace, table) = (CQLIdentifier.stringLiteral(name.keyspace), CQLIdentifier.stringLiteral(name.table))
-        let query = "SELECT comment FROM system_schema.tables WHERE keyspace_name = \(keyspace) AND table_name = \(table)"
-        return try await fetch(query, 1, nil).arrays == [[Array("document collection, read-only in CQL".utf8)]]
+        try await property("comment", of: name, in: "table", fetch) == Array("document collection, read-only in CQL".utf8)
+    }
+
+    /// What tells a table or view from one of the same name in another database.
+    private static func id(of name: TableName, _ fetch: RowExport.Fetch) async throws(ExportError) -> String {
+        for kind in ["table", "view"] {
+            if let id = try await property("id", of: name, in: kind, fetch) { return id.withView(CQLType.uuid.display) }
+        }
+        return "-"
+    }
+
+    /// A column of `system_schema.tables` or `system_schema.views`.
+    private static func property(
+        _ column: String,
+        of name: TableName,
+        in kind: String,
+        _ fetch: RowExport.Fetch
+    ) async throws(ExportError) -> [UInt8]? {
+        let condition =
+            "keyspace_name = \(CQLIdentifier.stringLiteral(name.keyspace)) AND \(kind)_name = \(CQLIdentifier.stringLiteral(name.table))"
+        return try await fetch("SELECT \(column) FROM system_schema.\(kind)s WHERE \(condition)", 1, nil).arrays.first?.first ?? nil
     }
 
     private static func requireSelect(_ query: String) throws(ExportError) {
@@ -131,6 +149,7 @@ struct ExportRun {
     private func exportParts(
         _ count: Int,
         of table: TableSelection,
+        id: String,
         _ export: RowExport,
         _ write: RowExport.Write
     ) async throws(ExportError) {
@@ -151,7 +170,7 @@ struct ExportRun {
                 "delimiter=\(style.delimiter) header=\(style.hasHeader) spreadsheet=\(style.isForSpreadsheet) null=\(style.null)"
             ),
         ]
-        try folder.begin(ExtendedJSON.text(.array(facts)), parquetColumns: encoder.parquetColumns)
+        try folder.begin(ExtendedJSON.text(.array(facts)), tableID: id, parquetColumns: encoder.parquetColumns)
         let names = (0..<count).map { "part-\(TextDigits.padded(Int64($0), 5))\(ending)" }
         let missing = names.indices.filter { !folder.names.contains(names[$0]) }
         if missing.count < count, !command.quiet { Self.say("Resuming: \(count - missing.count) of \(count) parts are complete.") }

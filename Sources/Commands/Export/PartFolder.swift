@@ -11,7 +11,6 @@ internal import ToolSupport
 /// A part appears only when it is complete, so the parts that are there are the state from which an export resumes. The manifest
 /// keeps another export from adding its parts to them.
 struct PartFolder {
-    private static let title: String = "tholos-export 1\n"
     private static let schemaMark: String = "\nparquet "
 
     let path: String
@@ -68,10 +67,15 @@ struct PartFolder {
     /// Refuses to add to another export, and prepares the folder.
     ///
     /// - Parameter description: one line with everything that decides what the parts hold.
-    func begin(_ description: String, parquetColumns: [ParquetType.Field]?) throws(ExportError) {
-        let text = Self.title + description + (parquetColumns.map { Self.schemaMark + ParquetType.record($0).description } ?? "")
-        guard manifest == nil || manifest == text else {
-            throw .usage("\(path) holds a part of an export with another table, other columns or other options; remove it first")
+    func begin(_ description: String, tableID: String, parquetColumns: [ParquetType.Field]?) throws(ExportError) {
+        let body = description + (parquetColumns.map { Self.schemaMark + ParquetType.record($0).description } ?? "")
+        let text = "tholos-export 2 \(tableID)\n" + body
+        if manifest == "tholos-export 1\n" + body {
+            ExportRun.say("Warning: an earlier release began \(path), so it cannot be checked that its parts are of this database.")
+        } else if manifest != nil, manifest != text {
+            throw .usage(
+                "\(path) holds a part of an export with another table, other columns or other options, or of another database; remove it first"
+            )
         }
         do throws(FileError) {
             if bucket == nil {

@@ -108,8 +108,7 @@ package struct ImportOptions: Equatable, Sendable {
         self.files = files
     }
 
-    /// The path of the reject file. A dry run has its own: each run replaces the file of the one before, and those of a
-    /// real import may still be needed.
+    /// The path of the reject file. Dry runs have their own, which each of them replaces.
     package var rejects: String { rejectsPath ?? "\(fileStem)\(dryRun ? ".dry-run" : "").rejects.csv" }
 
     /// Whether rejected records are kept.

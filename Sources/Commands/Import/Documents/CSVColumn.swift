@@ -111,6 +111,13 @@ struct CSVColumn {
         return .string(String(decoding: field.buffer, as: UTF8.self))
     }
 
+    /// The value that a file with other rows could have made of a field: a string for a number, or the reverse.
+    func otherValue(of field: ByteView, besides value: Value) -> Value? {
+        guard chosen == nil, !value.isNullish else { return nil }
+        guard value.type == .string else { return .string(String(decoding: field.buffer, as: UTF8.self)) }
+        return inferredType(of: field).flatMap { FieldConverter(name, type: $0, format: format).inferred(field, line: 0) }
+    }
+
     private func inferredType(of field: ByteView) -> FieldType? {
         // Unless the user has said how dates are written, a date is a string.
         if !format.patterns.isEmpty, TimeConverter(format: format).recognize(field.trimmed) != nil { return .date }

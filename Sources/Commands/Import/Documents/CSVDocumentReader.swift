@@ -20,6 +20,8 @@ final class CSVDocumentReader: DocumentReader {
     private let delimiter: UInt8?
     private var columns: [CSVColumn]
     private var members: [Member] = []
+    /// The columns for `DocumentRecord.otherKeys`.
+    private var keyColumns: [Int] = []
 
     static let sampleSizeMax = 4 << 20
 
@@ -116,6 +118,11 @@ final class CSVDocumentReader: DocumentReader {
         }
     }
 
+    /// Makes the records tell the other readings of these fields.
+    func readOtherKeys(of fields: [String]) {
+        keyColumns = columns.indices.filter { index in fields.contains { "\(columns[index].path ?? "").".hasPrefix($0 + ".") } }
+    }
+
     /// Adds the types of the columns that have values to those of earlier files. Strings hold what no other type does.
     func addTypes(to shared: inout [String: FieldType]) {
         for column in columns where column.hasValues && column.inherited == nil {
@@ -167,7 +174,15 @@ final class CSVDocumentReader: DocumentReader {
                 return builder.finish()
             }
         }
-        return DocumentRecord(line: reader.recordLine, text: reader.record.array, content: content, isCut: reader.isRecordCut)
+        var record = DocumentRecord(line: reader.recordLine, text: reader.record.array, content: content, isCut: reader.isRecordCut)
+        for index in keyColumns {
+            guard case .success(let document) = content, let path = columns[index].path,
+                let own = CollectionWriter.value(at: path, in: document),
+                let other = columns[index].otherValue(of: reader.fields.pointee.view(index), besides: own)
+            else { continue }
+            record.otherKeys.append((path, other))
+        }
+        return record
     }
 
     private func append(_ members: [Member], to builder: inout DocumentBuilder) throws(DocumentError) {

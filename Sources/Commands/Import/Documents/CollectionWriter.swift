@@ -56,7 +56,8 @@ struct CollectionWriter: Sendable {
             refused[index] = failure
         }
         let duplicates = sent.indices.filter { mayBeStored && refused[$0]?.code == .duplicateKey }
-        var stored = try await find(duplicates.compactMap { sent[$0].document["_id"] })
+        let ids = duplicates.compactMap { sent[$0].document["_id"] }
+        var stored = ids.isEmpty ? [] : try await find(["_id": ["$in": .array(ids)]]) { $0.array }
         // A document that is twice in the batch was written once.
         if !stored.isEmpty { stored.subtract(sent.indices.filter { refused[$0] == nil }.map { sent[$0].document.array }) }
         let isNew = refused.count < sent.count && !duplicates.contains { stored.contains(sent[$0].document.array) }
@@ -81,6 +82,7 @@ struct CollectionWriter: Sendable {
     /// The writes are ordered, so the last record with a key wins and a batch can be repeated. A document without those fields
     /// must have an `_id`.
     func upsert(_ records: inout [DocumentRecord], fields: [String], merges: Bool) async throws(ImportError) {
+        try await adoptStoredKeys(&records, fields: fields)
         var pending: ArraySlice<(index: Int, update: Document)> = []
         for index in records.indices {
             guard case .success(let document) = records[index].content else { continue }
@@ -115,13 +117,17 @@ struct CollectionWriter: Sendable {
         return !DocumentCursor(try await run(command)).batch.isEmpty
     }
 
-    /// The bytes of the documents with these ids.
-    private func find(_ ids: [Value]) async throws(ImportError) -> Set<[UInt8]> {
+    /// The bytes that `pick` takes from the matching documents.
+    func find(
+        _ filter: Document,
+        projection: Document = Document(),
+        pick: (Document) -> [UInt8]?
+    ) async throws(ImportError) -> Set<[UInt8]> {
         var found: Set<[UInt8]> = []
-        var command: Document? = ids.isEmpty ? nil : ["find": .string(name.table), "filter": ["_id": ["$in": .array(ids)]]]
+        var command: Document? = ["find": .string(name.table), "filter": .document(filter), "projection": .document(projection)]
         while let next = command {
             let cursor = DocumentCursor(try await run(next))
-            found.formUnion(cursor.batch.map(\.array))
+            found.formUnion(cursor.batch.compactMap(pick))
             command = cursor.getMore
         }
         return found

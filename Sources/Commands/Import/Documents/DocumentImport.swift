@@ -158,6 +158,19 @@ final class DocumentImport {
         }
     }
 
+    /// A user may be allowed only to write.
+    private func canReadKeys() async -> Bool {
+        do throws(ImportError) {
+            _ = try await writer?.contains(["_id": 0])
+            return true
+        } catch {
+            ledger.say(
+                "warning: cannot read the stored keys, so 7 does not find \"7\"; --type gives a key its stored type: \(error)"
+            )
+            return false
+        }
+    }
+
     /// A pipe can be opened only once, so its reader is the one that checked the header.
     ///
     /// - Parameter isNew: whether this run has created the collection.
@@ -173,6 +186,7 @@ final class DocumentImport {
             csv?.useTypes(types)
             if pipes[index] != nil { csv?.advanceRowNumber(by: position.read) }
             if !isNew { await csv?.keepStrings { await holdsStrings(at: $0, isResumed: position.offset > 0) } }
+            if let csv, !isNew, job.options.mode != .insert, await canReadKeys() { csv.readOtherKeys(of: job.options.upsertFields) }
             if let csv { ledger.setDocumentTypes(csv.types, file: index) }
             if let types = csv?.typeSummary, types != shownTypes {
                 say("fields of \(files[index].path):\n\(types)")

@@ -16,6 +16,8 @@ struct DocumentRecord: Sendable {
     var isCut = false
     /// The document of a BSON dump, if options have changed `content`.
     var original: Document?
+    /// For an upsert from CSV: the values that an earlier import may have made of the same texts, by the paths of the key's fields.
+    var otherKeys: [(path: String, value: Value)] = []
 
     mutating func reject(_ reason: String) {
         if text == nil, case .success(let document) = content {

@@ -63,12 +63,22 @@ extension ImportJob {
             )
             return ImportPosition()
         }
+        if let expected = state.digest, try digest(of: files, at: position) != expected {
+            throw .usage(
+                "the input has changed before \(files[position.file].path):\(position.line), where \(options.state) would resume; \(advice)"
+            )
+        }
         output.line(
             "resuming at \(files[position.file].path):\(position.line): "
                 + "\(position.written.grouped) \(options.unit) were written and "
                 + "\(position.rejected.grouped) rejected before"
         )
         return position
+    }
+
+    private func digest(of files: [InputFile], at position: ImportPosition) throws(ImportError) -> UInt64 {
+        var digest = InputDigest(files, fileSystem: environment.fileSystem)
+        do { return try digest.value(at: position) } catch { throw .failure("\(error)") }
     }
 
     /// Refuses to replace the reject file of an interrupted import, which will go on with it.

@@ -19,6 +19,7 @@ final class ImportLedger {
     /// That of the table or collection.
     private let identity: String?
     private let keepsState: Bool
+    private var digest: InputDigest
     private var progress: Progress
     private var finishedBytes: Int
     private var lastSave: UInt64
@@ -31,11 +32,21 @@ final class ImportLedger {
         self.files = files
         self.identity = identity
         keepsState = job.keepsState(files)
+        digest = InputDigest(files, fileSystem: job.environment.fileSystem)
         lastSave = job.environment.clock.monotonicNanoseconds()
         // The reject file that is being imported must not be replaced.
         let path = job.options.rejects
         let isInput = files.contains { $0.isRejectFile && FilePath.name(of: $0.path) == FilePath.name(of: path) }
         rejectsPath = !isInput ? path : path.hasSuffix(".csv") ? path.dropLast(4) + ".2.csv" : path + ".2"
+        if job.options.keepsRejects, !job.options.dryRun || job.options.rejectsPath != nil,
+            let kept = try RejectFile.setAside(
+                rejectsPath,
+                unlessOf: position.rejectBytes > 0 ? files : [],
+                job.environment.fileSystem
+            )
+        {
+            job.output.line("\(rejectsPath) has the rejected records of an earlier run; renamed it to \(kept)")
+        }
         rejects =
             job.options.keepsRejects
             ? try RejectFile(rejectsPath, fileSystem: job.environment.fileSystem, keeping: position.rejectBytes) : nil
@@ -106,7 +117,9 @@ final class ImportLedger {
             arguments: job.stateArguments,
             table: identity,
             files: files.compactMap(\.identity),
-            position: reached
+            position: reached,
+            // A file that was moved away meanwhile must not stop the import.
+            digest: try? digest.value(at: reached)
         )
         do throws(FileError) {
             try stateFile.write(Array(state.text.utf8))

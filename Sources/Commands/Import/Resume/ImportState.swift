@@ -30,6 +30,8 @@ struct ImportState: Equatable, Sendable {
     let table: String?
     let files: [FileIdentity]
     let position: ImportPosition
+    /// The `InputDigest` at the position. Releases before 0.4.0 write none, and skip its word because it is no number.
+    let digest: UInt64?
 
     private static let title = "tholos-import-state 3"
 
@@ -40,7 +42,7 @@ struct ImportState: Equatable, Sendable {
             lines.append("file \(file.size) \(file.checksum) \(file.path)")
         }
         let p = position
-        lines.append("at \(p.file) \(p.offset) \(p.line)")
+        lines.append("at \(p.file) \(p.offset) \(p.line)" + (digest.map { " digest=\($0)" } ?? ""))
         lines.append("counts \(p.read) \(p.written) \(p.rejected) \(p.rejectBytes)")
         lines.append("timestamp \(p.lastTimestamp)")
         let body = lines.joined(separator: "\n") + "\n"
@@ -51,7 +53,8 @@ struct ImportState: Equatable, Sendable {
         Array(body.utf8).withView { Checksum.xxh3($0) }
     }
 
-    init(arguments: String, table: String?, files: [FileIdentity], position: ImportPosition) {
+    init(arguments: String, table: String?, files: [FileIdentity], position: ImportPosition, digest: UInt64?) {
+        self.digest = digest
         self.arguments = arguments
         self.table = table
         self.files = files
@@ -76,6 +79,7 @@ struct ImportState: Equatable, Sendable {
         guard at.first == "at", counts.first == "counts", timestamp.first == "timestamp", timestamp.count == 2,
             let lastTimestamp = Int64(timestamp[1])
         else { return nil }
+        digest = at.first { $0.hasPrefix("digest=") }.flatMap { UInt64($0.trimmingPrefix("digest=")) }
         let numbers = (at.dropFirst() + counts.dropFirst()).compactMap { Int($0) }
         guard numbers.count == 7 else { return nil }
         position = ImportPosition(

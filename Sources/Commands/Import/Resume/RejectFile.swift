@@ -52,6 +52,24 @@ final class RejectFile {
         throw .usage("\(path) is not a reject file; move it away or choose another with --rejects")
     }
 
+    /// Renames a file with the records of another run to PATH.1, PATH.2 and so on, and returns its new path.
+    ///
+    /// - Parameter resumed: the input of a run that goes on with its own reject file.
+    static func setAside(_ path: String, unlessOf resumed: [InputFile], _ fileSystem: any FileSystem) throws(ImportError) -> String? {
+        do throws(FileError) {
+            guard !isDevice(path), let head = try SmallFile(path: path, fileSystem: fileSystem).read(limit: 8192),
+                head.starts(with: "file,line,reason,record".utf8), let first = head.split(separator: 0x0A).dropFirst().first,
+                !resumed.contains(where: { first.contains(FilePath.name(of: $0.path).utf8) })
+            else { return nil }
+            var number = 1
+            while try fileSystem.kind("\(path).\(number)") != nil { number += 1 }
+            try fileSystem.rename(path, to: "\(path).\(number)")
+            return "\(path).\(number)"
+        } catch {
+            throw .failure("\(error)")
+        }
+    }
+
     /// The size of the file, for a state to remember.
     var size: Int { file?.size ?? 0 }
 

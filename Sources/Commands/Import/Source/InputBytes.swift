@@ -14,6 +14,8 @@ struct InputBytes {
     /// What a later run compares to know that it is the same file; nil for a pipe.
     var identity: FileIdentity?
     private(set) var open: Opener
+    /// The local file that they come from, and whether they are its bytes as they stand.
+    private(set) var origin: (path: String, isVerbatim: Bool)?
 
     /// How many bytes are examined to recognize a file and its dialect.
     static let headSize: Int = 64 << 10
@@ -30,6 +32,7 @@ struct InputBytes {
         open = { (environment, _) throws(ImportError) in
             do throws(FileError) { return FileByteSource(try environment.fileSystem.open(path)) } catch { throw .usage("\(error)") }
         }
+        origin = (path, true)
         let (size, head) = (try open(environment, true).size ?? 0, try head(environment))
         identity = FileIdentity(path: path, size: size, checksum: head.withView { Checksum.xxh3($0) })
     }
@@ -43,6 +46,7 @@ struct InputBytes {
     /// These bytes after a conversion, such as decompression.
     func converted(by convert: @escaping (any ByteSource) throws(ImportError) -> any ByteSource) -> InputBytes {
         var result = self
+        result.origin?.isVerbatim = false
         result.open = { [open] (environment, again) throws(ImportError) in try convert(try open(environment, again)) }
         return result
     }

@@ -37,6 +37,7 @@ struct InputFile {
     var format: ImportOptions.Format { dialect.format }
     /// Nil unless the file is CSV or TSV.
     var delimiter: UInt8? { header == nil || parquetFields != nil ? nil : dialect.delimiter }
+    var origin: (path: String, isVerbatim: Bool)? { bytes.origin }
     var identity: FileIdentity? { bytes.identity }
     /// A pipe is read once, and cannot be resumed.
     var isPipe: Bool { identity == nil }

@@ -134,6 +134,7 @@ struct InputFinder {
 
     /// Whether an import writes this file itself; a resumed run must list the same files as the first.
     private func isOwn(_ name: String) -> Bool {
+        if let dot = name.lastIndex(of: "."), UInt(name[dot...].dropFirst()) != nil, isOwn(String(name[..<dot])) { return true }
         let stem = name.hasSuffix(".new") ? name.dropLast(4) : name.hasSuffix(".lock") ? name.dropLast(5) : name[...]
         let isDefault = [".rejects.csv", ".rejects.2.csv", ".import-state"].contains {
             stem.hasSuffix($0) && stem.dropLast($0.count).contains(".")
