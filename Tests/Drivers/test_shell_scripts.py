@@ -73,9 +73,9 @@ def test_copy_from_reads_what_copy_to_writes(session, shell, value):
 def test_copy_from_takes_the_options_of_cqlsh(session, shell, tmp_path):
     session.execute("CREATE TABLE t (id int PRIMARY KEY, b boolean, d double, at timestamp, v text)")
     (tmp_path / "a1.csv").write_text("h;e;a;d;e;r\nskipped\n1;x;ja;1.200,5;05.03.2024;'a;b'\n")
-    (tmp_path / "a2.csv").write_text("h;e;a;d;e;r\nskipped\n2;x;nein;-;-;NA\n3;x;ja;-;-;-\n")
+    (tmp_path / "a2.csv").write_text("h;e;a;d;e;r\n2;x;nein;-;-;NA\n3;x;ja;-;-;-\n")
     shell("""COPY t (id, extra, b, d, at, v) FROM 'a*.csv' WITH HEADER = true AND DELIMITER = ';' AND QUOTE = '''' AND NULL = '-'
-        AND SKIPROWS = 1 AND SKIPCOLS = 'extra' AND MAXROWS = 2 AND BOOLSTYLE = 'ja,nein'
+        AND SKIPROWS = 1 AND SKIPCOLS = 'extra' AND MAXROWS = 3 AND BOOLSTYLE = 'ja,nein'
         AND DECIMALSEP = ',' AND THOUSANDSSEP = '.'
         AND DATETIMEFORMAT = '%d.%m.%Y' AND TTL = 5000 AND CHUNKSIZE = 10 AND REPORTFREQUENCY = 0.25;""")
     rows = sorted(session.execute("SELECT id, b, d, toUnixTimestamp(at), v, ttl(v) FROM t"))

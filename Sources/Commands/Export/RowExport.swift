@@ -33,6 +33,8 @@ package struct RowExport: Sendable {
     /// A chunk, and what is left of its part.
     private typealias Read = Task<Result<(chunk: ExportChunk, part: Part), ExportError>, Never>
 
+    /// How a node refuses pages that are smaller than the LIMIT of a query with IN and ORDER BY.
+    package static let pagingRefusal: String = "Cannot page queries"
     private static let chunkSize: Int = 2 << 20
 
     private var fetch: Fetch
@@ -48,7 +50,14 @@ package struct RowExport: Sendable {
     }
 
     package func run(query: String, write: Write) async throws(ExportError) {
-        let columns = try await fetch(query, 1, nil).metadata.columns.columns
+        let first: RowsResult
+        do {
+            first = try await fetch(query, 1, nil)
+        } catch {
+            guard "\(error)".contains(Self.pagingRefusal) else { throw error }
+            first = try await fetch(query, pageSize, nil)
+        }
+        let columns = first.metadata.columns.columns
         let encoder = try await encoder(names: columns.map(\.name), types: columns.map(\.type), statement: { _ in query }, write)
         try await run(query: query, encoder, write)
     }

@@ -55,6 +55,11 @@ final class FileImport {
     /// How many bytes of the file's size on the disk have been read.
     var consumed: Int { reader.source.consumed }
 
+    /// Passes over up to `count` records, and subtracts them from it.
+    func skip(_ count: inout Int) throws(ImportError) {
+        while count > 0, try reader.next() != .end { count -= 1 }
+    }
+
     /// Fills `batch` from the next records and moves `position` behind them.
     func fill(_ batch: RowBatch, _ position: inout ImportPosition) throws(ImportError) -> Progress {
         var progress = Progress.more

@@ -62,7 +62,9 @@ package struct ImportOptions: Equatable, Sendable {
     package var detects = true
     /// Whether a file has a header row although `columns` names its fields; that row is skipped.
     package var hasHeader = false
-    /// How many records of each file are skipped, after its header.
+    /// Another order of `columns`, which applies to a file that has it as its header row.
+    package var obeyedHeader: [String]?
+    /// How many records are skipped at the start of the input, over all files. Such an import must not be resumable.
     package var skipRecords = 0
     /// How many records are read at most, over all files.
     package var maxRecords: Int?

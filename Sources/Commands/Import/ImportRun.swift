@@ -17,6 +17,7 @@ final class ImportRun {
     /// Where reading is, ahead of `window.position`.
     private var position: ImportPosition
     private var freeBatches: [RowBatch] = []
+    private var recordsToSkip: Int
     private var limiter: RateLimiter
     private let hasCounters: Bool
     private let repeats: StaticRepeats?
@@ -43,6 +44,7 @@ final class ImportRun {
         self.position = position
         window = AcknowledgementWindow(at: position)
         limiter = RateLimiter(rowsPerSecond: job.options.writes.rate, environment: job.environment)
+        recordsToSkip = job.options.skipRecords
         hasCounters = table.hasCounters
         repeats = StaticRepeats(columns)
         ledger = try ImportLedger(job, files: files, identity: table.identity, from: position)
@@ -111,6 +113,7 @@ final class ImportRun {
             try open(at: ImportPosition()).replay(upTo: position.offset, in: RowBatch(columnCount: columns.count))
         }
         let reading = try open(at: position)
+        try reading.skip(&recordsToSkip)
         if position.offset > 0 { ledger.beginRates(consumed: reading.consumed) }
         while true {
             if job.interruption.isRequested { return .interrupted("stopped") }

@@ -30,7 +30,6 @@ struct InputFile {
     private(set) var isBlank: Bool = false
     /// Where the first record begins.
     private var start = (offset: 0, line: 1)
-    private var skipRecords = 0
 
     var path: String { bytes.path }
     /// `ndjson` for every kind of JSON.
@@ -78,7 +77,6 @@ struct InputFile {
     init(_ bytes: InputBytes, head: [UInt8], table: ImportTable?, job: ImportJob) throws(ImportError) {
         let (options, environment) = (job.options, job.environment)
         self.bytes = bytes
-        skipRecords = options.skipRecords
         rowNumber = options.rowNumber
         let named = options.format ?? Self.format(ending: Self.ending(of: bytes.path))
         dialect = RecordReader.Dialect(format: .bson)
@@ -208,6 +206,12 @@ struct InputFile {
                 // Only empty names are dropped: the detector may have seen only the beginning of a long header.
                 let count = max(dialect.cleanup?.fieldCount ?? names.count, (names.lastIndex { !$0.isEmpty } ?? 0) + 1)
                 header = Array(names.prefix(count))
+            } else if let given = header, case let names = reader.fields.pointee.texts, names != given {
+                if names == job.options.obeyedHeader {
+                    header = names.map { given.contains($0) ? $0 : "-" }
+                } else if names.sorted() == given.sorted() {
+                    notes.append("warning: its header has another order, and is skipped; the fields are read as " + FieldName.list(given))
+                }
             }
             text = reader.record.array
         }
@@ -242,8 +246,6 @@ struct InputFile {
         reader.folderFields = folderFields
         reader.rowNumber = rowNumber
         reader.rowNumber?.value += position.read
-        var left = isResumed ? 0 : skipRecords
-        while left > 0, try reader.next() != .end { left -= 1 }
         return reader
     }
 

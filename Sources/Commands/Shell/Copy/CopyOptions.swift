@@ -60,9 +60,11 @@ struct CopyOptions {
         if escape == UInt8(ascii: "\\") { options.values.dialect = .cqlsh }
         options.hasHeader = try flag("HEADER")
         options.nulls = [values["NULL"] ?? ""]
+        options.isEmptyNull = options.nulls == [""]
         options.encoding = values["ENCODING"]
         options.skipRecords = try limit("SKIPROWS") ?? 0
-        options.maxRecords = try limit("MAXROWS")
+        // cqlsh counts the skipped rows too.
+        options.maxRecords = try limit("MAXROWS").map { [skipped = options.skipRecords] in max($0 - skipped, 0) }
         options.maxRejects = try limit("MAXPARSEERRORS") ?? .max
         options.rejectsPath =
             try values["ERRFILE"].map(HomeFolder.localPath) ?? "import_\(options.table.keyspace)_\(options.table.table).err"
@@ -92,6 +94,9 @@ struct CopyOptions {
         (export.style.hasHeader, export.style.isForSpreadsheet) = (try flag("HEADER"), try flag("SPREADSHEET"))
         (export.style.delimiter, export.style.quote) = (try character("DELIMITER", ","), try character("QUOTE", "\""))
         export.style.null = values["NULL"] ?? ""
+        guard !export.style.null.utf8.contains(where: [export.style.delimiter, 0x0A, 0x0D].contains) else {
+            throw InputError("NULL must not contain the delimiter or a line end")
+        }
         export.pageSize = max(1, try limit("PAGESIZE") ?? export.pageSize)
         export.parallelism = min(max(1, try limit("MAXREQUESTS") ?? export.parallelism), 256)
         // As in cqlsh, the range excludes its beginning.
@@ -110,7 +115,7 @@ struct CopyOptions {
         return bytes[0]
     }
 
-    private func flag(_ name: String) throws(InputError) -> Bool {
+    func flag(_ name: String) throws(InputError) -> Bool {
         guard let value = values[name] else { return false }
         guard let flag = Bool(value.lowercased()) else { throw InputError("\(name): expected TRUE or FALSE, got '\(value)'") }
         return flag

@@ -16,6 +16,8 @@ final class CopyRunner {
     private let files: POSIXFileSystem = POSIXFileSystem()
     /// The files that COPY TO has written in this session: their backslashes are data.
     private var exportedPaths: Set<String> = []
+    /// The temporary copies of the current command's pipes and inline data, with the names that messages give them.
+    private var spooled: [String: String] = [:]
     /// Whether an import skipped rows.
     ///
     /// As in cqlsh, a script goes on and fails at its end.
@@ -26,18 +28,24 @@ final class CopyRunner {
     /// Returns whether the command succeeded.
     func run(_ command: CopyCommand, statement: String, place: ScriptPlace?) async -> Bool {
         let interruption = Interruption()
+        defer { for path in exchange(&spooled, with: [:]).keys { unlink(path) } }
         do {
             // Inline data is consumed first, so that it never runs as statements after an error.
             let inline = command.isImport && command.path == nil ? try spoolInlineData() : nil
-            defer { if let inline { unlink(inline) } }
             let options = try CopyOptions(command)
-            let all = try await shell.backend.rows("SELECT * FROM \(command.table) LIMIT 1", options: statementOptions)
+            let all = try await CopyColumns(of: command.table, shell.backend, options: statementOptions)
+            if command.columns.isEmpty, all.names != all.formerNames, try !options.flag("HEADER") {
+                let lists = [all.names, all.formerNames].map { $0.map { CQLIdentifier.quotedIfNeeded($0) }.joined(separator: ", ") }
+                shell.note(
+                    "The columns are (\(lists[0])), as in cqlsh. For the order of Tholos before 0.4.0, name them: (\(lists[1]))."
+                )
+            }
             let watch = shell.console.whenInterrupted { interruption.request() }
             defer { watch?.cancel() }
             if command.isImport {
-                try await load(command, options, all.metadata.columns.columns, inline, interruption)
+                try await load(command, options, all, inline, interruption)
             } else {
-                try await save(command, options, interruption)
+                try await save(command, options, all, interruption)
             }
             return true
         } catch {
@@ -57,7 +65,8 @@ final class CopyRunner {
         return options
     }
 
-    private func save(_ command: CopyCommand, _ options: CopyOptions, _ interruption: Interruption) async throws {
+    private func save(_ command: CopyCommand, _ options: CopyOptions, _ all: CopyColumns, _ interruption: Interruption) async throws
+    {
         var export = RowExport(style: ExportStyle()) {
             [backend = shell.backend, statementOptions] text, size, state throws(ExportError) in
             var options = statementOptions
@@ -65,7 +74,7 @@ final class CopyRunner {
             do throws(ShellError) { return try await backend.rows(text, options: options) } catch { throw .failure(error.message) }
         }
         var selection = TableSelection(table: command.table)
-        selection.columns = command.columns.map(CQLIdentifier.quoted)
+        selection.columns = (command.columns.isEmpty ? all.names : command.columns).map(CQLIdentifier.quoted)
         try options.apply(to: &export, &selection)
         let path = try command.path.map(HomeFolder.localPath)
         shell.console.flush()
@@ -92,21 +101,31 @@ final class CopyRunner {
     private func load(
         _ command: CopyCommand,
         _ copyOptions: CopyOptions,
-        _ all: [ColumnSpecification],
+        _ all: CopyColumns,
         _ inline: String?,
         _ interruption: Interruption
     ) async throws {
-        guard let first = all.first else { throw InputError("\(command.table) has no columns") }
-        let paths = try inline.map { [$0] } ?? Self.expand(command.path ?? "")
-        var options = ImportOptions(table: TableName(keyspace: first.keyspace, table: first.table), files: paths)
-        options.columns = command.columns.isEmpty ? all.map(\.name) : command.columns
+        var paths = try inline.map { [$0] } ?? Self.expand(command.path ?? "")
+        var options = ImportOptions(table: all.table, files: paths)
+        options.columns = command.columns.isEmpty ? all.names : command.columns
+        options.obeyedHeader = command.columns.isEmpty ? all.formerNames : nil
         try copyOptions.apply(to: &options)
         options.writes.consistency = shell.settings.consistency
-        if let unknown = options.columns?.first(where: { name in name != "-" && !all.contains { $0.name == name } }) {
+        if let unknown = options.columns?.first(where: { name in name != "-" && !all.names.contains(name) }) {
             throw InputError("column \(unknown) does not exist in table \(options.table)")
         }
-        if !copyOptions.hasEscape, isPlain(options) { (options.escape, options.values.dialect) = (0, nil) }
-        // The import would replace the rejects of an earlier COPY; cqlsh keeps them too.
+        let background = ThreadPoolExecutor(threads: 1)
+        defer { background.stop() }
+        let environment = Environment(fileSystem: files, clock: shell.clock, random: SystemRandom(), background: background)
+        if !copyOptions.hasEscape {
+            paths = try paths.map { try spoolPipe($0, interruption) ?? $0 }
+            options.files = paths
+            if isPlain(options, environment, interruption) {
+                options.escape = 0
+                options.values.dialect = nil
+            }
+        }
+        // The file may be one of cqlsh, which the import would refuse.
         if case .file(size: 1...)? = try? files.kind(options.rejects), !paths.contains(options.rejects) {
             try files.rename(options.rejects, to: "\(options.rejects).\(shell.clock.microsecondsSinceEpoch())")
         }
@@ -116,12 +135,9 @@ final class CopyRunner {
         let showsProgress = shell.console.isInteractive && isatty(STDERR_FILENO) == 1
         let output = ImportOutput(
             isTerminal: showsProgress,
-            line: { line in lines.withLock { $0.append(inline.map { line.replacing($0, with: "STDIN") } ?? line) } },
+            line: { [spooled] line in lines.withLock { $0.append(spooled.reduce(line) { $0.replacing($1.key, with: $1.value) }) } },
             progress: { if showsProgress { _ = StandardOutput.write(Array($0.utf8), to: STDERR_FILENO) } }
         )
-        let background = ThreadPoolExecutor(threads: 1)
-        defer { background.stop() }
-        let environment = Environment(fileSystem: files, clock: shell.clock, random: SystemRandom(), background: background)
         let target = try await shell.backend.importTarget()
         let job = ImportJob(options: options, environment: environment, target: target, output: output, interruption: interruption)
         let outcome: Result<ImportJob.Summary, ImportError>
@@ -139,10 +155,14 @@ final class CopyRunner {
     }
 
     /// Whether the files have to be read without cqlsh's escapes to keep their values.
-    private func isPlain(_ options: ImportOptions) -> Bool {
+    private func isPlain(_ options: ImportOptions, _ environment: Environment, _ interruption: Interruption) -> Bool {
         if options.files.allSatisfy(exportedPaths.contains) { return true }
         var scan = QuotingScan(delimiter: options.delimiter ?? 0, quote: options.quote ?? 0)
-        for path in options.files { scan.add(fileAt: path, files) }
+        // Errors are left for the import to report.
+        try? InputText.read(options, environment, interruption) { bytes in
+            scan.add(bytes)
+            return !scan.breaksRFC4180
+        }
         if scan.hasLiteralBackslash { shell.note("The data is not escaped as cqlsh escapes it, so its backslashes are kept.") }
         return scan.isPlain
     }
@@ -166,8 +186,27 @@ final class CopyRunner {
         return paths
     }
 
-    /// Copies the lines up to `\.` into a private temporary file and returns its path.
-    private func spoolInlineData() throws(InputError) -> String {
+    /// Copies the lines up to `\.` into a temporary file and returns its path.
+    private func spoolInlineData() throws -> String {
+        if shell.console.isInteractive, shell.sources.isEmpty { shell.answer(#"[Use \. on a line by itself to end input]"#) }
+        return try spool(as: "STDIN") { write in
+            while let line = try shell.readDataLine(), !["\\.", "\\.\r"].contains(line) { write(Array(line.utf8) + [0x0A]) }
+        }
+    }
+
+    /// Copies a pipe, which could not be read again once its dialect is known; nil for any other file.
+    private func spoolPipe(_ path: String, _ interruption: Interruption) throws -> String? {
+        guard let pipe = try InputText.pipe(at: path, interruption) else { return nil }
+        return try spool(as: path) { write in
+            try InputText.read(pipe) { bytes in
+                write(Array(bytes))
+                return true
+            }
+        }
+    }
+
+    /// Returns the path of a private temporary file. `fill` runs to its end also if that cannot be written.
+    private func spool(as name: String, _ fill: (_ write: ([UInt8]) -> Void) throws -> Void) throws -> String {
         var template = Array(
             ((getenv("TMPDIR").map { String(cString: $0) } ?? "/tmp") + "/tholos-copy-" + String(repeating: "X", count: 6))
                 .utf8CString
@@ -176,16 +215,9 @@ final class CopyRunner {
         var failure = descriptor < 0 ? String(cString: strerror(errno)) : nil
         let path = String(decoding: template.dropLast().map(UInt8.init(bitPattern:)), as: UTF8.self)
         defer { close(descriptor) }
-        if shell.console.isInteractive, shell.sources.isEmpty { shell.answer(#"[Use \. on a line by itself to end input]"#) }
-        do throws(InputError) {
-            while let line = try shell.readDataLine(), !["\\.", "\\.\r"].contains(line) {
-                failure = failure ?? StandardOutput.write(Array(line.utf8) + [0x0A], to: descriptor)
-            }
-            if let failure { throw InputError("cannot write the temporary file \(path): \(failure)") }
-        } catch {
-            unlink(path)
-            throw error
-        }
+        if descriptor >= 0 { spooled[path] = name }
+        try fill { failure = failure ?? StandardOutput.write($0, to: descriptor) }
+        if let failure { throw InputError("cannot write the temporary file \(path): \(failure)") }
         return path
     }
 }

@@ -1,7 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import Environment
-
 /// Tells CSV in which a backslash is data, as this shell's COPY TO and spreadsheets write it, from cqlsh's, where it escapes.
 struct QuotingScan {
     private enum Place { case fieldStart, unquoted, quoted, afterQuote }
@@ -11,7 +9,7 @@ struct QuotingScan {
     private var place: Place = .fieldStart
     private var isAfterBackslash: Bool = false
     private var wasQuoteAfterBackslash: Bool = false
-    private var breaksRFC4180: Bool = false
+    private(set) var breaksRFC4180: Bool = false
     /// Whether there is something that an escaping writer never writes: a doubled quote, or a backslash before a letter or the like.
     private var hasPlainSign: Bool = false
     private var hasBackslash: Bool = false
@@ -40,18 +38,5 @@ struct QuotingScan {
             isAfterBackslash = byte == 0x5C && !isAfterBackslash
             if isAfterBackslash { hasBackslash = true }
         }
-    }
-
-    /// Adds a regular file.
-    ///
-    /// Errors are left for the import to report.
-    mutating func add(fileAt path: String, _ files: any FileSystem) {
-        guard case .file(size: 1...)? = try? files.kind(path), let file = try? files.open(path) else { return }
-        var (buffer, offset) = ([UInt8](repeating: 0, count: 1 << 18), 0)
-        while !breaksRFC4180, let count = try? buffer.withUnsafeMutableBytes({ try file.read(at: offset, into: $0) }), count > 0 {
-            add(buffer[..<count].dropFirst(offset == 0 && buffer.starts(with: [0xEF, 0xBB, 0xBF]) ? 3 : 0))
-            offset += count
-        }
-        add([0x0A])
     }
 }

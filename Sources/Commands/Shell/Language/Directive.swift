@@ -87,8 +87,23 @@ package enum Directive: Equatable, Sendable {
         case "HISTORY": return history(rest)
         case "COPY": return copy(text)
         case "LOGIN": return login(rest)
-        default: return nil
+        default: return name.hasPrefix("\\") ? backslashCommand(first.text, argument: rest.first?.text) : nil
         }
+    }
+
+    /// Answers a command of psql with the one to use here.
+    private static func backslashCommand(_ name: String, argument: String?) -> Directive {
+        let command =
+            switch name.dropFirst().prefix(while: \.isLetter) {
+            case "q", "quit": "EXIT"
+            case "d", "dt": argument.map { "DESCRIBE TABLE \($0)" } ?? "DESCRIBE TABLES"
+            case "l", "dn": "DESCRIBE KEYSPACES"
+            case "c": "USE \(argument ?? "keyspace")"
+            case "i": "SOURCE '\(argument ?? "file")'"
+            case "x": "EXPAND ON"
+            default: "HELP"
+            }
+        return .malformed("\(name) is not a command of this shell; use \(command)")
     }
 }
 

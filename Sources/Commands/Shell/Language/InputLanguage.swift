@@ -28,6 +28,8 @@ enum InputLanguage {
             self = end.isEmpty || end.starts(withAny: [";", "[", "//"]) ? .javaScript : .cql
         } else if names.contains(word), isAlone || rest.starts(withAny: [".", "(", "[", "?", "&", "|", "+", "--", "*=", "/"]) {
             self = .javaScript
+        } else if bytes.first == UInt8(ascii: "\\") {
+            self = .neither
         } else if word.isEmpty {
             self = bytes.first ?? 0 <= 0x20 || bytes.starts(withAny: [";", "?", "--", "//", "/*"]) ? .cql : .javaScript
         } else if Self.cqlWords.contains(word.uppercased()) {

@@ -130,7 +130,7 @@ extension ShellSession {
 
     private func show(_ topic: Directive.ShowTopic) async -> Bool {
         switch topic {
-        case .version: answer(await versions())
+        case .version: console.write(await versions() + "\n")
         case .host: console.write(await connection() + "\n")
         case .session(let id): return await showTrace(id)
         }

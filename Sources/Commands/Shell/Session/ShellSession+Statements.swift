@@ -3,6 +3,7 @@
 internal import Bytes
 internal import CQLProtocol
 internal import Environment
+internal import Export
 internal import Model
 import ShellLanguage
 internal import TextFormat
@@ -21,7 +22,7 @@ extension ShellSession {
         }
         let traceID: UUID?
         do throws(ShellError) {
-            let first = try await execute(statement, options: options)
+            let first = try await firstPage(of: statement, options: options)
             // That of the first page is shown.
             options.isTraced = false
             hasLostConnection = false
@@ -76,7 +77,19 @@ extension ShellSession {
         guard settings.isTimed else { return }
         let microseconds = (clock.monotonicNanoseconds() - started) / 1000
         // Not to a capture: that is for what the statement yields.
-        console.write("\(microseconds / 1000).\(microseconds / 100 % 10) ms\n")
+        answer("\(microseconds / 1000).\(microseconds / 100 % 10) ms")
+    }
+
+    /// With `PAGING OFF` rows still come in pages, to bound the memory, unless the statement cannot be paged.
+    private func firstPage(of statement: String, options: StatementOptions) async throws(ShellError) -> ShellResult {
+        do {
+            return try await execute(statement, options: options)
+        } catch {
+            guard !settings.isPaging, error.message.contains(RowExport.pagingRefusal) else { throw error }
+            var unpaged = options
+            unpaged.pageSize = 0
+            return try await execute(statement, options: unpaged)
+        }
     }
 
     /// Runs a statement up to its first page. Ctrl-C ends the wait for it: a count of a large table may take minutes.

@@ -34,7 +34,7 @@ extension ShellSession {
             }
             return
         }
-        console.write("Tracing session: \(id)\n")
+        answer("Tracing session: \(id)")
         let condition = "WHERE session_id = \(id)"
         do throws(ShellError) {
             guard try await waitForTrace(condition) else {

@@ -293,7 +293,12 @@ package final class ShellSession {
         return false
     }
 
-    func answer(_ text: String) { console.write(TerminalText.escaped(text, keepingLayout: true) + "\n") }
+    /// Says what a command has done. A script's JSON or CSV stays free of that.
+    func answer(_ text: String) {
+        guard settings.format == .table || console.isInteractive else { return note(text) }
+        console.write(TerminalText.escaped(text, keepingLayout: true) + "\n")
+    }
+
     func note(_ text: String) { console.writeError(TerminalText.escaped(text, keepingLayout: true) + "\n") }
     func warn(_ text: String) { note("Warning: " + TerminalText.escaped(text)) }
 

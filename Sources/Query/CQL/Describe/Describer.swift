@@ -149,10 +149,15 @@ package struct Describer {
     }
 
     private func elements(of keyspace: KeyspaceSchema, _ internals: Bool) -> [DescribedElement] {
-        let tables = tables(of: keyspace).flatMap { [$0] + keyspace.views(of: $0) }
+        let late = LateFields(tables(of: keyspace))
+        let types = keyspace.typesInOrder
         var elements = [element(keyspace, SchemaText.keyspace(keyspace))]
-        for type in keyspace.typesInOrder { elements.append(element(type, SchemaText.type(type))) }
-        for table in tables { elements += self.elements(of: table, in: keyspace, internals) }
+        for type in types { elements.append(element(type, SchemaText.type(late.initial(type)))) }
+        for table in late.tables {
+            elements += self.elements(of: table, in: keyspace, internals)
+            elements += types.compactMap { type in late.additions(to: type, after: table).map { element(type, $0) } }
+            for view in keyspace.views(of: table) { elements += self.elements(of: view, in: keyspace, internals) }
+        }
         return elements
     }
 

@@ -261,5 +261,5 @@ package enum SchemaText {
 
 extension UserType {
     /// `keyspace.type`, each quoted if it needs to be.
-    var title: String { CQLIdentifier.quotedIfNeeded(keyspace) + "." + CQLIdentifier.quotedIfNeeded(name) }
+    var title: String { CQLIdentifier.quotedIfNeeded(keyspace) + ".\(CQLType.userDefined(self, frozen: false))" }
 }
