@@ -21,7 +21,10 @@ final class ExportSource {
     func rows() async throws(ExportError) -> RowExport.Fetch {
         let level = command.consistency.flatMap { Consistency(name: $0) } ?? .localQuorum
         let connection = try await connect()
-        return { text, size, state throws(ExportError) in
+        return { [isQuiet = command.quiet] text, size, state throws(ExportError) in
+            if case .embedded(let database) = connection, let problem = await database.finishBuilds(for: text, isQuiet: isQuiet) {
+                throw Interruption.bySignal.isRequested ? .interrupted : .failure(problem)
+            }
             let parameters = QueryParameters(consistency: level, pageSize: Int32(clamping: size), pagingState: state)
             guard case .rows(let rows) = try await Self.fetch(text, parameters, from: connection) else {
                 throw .failure("the statement returned no result set")

@@ -137,8 +137,11 @@ package struct ImportColumn: Equatable, Sendable {
     package let role: Role
     /// The parts of it that have indexes: what they hold has a bound.
     package let indexes: [IndexPart]
+    /// That of its vector index, which refuses some vectors.
+    package let metric: VectorMetric?
 
-    package init(name: String, type: CQLType, role: Role, indexes: [IndexPart] = []) {
+    package init(name: String, type: CQLType, role: Role, indexes: [IndexPart] = [], metric: VectorMetric? = nil) {
+        self.metric = metric
         self.name = name
         self.type = type
         self.role = role

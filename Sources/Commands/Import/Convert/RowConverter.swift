@@ -13,6 +13,7 @@ final class RowConverter {
         let isPartitionKey: Bool
         let converter: ValueConverter
         private let indexes: [IndexPart]
+        fileprivate let metric: VectorMetric?
         /// The field of the record that holds it; `Int.max` if there is none.
         var slot: Int = .max
         /// A bit for each caution that has been reported.
@@ -22,6 +23,7 @@ final class RowConverter {
             name = column.name
             role = column.role
             indexes = column.indexes
+            metric = column.metric
             isKey = column.role.isKey
             isPartitionKey = isKey && !column.role.isClustering
             converter = ValueConverter(column.type, format: format)
@@ -121,12 +123,22 @@ final class RowConverter {
                 guard size <= RowConverter.keySizeMax else {
                     return "the key has \(size) bytes up to column \(column.name); at most \(RowConverter.keySizeMax) can be stored"
                 }
+            } else if let metric = column.metric {
+                if let flaw = Self.flaw(ofVector: rows.data.view.dropFirst(start), for: metric) {
+                    return "column \(column.name) has a vector index, which cannot hold \(flaw)"
+                }
             } else if size > PostingKey.termSizeMax, let size = column.indexedSize(of: rows.data.view.dropFirst(start)) {
                 return "column \(column.name) has an index, which holds at most \(PostingKey.termSizeMax) bytes, not \(size)"
             }
             rows.endValue()
         }
         return nil
+    }
+
+    private static func flaw(ofVector vector: ByteView, for metric: VectorMetric) -> String? {
+        let elements = (0..<vector.count / 4).lazy.map { Float(bitPattern: vector.loadBigEndian(4 * $0, as: UInt32.self)) }
+        guard elements.allSatisfy({ $0.isFinite }) else { return "NaN or an infinity" }
+        return metric == .cosine && elements.allSatisfy { $0 == 0 } ? "a vector of zeros, since that has no cosine" : nil
     }
 
     @inline(__always)

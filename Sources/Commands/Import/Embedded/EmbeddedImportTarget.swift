@@ -48,8 +48,9 @@ package final class EmbeddedImportTarget: ImportTarget {
                     case .static: .static
                     case .regular: .regular
                     }
-                let indexes = table.indexes.filter { $0.column == column.id }.map(\.part)
-                return ImportColumn(name: column.name, type: column.type, role: role, indexes: indexes)
+                let indexes = table.indexes.filter { $0.column == column.id }
+                let metric = indexes.compactMap { VectorIndexSettings($0, of: table) }.first?.metric
+                return ImportColumn(name: column.name, type: column.type, role: role, indexes: indexes.map(\.part), metric: metric)
             },
             // Another one after TRUNCATE, too.
             identity: table.storageID.description

@@ -17,6 +17,7 @@ final class RowMutationPlan: Sendable {
     /// A clustering column.
     struct ClusteringColumn: Sendable {
         let cell: Int
+        let id: UInt32
         let type: CQLType
         let isDescending: Bool
     }
@@ -30,6 +31,8 @@ final class RowMutationPlan: Sendable {
     let shards: ShardMap
     let partitionCells: [Int]
     let clustering: [ClusteringColumn]
+    /// Those of them whose keys lose the scale of a decimal.
+    let decimalClustering: [ClusteringColumn]
     let regulars: [ValueColumn]
     let statics: [ValueColumn]
 
@@ -53,6 +56,7 @@ final class RowMutationPlan: Sendable {
                 clustering.append(
                     ClusteringColumn(
                         cell: cell,
+                        id: column.id,
                         type: column.type,
                         isDescending: column.isDescending
                     )
@@ -63,6 +67,7 @@ final class RowMutationPlan: Sendable {
         invariant(clustering.count == table.clustering.count, "a clustering column lacks")
         self.partitionCells = partitionCells
         self.clustering = clustering
+        decimalClustering = clustering.filter(\.type.hasDecimal)
         regulars = RowMutationPlan.values(table.regulars, cells)
         statics = RowMutationPlan.values(table.statics, cells)
     }
@@ -133,6 +138,7 @@ final class RowMutationEncoder {
                 encodeClustering(batch, row)
                 let liveness = isInsert ? liveness(timestamp) : nil
                 encodeFragment(batch, row, plan.regulars, liveness: liveness, timestamp)
+                if !plan.decimalClustering.isEmpty { addOriginalKeys(batch, row, timestamp) }
                 add(to: shard)
             }
             if open[shard].byteCount > RowMutationEncoder.mutationSize {
@@ -187,6 +193,15 @@ final class RowMutationEncoder {
             )
         }
         key.append(Key.endRow)
+    }
+
+    private func addOriginalKeys(_ batch: RowBatch, _ row: Int, _ timestamp: Int64) {
+        var written: [UInt32: [UInt8]] = [:]
+        for column in plan.decimalClustering {
+            let view = RowMutationEncoder.keyValue(batch, row, column.cell)
+            if column.type.canonical(view) != view.array { written[column.id] = view.array }
+        }
+        OriginalKey.add(written, timestamp: timestamp, to: &value)
     }
 
     private static func keyValue(_ batch: RowBatch, _ row: Int, _ cell: Int) -> ByteView {
@@ -279,6 +294,9 @@ final class RowMutationEncoder {
                 path.append(element.order)
             }
             put(column.id, .path, timestamp, path: path.view, value: element.value)
+            guard let type = column.type.pathType, !element.key.isEmpty else { continue }
+            let cell = Cell(column: column.id, flags: .path, timestamp: timestamp, path: path.view, value: .empty)
+            OriginalKey.append(element.key, type: type, after: cell, base: timestamp, to: &value)
         }
     }
 }

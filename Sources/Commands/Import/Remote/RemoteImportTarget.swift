@@ -10,6 +10,9 @@ package import ToolSupport
 
 /// A node or its cluster, through the CQL driver: rows go in unlogged batches to the nodes and shards that own them.
 package final class RemoteImportTarget: ImportTarget {
+    /// The metric counts only on a vector of floats.
+    private typealias Index = (column: String, part: IndexPart, metric: VectorMetric?)
+
     let client: ClusterClient
     private let address: String
     private let writer = Mutex<RemoteRowWriter?>(nil)
@@ -51,9 +54,13 @@ package final class RemoteImportTarget: ImportTarget {
             let text = id.withView { CQLType.uuid.literal($0) }
             identity = id + (try await value("SELECT truncated_at[\(text)] FROM system.local") ?? [])
         }
-        let targets = try await rows("SELECT options['target'] FROM system_schema.indexes \(condition)")
-        let indexes = targets.compactMap { row in
-            (row.first ?? nil).flatMap { RemoteImportTarget.indexed(String(decoding: $0, as: UTF8.self)) }
+        let targets = try await rows(
+            "SELECT options['target'], kind, options['\(VectorIndexSettings.metricOption)'] FROM system_schema.indexes \(condition)"
+        )
+        let indexes = targets.compactMap { row -> Index? in
+            let texts = row.map { String(decoding: $0 ?? [], as: UTF8.self) }
+            guard texts.count == 3, let (column, part) = RemoteImportTarget.indexed(texts[0]) else { return nil }
+            return (column, part, texts[1] == "CUSTOM" ? VectorMetric(rawValue: texts[2].uppercased()) ?? .cosine : nil)
         }
         let types = try await types(of: name.keyspace)
         return ImportTable(
@@ -113,7 +120,7 @@ package final class RemoteImportTarget: ImportTarget {
 
     private static func column(
         _ row: [[UInt8]?],
-        _ indexes: [(column: String, part: IndexPart)],
+        _ indexes: [Index],
         _ types: [String: UserType]
     ) throws(ImportError) -> ImportColumn {
         guard row.count == 4, let name = row[0], let kind = row[1], let place = row[2],
@@ -135,8 +142,9 @@ package final class RemoteImportTarget: ImportTarget {
             default: .regular
             }
         let column = String(decoding: name, as: UTF8.self)
-        let own = indexes.filter { $0.column == column }.map(\.part)
-        return ImportColumn(name: column, type: type, role: role, indexes: own)
+        let own = indexes.filter { $0.column == column }
+        let metric: VectorMetric? = if case .vector(.float, _) = type { own.compactMap(\.metric).first } else { nil }
+        return ImportColumn(name: column, type: type, role: role, indexes: own.map(\.part), metric: metric)
     }
 
     private func rows(_ query: String) async throws -> [[[UInt8]?]] {

@@ -29,16 +29,22 @@ package final class EmbeddedBackend: MessageBackend {
     }
 
     package func respond(to statement: String, options: StatementOptions) async -> ResponseMessage {
+        let verb = InputLanguage.word(statement.utf8).uppercased()
+        if verb == "SELECT" || verb == "EXPLAIN", let problem = await embedded.finishBuilds(for: statement) {
+            return ResponseMessage(stream: 0, tracingID: nil, warnings: [], response: .error(CQLError(.invalid, problem)))
+        }
         let parameters = options.parameters
         let trace = options.isTraced ? processor.trace(.query(statement, parameters), of: "", on: 0) : nil
         let outcome = await embedded.query(statement, parameters, keyspace: options.keyspace)
         if let trace { processor.keep(trace, outcome) }
+        var warnings = outcome.warnings
+        if verb == "CREATE", let problem = await embedded.finishBuilds(for: statement) { warnings.append(problem) }
         let response: Response =
             switch outcome.result {
             case .success(let result): .result(result)
             case .failure(let error): .error(error)
             }
-        return ResponseMessage(stream: 0, tracingID: trace?.id, warnings: outcome.warnings, response: response)
+        return ResponseMessage(stream: 0, tracingID: trace?.id, warnings: warnings, response: response)
     }
 
     package func importTarget() -> any ImportTarget { EmbeddedImportTarget(embedded) }
