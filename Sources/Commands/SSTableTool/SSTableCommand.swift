@@ -48,11 +48,12 @@ package struct SSTableCommand: ParsableCommand {
         /// Does `body` with the files that are meant; ends the process when a path means none, or can't be read.
         func run(
             withSnapshots: Bool = true,
+            allowsNone: Bool = false,
             _ body: (_ files: [String], any FileSystem, ReportOutput) -> Bool
         ) throws {
             let fileSystem = POSIXFileSystem()
             let files = try TableRun.reportingErrors {
-                try SSTableLocator.files(paths, fileSystem: fileSystem, withSnapshots: withSnapshots)
+                try SSTableLocator.files(paths, fileSystem: fileSystem, withSnapshots: withSnapshots, allowsNone: allowsNone)
             }
             let output = ReportOutput(descriptor: 1)
             let isSound = body(files, fileSystem, output)
@@ -105,6 +106,8 @@ package struct SSTableCommand: ParsableCommand {
         static let configuration = CommandConfiguration(
             abstract: "Check the checksums, key order, index, filter and statistics of files.",
             discussion: """
+                In a data folder or a snapshot, a missing SSTable is damage too.
+
                 EXAMPLES
                   tholos sstable verify ./data && echo ok
                   tholos sstable verify --json ./data | jq -c 'select(.sound | not)'
@@ -113,13 +116,15 @@ package struct SSTableCommand: ParsableCommand {
         @OptionGroup var common: Common
 
         func run() throws {
-            try common.run { files, fileSystem, output in
-                let report = VerifyReport(
+            let missing = try TableRun.reportingErrors { try MissingFiles(below: common.paths, POSIXFileSystem()).problems }
+            try common.run(allowsNone: !missing.isEmpty) { files, fileSystem, output in
+                var report = VerifyReport(
                     fileSystem: fileSystem,
                     output: output,
                     isJSON: common.json,
                     clock: SystemClock()
                 )
+                report.missing = missing
                 return report.run(files)
             }
         }

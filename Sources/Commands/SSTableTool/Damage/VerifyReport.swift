@@ -11,6 +11,8 @@ package struct VerifyReport {
     let output: ReportOutput
     let isJSON: Bool
     let clock: any Clock
+    /// See `MissingFiles`.
+    var missing: [String: StorageError] = [:]
 
     package init(
         fileSystem: any FileSystem,
@@ -28,7 +30,7 @@ package struct VerifyReport {
     package func run(_ files: [String]) -> Bool {
         let start = clock.monotonicNanoseconds()
         var bytes = 0
-        var problems = 0
+        var problems = missing.count
         var checked = 0
         for path in files {
             let result = SSTableVerifier.verify(fileSystem: fileSystem, path: path)
@@ -39,6 +41,7 @@ package struct VerifyReport {
             if isJSON { output.line(json(result)) } else { show(result) }
             output.flush()
         }
+        for (path, problem) in missing.sorted(by: { $0.key < $1.key }) { show(missing: path, problem) }
         let seconds = Double(clock.monotonicNanoseconds() - start) / 1e9
         if !isJSON {
             let rate = seconds > 0 ? Double(bytes) / 1e6 / seconds : 0
@@ -72,6 +75,17 @@ package struct VerifyReport {
         for problem in result.problems { output.line("         \(problem.finding)") }
         for line in LostKeys.lines(ofFile: result.path, fileSystem) { output.line("         " + line) }
         if case .corruption(let error) = result.problems[0] {
+            output.line("         advice: \(error.advice)")
+        }
+    }
+
+    private func show(missing path: String, _ problem: StorageError) {
+        if isJSON {
+            let counts: [(String, JSON)] = ["bytes", "blocks", "entries"].map { ($0, .count(0)) }
+            output.line(JSON.object([("file", .text(path)), ("sound", .boolean(false))] + counts + [("problems", .array([problem.json]))]))
+        } else if case .corruption(let error) = problem {
+            output.line("DAMAGED  \(path)")
+            output.line("         missing: \(error.expected)")
             output.line("         advice: \(error.advice)")
         }
     }

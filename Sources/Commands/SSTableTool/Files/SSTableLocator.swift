@@ -13,11 +13,13 @@ package enum SSTableLocator {
     ///
     /// - Parameter withSnapshots: whether those of snapshots are meant too: they are second names of files that are live, or
     ///   were. Where a path is that of snapshots or of one of them, they always are.
-    /// - Throws: `Failure` when a path doesn't exist or a folder has no SSTables; `FileError` when a folder can't be read.
+    /// - Throws: `Failure` when a path doesn't exist or a folder has no SSTables, unless `allowsNone`;
+    ///   `FileError` when a folder can't be read.
     package static func files(
         _ paths: [String],
         fileSystem: any FileSystem,
-        withSnapshots: Bool = true
+        withSnapshots: Bool = true,
+        allowsNone: Bool = false
     ) throws -> [String] {
         var files: [String] = []
         for path in paths {
@@ -27,7 +29,7 @@ package enum SSTableLocator {
             case .file: files.append(path)
             case .directory:
                 let found = try below(path, fileSystem, withSnapshots)
-                if found.isEmpty {
+                if found.isEmpty, !allowsNone {
                     if let name = try fileSystem.list(path).first(where: { $0.hasSuffix("-Data.db") }) {
                         throw Failure(description: ForeignFile(path: FilePath.join(path, name)).description)
                     }

@@ -7,8 +7,8 @@ internal import Storage
 
 /// Groups the SSTables below some paths by table, and opens them as a node would.
 ///
-/// In a data folder, the manifest says which files are live and the metadata log has the current schema. Elsewhere each file
-/// counts, with the newest schema among the files.
+/// In a data folder, the manifest says which files are live and the metadata log has the current schema. A snapshot has its
+/// own of both. Elsewhere each file counts, with the newest schema among the files.
 final class TableLocator {
     /// The files of one table in one folder.
     private struct Source {
@@ -39,6 +39,8 @@ final class TableLocator {
     private let fileSystem: any FileSystem
     private let opening: SSTableOpening
     private var byID: [UUID: Table] = [:]
+    /// The schemas of the folders that are snapshots.
+    private var snapshots: [String: TableSchema] = [:]
     /// Unreadable files outside of data folders; their table is unknown.
     private var unidentified: [String] = []
 
@@ -52,7 +54,11 @@ final class TableLocator {
             for file in try SSTableLocator.files([path], fileSystem: fileSystem, withSnapshots: false) {
                 let folder: String = FilePath.parent(of: file) ?? "."
                 let owner: (root: String, table: TableSchema)? = owners[folder] ?? dataFolders.owner(of: folder)
-                owners[folder] = .some(owner)
+                if owners.updateValue(owner, forKey: folder) == nil {
+                    do { snapshots[folder] = try SnapshotRanges.table(in: folder, fileSystem) } catch {
+                        errors.note("warning: \(error). Its files are read with their own schemas: dropped values may reappear")
+                    }
+                }
                 add(file, in: folder, owner: owner, isNamed: file == path)
             }
         }
@@ -85,6 +91,10 @@ final class TableLocator {
     private func identify(_ path: String) -> Table? {
         var isReadable: Bool = true
         if let reader = opening.open(path, isSound: &isReadable) {
+            if let schema = snapshots[FilePath.parent(of: path) ?? "."] {
+                // It is at least as new as those of its files, also after a change that no counter shows.
+                return Table(schema: schema, revision: Self.revision(of: schema, in: reader).dropLast() + [.max])
+            }
             if let schema = KeyText(reader).table { return Table(schema: schema, revision: Self.revision(of: schema, in: reader)) }
             let advice: String = "run 'tholos sstable salvage --schema-from'"
             let error: CorruptionError = CorruptionError(path: path, offset: 0, expected: "a schema", found: "none", advice: advice)

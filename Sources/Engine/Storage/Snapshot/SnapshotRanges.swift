@@ -1,9 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import Bytes
 package import Environment
 package import Model
 
-/// Reads a snapshot's manifest for tools that have no node.
+/// Reads a snapshot's manifest and schema for tools that have no node.
 package enum SnapshotRanges {
     /// The tokens for which each file of a snapshot is live, by file name; nil if `folder` has no readable snapshot manifest.
     package static func read(in folder: String, _ fileSystem: any FileSystem) -> [String: [TokenRange]]? {
@@ -11,5 +12,26 @@ package enum SnapshotRanges {
         guard let bytes = try? file.read(limit: 64 << 20), let manifest = SnapshotManifest(String(decoding: bytes, as: UTF8.self))
         else { return nil }
         return Dictionary(manifest.files.map { ($0.name, $0.ranges) }) { first, _ in first }
+    }
+
+    /// The table as it was when the snapshot was taken; nil if `folder` is no snapshot.
+    ///
+    /// - Throws: if its manifest or its schema is missing or damaged.
+    package static func table(in folder: String, _ fileSystem: any FileSystem) throws -> TableSchema? {
+        func bytes(_ name: String) throws -> [UInt8]? {
+            try SmallFile(path: FilePath.join(folder, name), fileSystem: fileSystem).read(limit: 64 << 20)
+        }
+        let hasManifest = read(in: folder, fileSystem) != nil
+        let schema = try bytes(Snapshots.schemaFileName)
+        guard hasManifest || schema != nil else { return nil }
+        let checksum = Snapshots.checksum(try bytes(SnapshotManifest.fileName) ?? [], schema ?? [])
+        let table = schema?.withView { view -> TableSchema? in
+            var reader = ByteReader(view)
+            return try? TableSchema.decode(from: &reader)
+        }
+        guard hasManifest, let table, try bytes(Snapshots.checksumFileName) ?? checksum == checksum else {
+            throw SnapshotError.damaged(folder)
+        }
+        return table
     }
 }

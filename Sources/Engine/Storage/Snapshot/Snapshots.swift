@@ -28,8 +28,8 @@ package final class Snapshots: Sendable {
     /// The folder of a table's snapshots.
     static let folderName = "snapshots"
     private static let unfinished = ".tmp"
-    private static let schemaFileName = "schema.bin"
-    private static let checksumFileName = "checksum.txt"
+    static let schemaFileName = "schema.bin"
+    static let checksumFileName = "checksum.txt"
 
     /// Whether a snapshot may be called so: 1 to 128 letters, digits, `-`, `_` and `.`, which it neither
     /// begins with nor ends with in `.tmp`.
@@ -131,7 +131,7 @@ package final class Snapshots: Sendable {
     }
 
     /// The content of `checksum.txt`. With other tokens than a manifest had, what was deleted would come back, or rows be missing.
-    private static func checksum(_ manifest: [UInt8], _ schema: [UInt8]) -> [UInt8] {
+    static func checksum(_ manifest: [UInt8], _ schema: [UInt8]) -> [UInt8] {
         let checksum = (manifest + schema).withView { Checksum.xxh3($0) }
         return Array("\(checksum)\n".utf8)
     }
