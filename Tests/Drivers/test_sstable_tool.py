@@ -299,3 +299,27 @@ def test_control_characters_are_escaped(db, tmp_path):
         assert not CONTROLS.search(sstable(*command, "--json", tmp_path).stdout), command
     assert objects("query", "SELECT id FROM odd", tmp_path) == [{"id": NASTY}]
     assert not CONTROLS.search(sstable("ls", NASTY, code=2).stderr)
+
+
+def test_a_snapshot_has_its_own_schema_and_a_missing_file_is_damage(fresh_node):
+    fresh_node.start()
+    with fresh_node.connect() as cluster:
+        own = Database(fresh_node, cluster.connect())
+        own.write(
+            "CREATE KEYSPACE k WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1}",
+            "CREATE TABLE k.t (id int PRIMARY KEY, card text)",
+            "INSERT INTO k.t (id, card) VALUES (1, 'old')",
+        )
+        own.write("ALTER TABLE k.t DROP card", "ALTER TABLE k.t ADD card text")
+        fresh_node.admin("snapshot", "-t", "s", "k")
+        own.write("TRUNCATE k.t", "INSERT INTO k.t (id) VALUES (2)")
+        again = [BINARY, "admin", "--host", "127.0.0.1", "--port", str(fresh_node.admin_port), "snapshot", "-t", "s", "k"]
+        assert b"already" in subprocess.run(again, capture_output=True, check=False).stderr
+    assert fresh_node.terminate() == 0
+    [kept], [live] = own.data.glob("data/k/*/snapshots/s/*.sst"), own.data.glob("data/k/*/*.sst")
+    assert objects("query", "SELECT card FROM t", kept.parent) == [{"card": None}]
+    sstable("verify", own.data)
+    for file, folders in [(live, live.parents[:4]), (kept, [kept.parent])]:
+        file.unlink()
+        for folder in folders:
+            assert [each["file"] for each in objects("verify", folder, code=1) if not each["sound"]] == [str(file)]

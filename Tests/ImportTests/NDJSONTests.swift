@@ -78,11 +78,11 @@ struct NDJSONTests {
             {"id": 6, "t": {"a": 7}}
             """
         )
-        #expect(found.summary == ImportJob.Summary(read: 6, written: 3, rejected: 3))
+        #expect(found.summary == ImportJob.Summary(read: 6, written: 4, rejected: 2))
         #expect(
             found.rows == [
                 "id=1 t=00000004000000070000000161 l=00000001000000080000000400000008",
-                "id=2 t=0000000400000007ffffffff", "id=3 t=00000004000000070000000161",
+                "id=2 t=0000000400000007ffffffff", "id=3 t=00000004000000070000000161", "id=4 t=0000000400000007",
             ]
         )
     }

@@ -65,7 +65,7 @@ struct ProposalTests {
             path: "in.ndjson"
         )
         #expect(said.contains("id int,\n"))
-        #expect(said.contains("tags text,  -- no value in 1 of 2"))
+        #expect(said.contains("tags list<int>,  -- no value in 1 of 2"))
         #expect(said.contains("late double,  -- no value in 1 of 2"))
     }
 

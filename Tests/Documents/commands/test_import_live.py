@@ -212,3 +212,13 @@ def test_a_server_is_not_copied_onto_itself(node, db, copy, remote_tools):
 def test_no_message_has_the_password(origin, copy, remote_tools, password, options, code):
     done = remote_tools.run([*copy[:-1], f"mongodb://ada:{password}@127.0.0.1:{origin.port}{options}"], code=code)
     assert "pencil" not in done.stdout + done.stderr
+
+
+def test_a_capped_collection_keeps_its_order_while_documents_change_size(source, db, copy, remote_tools):
+    source.create_collection("jobs", capped=True, size=2048).insert_many({"_id": n, "input": "x" * 170} for n in range(10))
+    remote_tools.run(copy)
+    source.jobs.insert_one({"_id": 10})
+    source.jobs.update_many({"_id": {"$gt": 0}}, {"$unset": {"input": 1}})
+    source.jobs.update_one({"_id": 10}, {"$set": {"result": "x" * 900}})
+    remote_tools.run(copy)
+    assert contents(db) == contents(source)

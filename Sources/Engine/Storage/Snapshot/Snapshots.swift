@@ -68,12 +68,21 @@ package final class Snapshots: Sendable {
         try turn.withLock { () throws(SnapshotError) in try takeInTurn(name, tables) }
     }
 
+    /// `TRUNCATE` gives a table a new folder, and a second snapshot of one name would hide that in the old folder.
+    private func hasSnapshot(_ name: String, of table: TableSchema) throws(SnapshotError) -> Bool {
+        let ending = "/\(Snapshots.folderName)/\(name)"
+        if try kind(files.folder(table) + ending) != nil { return true }
+        let keyspace = FilePath.parent(of: files.folder(table)) ?? "."
+        return ((try? names(in: keyspace)) ?? []).contains {
+            $0.hasPrefix(table.folderName + "-") && (try? SnapshotRanges.table(in: "\(keyspace)/\($0)\(ending)", fileSystem))?.id == table.id
+        }
+    }
+
     private func takeInTurn(_ name: String, _ tables: [Table]) throws(SnapshotError) {
         var made: [String] = []
         do throws(SnapshotError) {
             for table in tables {
-                let folder = "\(files.folder(table.schema))/\(Snapshots.folderName)"
-                if try kind("\(folder)/\(name)") != nil {
+                if try hasSnapshot(name, of: table.schema) {
                     throw .exists(name, keyspace: table.schema.keyspace, table: table.schema.name)
                 }
             }

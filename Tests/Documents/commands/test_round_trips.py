@@ -1,0 +1,176 @@
+# SPDX-License-Identifier: Apache-2.0
+"""An import reads back what an export writes, and a second run knows the first. ROUND_TRIP_SEEDS=50 draws more routes."""
+
+import datetime
+import gzip
+import os
+import random
+import subprocess
+
+import bson
+import pytest
+from nodes import BINARY
+
+SEEDS = range(int(os.environ.get("ROUND_TRIP_SEEDS", "3")))
+TEXTS = ["", "NA", "0", "\\N", " a,b;\t", 'say "hi"', "one\r\ntwo", "C:\\temp\\new", "# 名前"]
+LITERALS = {
+    "text": [f"'{text}'" for text in TEXTS],
+    "int": ["0", "-1"],
+    "decimal": ["0", "99999999999999.99", "1E+3"],
+    "double": ["NaN", "-0.0", "0.30000000000000004"],
+    "blob": ["0x", "0x00"],
+    "timestamp": ["0", "1709633700123"],
+    "set<decimal>": ["{1.50, 100}"],
+    "map<decimal, text>": ["{0.10: '', 2: 'NA'}"],
+    "map<text, int>": ["{'$date': 0}"],
+    "tuple<int, text, int>": ["(0, 'NA')", "(null, '', 1)"],
+    "frozen<list<text>>": ["[]", "['', 'null']"],
+}
+OPERATORS = [{"$regex": "^a", "$options": "i"}, {"$date": 5}, {"$numberLong": "5"}, {"$oid": 1, "$gt": 2}, {"$code": "x"}]
+VALUES = [*TEXTS, None, {}, [], 1, 1.0, bson.Int64(1), bson.Decimal128("19.90"), bson.Regex("^a", "i"), bson.Code("x", {"a": 1})]
+VALUES += [datetime.datetime(1960, 1, 2, tzinfo=datetime.UTC), b"\0"]
+
+
+class Place:
+    """Runs the tools on one database. `@` in an argument stands for the test's keyspace."""
+
+    def __init__(self, tools, flags):
+        self.tools, self.flags = tools, flags
+
+    def __call__(self, verb, *arguments, data=b"", code=0):
+        words = [BINARY, verb, *self.flags, *(word.replace("@", self.tools.database) for word in arguments)]
+        done = subprocess.run(words, input=data, cwd=self.tools.folder, capture_output=True, timeout=120, check=False)
+        assert done.returncode == code, (words, done.stdout + done.stderr)
+        return done.stderr if code > 1 else done.stdout
+
+    def cql(self, text):
+        keyspace = "CREATE KEYSPACE IF NOT EXISTS @ WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1}"
+        return self("shell", "--format", "json", "-e", f"{keyspace}; USE @; {text}").decode()
+
+
+@pytest.fixture
+def remote(table_tools, node):
+    return Place(table_tools, [*table_tools.import_place, "--port", str(node.cql_port)])
+
+
+@pytest.fixture
+def embedded(table_tools):
+    return Place(table_tools, ["--embedded", "data"])
+
+
+def move(chance, form, source, target, *names):
+    """Exports the first name and imports it as the last, by a random route."""
+    flags = ["--format", form, *names[1:-1]]
+    if form in ("csv", "tsv"):
+        flags += chance.choice([[], ["--null", "NA"], ["--null", "0"], ["--null", "\\N"]]) + chance.choice(
+            [[], ["--delimiter", ";"]]
+        )
+    packing = chance.choice([[], ["--compression", "gzip"], ["--compression", "zstd"]])
+    print(flags, packing)
+    if chance.random() < 0.5:
+        target("import", *flags, names[-1], "-", data=source("export", *flags, *packing, names[0]))
+    else:
+        source("export", *flags, *packing, names[0], "file")
+        target("import", *flags, names[-1], "file")
+
+
+@pytest.mark.parametrize("seed", SEEDS)
+def test_a_table_is_equal_after_any_route(remote, embedded, seed):
+    chance = random.Random(seed)
+    types = {f"v{index}": kind for index, kind in enumerate(["text", *chance.sample(list(LITERALS), 7)])}
+    definition = f"(p int, c decimal, {''.join(f'{name} {kind}, ' for name, kind in types.items())} PRIMARY KEY (p, c))"
+    script = f"CREATE TABLE t {definition}; CREATE TABLE u {definition};"
+    for number in range(30):
+        cells = ", ".join(chance.choice([*LITERALS[kind], "null"]) for kind in types.values())
+        script += f"INSERT INTO t (p, c, {', '.join(types)}) VALUES ({number % 3}, {number}.90, {cells});"
+    expected = remote.cql(script + "SELECT * FROM t")
+    embedded.cql(f"CREATE TABLE t {definition}")
+    forms = chance.sample([chance.choice(["csv", "tsv"]), chance.choice(["json", "ndjson"])], 2)
+    move(chance, forms[0], remote, embedded, "@.t", "@.t")
+    move(chance, forms[1], embedded, remote, "@.t", "@.u")
+    assert remote.cql("SELECT * FROM u") == expected
+
+
+@pytest.mark.parametrize("seed", SEEDS)
+def test_a_collection_is_equal_after_any_route(db, remote, embedded, seed):
+    chance = random.Random(seed)
+    # CSV keeps no types, as docs/export.md says, so it gets fields of one type each.
+    forms, values = (["csv", "tsv"], [*TEXTS, None]) if seed % 2 else (["json", "ndjson"], VALUES + OPERATORS)
+    inner = [None, {}, *({"x": value} for value in values)]
+    db.c.insert_many({"_id": n, "v": chance.choice(values), "in": chance.choice(inner)} for n in range(60))
+    move(chance, chance.choice(forms), remote, embedded, "@.c", "--documents", "@.c")
+    move(chance, chance.choice(forms), embedded, remote, "@.c", "--documents", "@.d")
+    assert [repr(each) for each in db.d.find().sort("_id")] == [repr(each) for each in db.c.find().sort("_id")]
+
+
+def test_quotes_around_every_field_do_not_hide_a_null(db, remote):
+    remote("import", "--documents", "--null", "-999", "@.c", "-", data=b'"_id","v"\n"1","-999"\n2,"-999"\n')
+    assert [each["v"] for each in db.c.find().sort("_id")] == [None, -999]
+
+
+def test_a_file_of_one_column_keeps_its_header_and_its_nulls(db, remote):
+    db.c.insert_many({"# of seats": value} for value in ["many", None, "few", None])
+    exported = remote("export", "--documents", "--format", "csv", "--columns", "# of seats", "@.c")
+    for data in (exported, b"# of seats\n12\n40\n7\n"):
+        remote("import", "--documents", "@.d", "-", data=data)
+    assert [each["# of seats"] for each in db.d.find().sort("# of seats")] == [None, None, 7, 12, 40, "few", "many"]
+
+
+def test_columns_may_name_elements_and_parts_of_the_id(db, remote):
+    db.c.insert_one({"_id": {"a": 1, "b": 2}, "list": [3, 4], "years": {"2023": 5, "2024": 6}})
+    found = remote("export", "--documents", "--format", "ndjson", "--columns", "_id.a,list.0,years.2024", "@.c")
+    assert found == b'{"_id":{"a":1},"list":[3,4],"years":{"2024":6}}\n'
+
+
+def test_create_proposes_types_that_keep_the_values(remote):
+    row = '{"id": 1, "amount": 99999999999999.99, "grid": [[1.5], []], "sizes": {"a": 1}, "tags": ["1", "b"]}\n'
+    remote("import", "--create", "--key", "id", "@.t", "-", data=row.encode())
+    assert remote.cql("SELECT * FROM t") == row
+    assert remote("import", "--dry-run", "@.u", "-", data=b'{"a": [1, "b"], "b": [null]}').count(b" text,  --") == 2
+
+
+@pytest.mark.parametrize(("mode", "key"), [("upsert", "_id"), ("merge", "shop,item.sku")])
+def test_an_upsert_finds_keys_that_another_file_gave_another_type(db, remote, mode, key):
+    header = "shop,_id" if key == "_id" else key
+    for price, keys in enumerate([["1", "2"], ["1", "2", "3", "GIFT"], ["1", "3"]]):
+        text = f"{header},price\n" + "".join(f"7,{each},{price}\n" for each in keys)
+        remote("import", "--documents", "--mode", mode, "--upsert-fields", key, "@.c", "-", data=text.encode())
+    assert sorted(each["price"] for each in db.c.find()) == [1, 1, 2, 2]
+
+
+@pytest.mark.parametrize("pack", [bytes, lambda data: gzip.compress(data, compresslevel=0, mtime=0)])
+def test_a_changed_file_is_not_resumed_and_rejects_are_kept(remote, tmp_path, pack):
+    def load(value, *flags, code):
+        (tmp_path / "in").write_bytes(pack(f"id,v\n1,{'x' * 300_000}\n2,{value}\nbad,x\n3,x\n".encode()))
+        return remote("import", "--rejects", "rejects", *flags, "@.t", "in", code=code)
+
+    remote.cql("CREATE TABLE t (id int PRIMARY KEY, v text)")
+    load("N", "--max-rejects", "0", code=3)
+    assert b"the input has changed" in load("Y", code=2)
+    assert b"resuming" in load("N", code=1)
+    remote("import", "--rejects", "rejects", "@.t", "-", data=b"id,v\n4,x\n")
+    assert ["bad,x" in file.read_text() for file in tmp_path.glob("rejects*")] == [True]
+
+
+def test_parts_are_completed_only_from_their_own_database(remote, embedded, tmp_path):
+    for place in (remote, embedded):
+        place.cql("CREATE TABLE t (id int PRIMARY KEY)")
+    remote("export", "--parts", "2", "@.t", "out")
+    (tmp_path / "out/_SUCCESS").unlink()
+    assert b"another database" in embedded("export", "--parts", "2", "@.t", "out", code=2)
+    remote("export", "--parts", "2", "@.t", "out")
+
+
+def test_a_vector_that_its_index_refuses_is_one_reject(remote, embedded):
+    for place in (remote, embedded):
+        place.cql("CREATE TABLE t (id int PRIMARY KEY, e vector<float, 2>); CREATE INDEX ON t (e) USING 'sai'")
+        place("import", "@.t", "-", data=b'id,e\n1,"[0, 0]"\n2,"[NaN, 1]"\n3,"[0, 1]"\n', code=1)
+        assert place.cql("SELECT id FROM t ORDER BY e ANN OF [1, 1] LIMIT 3") == '{"id": 3}\n'
+
+
+def test_an_embedded_command_finishes_its_views_and_indexes(embedded):
+    embedded("import", "--create", "--key", "id", "@.t", "-", data=b"id,v\n" + b"".join(b"%d,7\n" % n for n in range(2000)))
+    assert embedded.cql("CREATE INDEX ON t (v); SELECT count(*) FROM t WHERE v = 7") == '{"count": 2000}\n'
+    embedded.cql("CREATE MATERIALIZED VIEW m AS SELECT * FROM t WHERE v IS NOT NULL AND id IS NOT NULL PRIMARY KEY (v, id)")
+    embedded("import", "@.t", "-", data=b"id,v\n0,8\n-1,8\n")
+    assert embedded("export", "--no-header", "@.m").count(b"\n") == 2001

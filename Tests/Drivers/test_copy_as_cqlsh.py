@@ -1,0 +1,144 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The shell's COPY and cqlsh's load the same rows from each other's files. ROUND_TRIP_SEEDS=20 draws more tables."""
+
+import gzip
+import lzma
+import os
+import random
+import subprocess
+
+import pytest
+from nodes import BINARY
+from test_cqlsh import CQLSH
+from test_export import tholos
+
+# Values that cqlsh reads back from its own files. docs/shell.md lists the differences for others.
+VALUES = {
+    "text": ["'a'", "' a,b;c|d '", "'say \"hi\" it''s'", "'#名前'", "'007'"],
+    "int": ["-2147483648", "7"],
+    "varint": ["9" * 30, "0"],
+    "decimal": ["19.90", "-0.5"],
+    "double": ["1.5", "-1000.25"],
+    "boolean": ["true", "false"],
+    "blob": ["0xcafe00"],
+    "uuid": ["123e4567-e89b-42d3-a456-426614174000"],
+    "inet": ["'2001:db8::1'"],
+    "timestamp": ["0", "1709633700123"],
+    "date": ["'2024-02-29'"],
+    "time": ["'23:59:59.999999999'"],
+    "list<text>": ["['b', 'a, c']"],
+    "set<decimal>": ["{1.50, 2}"],
+    "map<text, int>": ["{'a': 1, 'b': 2}"],
+    "tuple<int, text>": ["(1, 'a')"],
+}
+
+
+@pytest.fixture
+def command(node, session):
+    return ["shell", "--host", f"127.0.0.1:{node.port}", "-k", session.keyspace]
+
+
+@pytest.fixture
+def shell(command, tmp_path):
+    return lambda text, *flags, code=0: tholos(*command, *flags, "-e", text, code=code, cwd=tmp_path)
+
+
+def rows(session, table):
+    return [row[0] for row in session.execute(f"SELECT JSON * FROM {table}")]
+
+
+@pytest.mark.parametrize("seed", range(int(os.environ.get("ROUND_TRIP_SEEDS", "1"))))
+def test_both_shells_load_each_others_files(node, session, shell, tmp_path, seed):
+    chance = random.Random(seed)
+    null = chance.choice(["", "<null>", "NA"])
+    values = VALUES | {"text": VALUES["text"] + ["''"] * bool(null)}
+    names = chance.sample([*"abdexyz", '"Z"', '"a b"', "a_1"], 8)
+    types = dict(zip(names, ["text", "text", *chance.sample(list(values), 6)], strict=True))
+    columns = "".join(f"{name} {kind} {'STATIC' * (name in names[1:4])}, " for name, kind in types.items())
+    for table in ("t", "ours", "theirs"):
+        session.execute(f"CREATE TABLE {table} (p int, c int, {columns} PRIMARY KEY (p, c))")
+    for number in range(12):
+        cells = ", ".join(chance.choice([*values[kind], "null"]) for kind in types.values())
+        session.execute(f"INSERT INTO t (p, c, {', '.join(names)}) VALUES (1, {number}, {cells})")
+    options = (
+        f"WITH NUMPROCESSES = 1 AND NULL = '{null}' AND DELIMITER = '{chance.choice(',;|')}' AND HEADER = {chance.random() < 0.5}"
+    )
+    first, end = chance.choice([0, 2]), chance.choice([9, 100])
+    loading = f"{options} AND SKIPROWS = {first} AND MAXROWS = {end}"
+    shell(f"COPY t TO 'ours.csv' {options}")
+    script = f"COPY t TO 'theirs.csv' {options} AND MAXREQUESTS = 100; COPY theirs FROM 'ours.csv' {loading} AND ESCAPE = '\"'"
+    cqlsh = [CQLSH, "127.0.0.1", str(node.port), "-k", session.keyspace, "-e", script]
+    subprocess.run(cqlsh, cwd=tmp_path, env={"HOME": str(tmp_path), "LC_ALL": "C.UTF-8"}, timeout=120, check=True)
+    shell(f"COPY ours FROM 'theirs.csv' {loading}")
+    assert rows(session, "ours") == rows(session, "theirs") == rows(session, "t")[first:end]
+    check_describe(session, shell)
+
+
+def check_describe(session, shell):
+    def schema():
+        where = f"WHERE keyspace_name = '{session.keyspace}'"
+        return [rows(session, f"system_schema.{table} {where}") for table in ("columns", "types")], shell("DESCRIBE KEYSPACE")
+
+    before = schema()
+    shell(f"DROP KEYSPACE {session.keyspace}; {before[1]}")
+    assert schema() == before
+
+
+def test_the_description_of_any_type_runs_again(session, shell):
+    names = [
+        "date",
+        "varchar",
+        "list",
+        "map",
+        "frozen",
+        "tuple",
+        "vector",
+        "key",
+        "ttl",
+        "count",
+        "json",
+        "enum",
+        "interval",
+        "byte",
+    ]
+    shell(
+        "".join(f'CREATE TYPE "{name}" (a int);' for name in names)
+        + "CREATE TABLE t (id int PRIMARY KEY"
+        + "".join(f', c_{name} "{name}"' for name in names)
+        + '); ALTER TYPE "date" ADD l list<text>; ALTER TYPE "date" ADD b int; CREATE TABLE a (id frozen<"date"> PRIMARY KEY)'
+    )
+    check_describe(session, shell)
+
+
+def test_a_file_of_an_earlier_release_is_not_swapped(session, shell, tmp_path):
+    session.execute("CREATE TABLE t (p int, c int, owner text STATIC, body text, PRIMARY KEY (p, c))")
+    (tmp_path / "a.csv").write_text("p,c,owner,body\n1,1,ada,x\n")
+    (tmp_path / "b.csv").write_text("p,c,body,owner\n2,1,x,ada\n")
+    shell("COPY t FROM '*.csv' WITH HEADER = true")
+    assert list(session.execute("SELECT owner, body FROM t")) == [("ada", "x")] * 2
+    assert "The columns are (p, c, body, owner)" in shell("COPY t FROM 'a.csv'", code=1)
+
+
+def test_the_dialect_does_not_depend_on_the_packing(session, command, tmp_path):
+    session.execute("CREATE TABLE t (id int PRIMARY KEY, v text)")
+    lines = [f"{number},C:\\temp\\new\n" for number in range(4)]
+    (tmp_path / "a.gz").write_bytes(gzip.compress(lines[0].encode()))
+    (tmp_path / "b.xz").write_bytes(lzma.compress(lines[1].encode()))
+    (tmp_path / "c.csv").write_bytes(lines[2].encode("utf-16"))
+    script = "".join(f"COPY t FROM '{file}';" for file in ("a.gz", "b.xz", "c.csv", "/dev/stdin"))
+    subprocess.run([BINARY, *command, "-e", script], input=gzip.compress(lines[3].encode()), cwd=tmp_path, check=True)
+    assert list(session.execute("SELECT v FROM t")) == [("C:\\temp\\new",)] * 4
+
+
+def test_a_script_prints_only_rows_and_can_turn_paging_off(node, session, shell):
+    shell(
+        "CREATE TABLE t (p int, c int, PRIMARY KEY (p, c)); INSERT INTO t (p, c) VALUES (1, 2); INSERT INTO t (p, c) VALUES (2, 1)"
+    )
+    query = f"SELECT * FROM {session.keyspace}.t WHERE p IN (1, 2) ORDER BY c"
+    assert shell(f"CONSISTENCY QUORUM; PAGING OFF; TIMING ON; {query}", "--format", "csv") == "p,c\n2,1\n1,2\n"
+    assert tholos("export", "--host", f"127.0.0.1:{node.port}", "--query", f"{query} LIMIT 10") == "p,c\n2,1\n1,2\n"
+
+
+def test_commands_of_psql_get_advice(shell):
+    said = shell("\\d\n\\d t\n\\q", "--keep-going", code=1)
+    assert [line.split("use ")[1] for line in said.splitlines()] == ["DESCRIBE TABLES", "DESCRIBE TABLE t", "EXIT"]
