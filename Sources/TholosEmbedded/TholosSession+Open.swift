@@ -12,7 +12,7 @@ extension TholosSession {
     /// or after the process has ended, `tholos serve --data` can open the same folder.
     ///
     /// - Parameters:
-    ///   - folder: the path of the folder.
+    ///   - folder: the path of the folder. A relative one starts at the working directory of this call.
     ///   - keyspace: the keyspace of unqualified table names.
     ///   - memory: the bytes that the database may use, as the server's setting `memory`; at least 128 MiB.
     ///   - log: gets the warnings that a server would log, on any thread. Nothing is printed.

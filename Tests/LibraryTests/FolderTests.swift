@@ -7,6 +7,25 @@ import TholosEmbedded
 
 /// What only a folder or only a server does.
 @Suite(.serialized) struct FolderTests {
+    /// It runs in a process of its own, since all tests share the working directory.
+    @Test func aRelativeFolderStaysWhereItWasOpened() async {
+        await #expect(processExitsWith: .success) {
+            try await withFolder { folder in
+                let files = FileManager.default
+                try files.createDirectory(atPath: "\(folder)/elsewhere", withIntermediateDirectories: true)
+                #expect(files.changeCurrentDirectoryPath(folder))
+                let session = try await TholosSession.open(folder: "data")
+                #expect(files.changeCurrentDirectoryPath("elsewhere"))
+                try await session.collection("items", in: "shop").insert(Item(id: "a", stock: 1))
+                await session.close()
+                #expect(try files.contentsOfDirectory(atPath: ".").isEmpty)
+                let reopened = try await TholosSession.open(folder: "../data")
+                #expect(try await reopened.collection("items", in: "shop", of: Item.self).count() == 1)
+                await reopened.close()
+            }
+        }
+    }
+
     @Test func aFolderHasOneOwnerAndAServerOpensItLater() async throws {
         try await withFolder { folder in
             let session = try await TholosSession.open(folder: "\(folder)/data")

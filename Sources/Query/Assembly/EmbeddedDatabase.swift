@@ -50,6 +50,10 @@ package final class EmbeddedDatabase: Sendable {
 
     /// Opens the folder for an application: within `memory` bytes, and with the periodic jobs of a server.
     package convenience init(folder: String, memory: Int, notice: @escaping @Sendable (String) -> Void) async throws(Failure) {
+        // Unlike the server and the tools, an application may change its working directory.
+        guard let folder = FilePath.absolute(folder) else {
+            throw Failure(action: "open \(folder)", reason: "the working directory is deleted or not UTF-8; pass an absolute path")
+        }
         let shares = MemoryShares(memory: memory)
         var options = try Self.options(folder: folder, shardCount: min(ProcessLimits.shardCount(), shares.shardCountMax))
         options.limit(to: shares)
