@@ -44,6 +44,8 @@ package struct DocumentSettings: Sendable {
 package final class DocumentService: Sendable {
     /// A command of more bytes runs off the shards from its start.
     private static let largeSize: Int = 1 << 20
+    /// How many microseconds the time of an ObjectId may be ahead of the wall clock.
+    private static let idLeadMax: Int64 = 10_000_000
 
     package let node: Node
     package let settings: DocumentSettings
@@ -68,7 +70,6 @@ package final class DocumentService: Sendable {
     let admission: CommandAdmission
     let temporaries: TemporaryCollections
     let reservations: Reservations = Reservations()
-    private let recentWrites: RecentWrites = RecentWrites()
     package let indexMaintenance = IndexMaintenance()
     /// Differs after each start.
     let processID: ObjectID
@@ -130,12 +131,7 @@ package final class DocumentService: Sendable {
             if started.clientTime > 0 { await started.operation.proxy.advanceClock(toClientTime: started.clientTime) }
             if !node.proxy.isAlone { try await started.catchUpIfCollectionIsMissing() }
             let isPlain: Bool = started.step == nil && started.operation.snapshot == nil
-            let result: Document =
-                if isPlain, let retry = started.operation.retry, !needsReceipts {
-                    try await recentWrites.run(started, as: retry)
-                } else {
-                    isPlain ? try await admission.run(started) : try await started.runIsolated()
-                }
+            let result: Document = isPlain ? try await admission.run(started) : try await started.runIsolated()
             let hasOK: Bool = result.field("ok") != nil
             let concernError: DocumentError? = started.writeConcern.unsatisfiable ?? started.operation.writeConcernError
             if hasOK, concernError == nil { return result }
@@ -210,10 +206,19 @@ package final class DocumentService: Sendable {
 
     /// The first of `count` consecutive new ObjectIds.
     ///
-    /// Those of one node ascend.
+    /// After the seconds come 20 bits of microseconds, so that the ids of all nodes ascend, and then a counter with a random start.
     func newObjectID(count: Int = 1) -> ObjectID {
-        let seconds = UInt32(truncatingIfNeeded: clock.secondsSinceEpoch())
-        return ObjectID(seconds: seconds, rest: nextID.wrappingAdd(UInt64(count), ordering: .relaxed).oldValue)
+        let seen = node.clock.now()
+        var time = node.wallTime
+        // The hybrid clock is ahead if a client comes from a node with a faster clock. The reply takes the new time to the next one.
+        if seen > time, seen - time < Self.idLeadMax {
+            time = seen + 1
+            node.clock.raise(to: time)
+        }
+        // The counter leaves one bit free for the ids that follow the first.
+        let counter = nextID.wrappingAdd(UInt64(count), ordering: .relaxed).oldValue % (1 << 43)
+        let (seconds, microseconds) = UInt64(clamping: time).quotientAndRemainder(dividingBy: 1_000_000)
+        return ObjectID(seconds: UInt32(truncatingIfNeeded: seconds), rest: microseconds << 44 | counter)
     }
 }
 
@@ -256,8 +261,6 @@ extension DocumentError {
 }
 
 extension DocumentService {
-    /// Whether only stored receipts can keep a write from being applied twice. A lone node leaves no outcome open, and has `RecentWrites`.
-    static func needsReceipts(on node: Node) -> Bool { !node.proxy.isAlone }
-
-    var needsReceipts: Bool { Self.needsReceipts(on: node) }
+    /// Whether a write can end without a known outcome, so that it needs a receipt even if its client does not retry.
+    var needsReceipts: Bool { !node.proxy.isAlone }
 }

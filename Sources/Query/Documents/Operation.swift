@@ -46,7 +46,7 @@ final class Operation: MeteredRequest {
     let permissions: PermissionCheck?
     let clientReads: Mutex<ClientReads> = Mutex(ClientReads())
     /// A write goes on when its client is gone; a read stops.
-    private let isWrite: Bool
+    let isWrite: Bool
     /// On the monotonic clock; `.max` for none.
     private let deadline: Atomic<UInt64>
     /// That of the running command, if the client has set none.
@@ -72,7 +72,6 @@ final class Operation: MeteredRequest {
     private let latestTime: Atomic<Int64> = Atomic(0)
     private let unconfirmed = Mutex<DocumentError?>(nil)
     private let keptImages: Mutex<[Document]> = Mutex([])
-    private let recordTables: Mutex<[RecentWrites.Table]> = Mutex([])
 
     /// - Parameter timeLimit: in nanoseconds.
     init(
@@ -156,18 +155,6 @@ final class Operation: MeteredRequest {
     func noteWrite(to collection: Collection) {
         noteWrite()
         if collection.history != nil { service.changeFeeds.noteWrite(in: collection.namespace.database) }
-    }
-
-    /// Notes a table in which a retryable write records its attempt.
-    func noteRetryRecords(in table: TableSchema) {
-        guard retry != nil else { return }
-        let noted = RecentWrites.Table(id: table.id, keyspace: table.keyspace, name: table.name)
-        recordTables.withLock { if !$0.contains(noted) { $0.append(noted) } }
-    }
-
-    /// The tables that were noted, and some others.
-    func retryRecords(adding others: [RecentWrites.Table]) -> [RecentWrites.Table] {
-        recordTables.withLock { own in others.isEmpty ? own : own + others.filter { !own.contains($0) } }
     }
 
     /// The results of the writes that its `findAndModify` has proposed.

@@ -283,7 +283,7 @@ def test_a_late_insert_has_no_effect_when_its_session_has_moved_on(deployment):
     assert deployment.db.list_collection_names() == ["settled"]
 
 
-def test_a_lone_node_refuses_a_retry_whose_large_answer_went_with_its_database(node):
+def test_a_large_answer_outlasts_its_database(node):
     deployment = Deployment([node])
     change = {"findAndModify": "c", "query": {"_id": 1}, "update": {"$set": {"text": "x" * 5000}}, "upsert": True, "new": True}
     command = deployment.retryable(change)
@@ -291,9 +291,53 @@ def test_a_lone_node_refuses_a_retry_whose_large_answer_went_with_its_database(n
     deployment.db.c.drop()
     assert deployment.late.run(command) == answer
     deployment.client.drop_database(deployment.db.name)
-    assert deployment.late.run(command)["codeName"] == "IncompleteTransactionHistory"
+    assert deployment.late.run(command) == answer
     assert deployment.db.list_collection_names() == []
     deployment.close()
+
+
+def test_a_write_is_not_applied_again_after_a_crash_and_a_drop_or_rename(new_node):
+    node = new_node().start()
+    commands = [insert({"_id": 1}), insert(*[{"n": key} for key in range(10)]), update({"k": 1}, upsert=True)]
+    attempts = []
+    for way, command in itertools.product(["rename", "drop", "dropDatabase"], commands):
+        deployment = Deployment([node])
+        command = deployment.retryable(command)
+        attempts.append((deployment, way, command, deployment.retry.run(command)))
+    node.kill()
+    late = Connection(node.start())
+    with node.connect() as client, late.socket:
+        for deployment, way, command, answer in attempts:
+            db = client[deployment.db.name]
+            replace_collection(db, way)
+            assert answer["n"] > 0 and late.run(command) == answer
+            assert db.c.count_documents({}) == 0
+            for each in (deployment.client, deployment.retry.socket, deployment.late.socket):
+                each.close()
+
+
+@pytest.mark.parametrize("origin", ["insert", "watch", "CREATE KEYSPACE"])
+def test_a_write_is_not_applied_again_after_drop_keyspace(deployment, tmp_path, origin):
+    db, tools = deployment.db, Tools(tmp_path, "system", deployment.nodes[0])
+    if origin == "watch":
+        db.watch().close()
+    elif origin == "CREATE KEYSPACE":
+        tools.shell(
+            "-e",
+            f"CREATE KEYSPACE {db.name} WITH replication = {{'class': 'SimpleStrategy', 'replication_factor': 1}}"
+            f" AND durable_writes = false; USE {db.name}; CREATE TYPE u (a int); CREATE TABLE t (k int PRIMARY KEY, v u)",
+        )
+    command = deployment.retryable(insert({"_id": 1}))
+    answer = deployment.retry.run(command)
+    listed = tools.shell("-e", f"DROP KEYSPACE {db.name}; DESCRIBE KEYSPACES; SELECT keyspace_name FROM system_schema.keyspaces")
+    assert db.name not in listed.stdout
+    assert deployment.late.run(command) == answer
+    assert db.list_collection_names() == []
+    db.c.insert_one({"_id": 2})
+    assert deployment.late.run(command) == answer
+    assert list(db.c.find()) == [{"_id": 2}]
+    described = tools.shell("-e", f"DESCRIBE KEYSPACE {db.name}").stdout
+    assert f"'{len(deployment.nodes)}'" in described and "durable_writes = true" in described and "CREATE TYPE" not in described
 
 
 def test_cql_can_take_the_name_of_a_dropped_database(cluster, tmp_path):

@@ -106,8 +106,8 @@ final class AdminContext: Sendable {
             }
             return stored
         }
-        guard node.schema.keyspaces[keyspace] != nil else {
-            let all = node.schema.keyspaceNames
+        guard node.schema.hasKeyspace(keyspace) else {
+            let all = node.schema.visibleKeyspaces.keys.sorted()
             throw AdminContext.missing("keyspace", keyspace, all)
         }
         let own = stored.filter { $0.keyspace == keyspace }

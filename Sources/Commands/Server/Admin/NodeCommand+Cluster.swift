@@ -8,6 +8,7 @@ internal import Documents
 internal import Environment
 import Model
 internal import Node
+import Storage
 
 /// What concerns the other nodes too.
 extension NodeCommand {
@@ -253,7 +254,7 @@ extension NodeCommand {
             let place = "\(context.address):\(context.system.listenPort)"
             facts.databaseVersions = [.init(version: ProductVersion.text, nodes: [place])]
         }
-        for keyspace in schema.keyspaces.values.sorted(by: { $0.name < $1.name }) {
+        for keyspace in schema.visibleKeyspaces.values.sorted(by: { $0.name < $1.name }) {
             var options = keyspace.replication
             let name = options.removeValue(forKey: "class") ?? ""
             facts.keyspaces.append(

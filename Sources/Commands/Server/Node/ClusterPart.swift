@@ -397,8 +397,10 @@ extension SchemaNotice {
         edits.compactMap { edit -> SchemaNotice? in
             switch edit {
             case .putKeyspace(let name, _, _):
-                return SchemaNotice(old.keyspaces[name] == nil ? .created : .updated, keyspace: name, target: .keyspace)
+                return SchemaNotice(old.hasKeyspace(name) ? .updated : .created, keyspace: name, target: .keyspace)
             case .dropKeyspace(let name): return SchemaNotice(.dropped, keyspace: name, target: .keyspace)
+            case .putTable(let table) where table.databaseDropTime != nil:
+                return SchemaNotice(.dropped, keyspace: table.keyspace, target: .keyspace)
             case .putTable(let table) where table.isHiddenFromCQL: return nil
             case .dropTable(let keyspace, let name) where old.table(keyspace, name)?.isHiddenFromCQL == true: return nil
             case .putTable(let table):

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 package import Model
+internal import Storage
 
 /// The schema edits that a restore needs, and every conflict that forbids it.
 ///
@@ -28,8 +29,8 @@ package struct RestorePlan {
 
     /// Adds a keyspace of a backup.
     package mutating func add(_ saved: KeyspaceSchema, cluster: ReplicationFit) {
-        if schema.keyspaces[saved.name] == nil {
-            if let twin = schema.keyspaceNames.first(where: { $0.lowercased() == saved.name.lowercased() }),
+        if !schema.hasKeyspace(saved.name) {
+            if let twin = schema.visibleKeyspaces.keys.sorted().first(where: { $0.lowercased() == saved.name.lowercased() }),
                 saved.tables.values.contains(where: { $0.collection != nil })
             {
                 return conflicts.append(
@@ -44,6 +45,7 @@ package struct RestorePlan {
                 )
             }
             apply(.putKeyspace(name: saved.name, replication: replication, durableWrites: saved.durableWrites))
+            for edit in schema.keyspaces[saved.name]?.endingPlaceholder ?? [] { apply(edit) }
         }
         if let warning = cluster.warning(about: schema.keyspaces[saved.name]?.replication ?? [:]) {
             warnings.append("\(saved.name) \(warning)")
@@ -59,7 +61,7 @@ package struct RestorePlan {
 
     /// Adds the table of a snapshot, whose keyspace must exist.
     package mutating func add(snapshot table: TableSchema) {
-        guard schema.keyspaces[table.keyspace] != nil else {
+        guard schema.hasKeyspace(table.keyspace) else {
             return conflicts.append("the keyspace \(table.keyspace) does not exist; create it first")
         }
         add(types: table.userTypes)

@@ -44,7 +44,7 @@ package protocol ChangeRecorder: Sendable {
     /// Brings that about, which needs all nodes. Returns the reason of a failure.
     func startHistory(_ keyspace: String, of node: Node) async -> String?
 
-    /// The same edits, and those that list the events which they cause.
+    /// The same edits, and those that list the events which they cause. A dropped keyspace keeps its receipts.
     func addingEvents(to edits: [SchemaEdit], in schema: Schema, of node: Node) -> [SchemaEdit]
 
     /// Writes the listed events of a keyspace. After a failure, the next write of their table does it.

@@ -20,7 +20,7 @@ extension QueryProcessor {
         case .access(let access):
             try RoleExecution(processor: self, statement: access, origin: origin, completion: completion).start()
         case .use(let name):
-            guard node.schema.keyspaces[name.name] != nil else {
+            guard node.schema.hasKeyspace(name.name) else {
                 // The driver for C++ knows the error by these words, and by nothing before them.
                 return completion(StatementOutcome(.failure(.invalid("Keyspace '\(name.name)' does not exist"))))
             }
@@ -102,7 +102,7 @@ extension QueryProcessor {
         var ownership: [String: [String]] = [:]
         if case .cluster = statement.target, let keyspace = origin.keyspace { ownership = rangeOwnership(of: keyspace) }
         let describer = Describer(
-            keyspaces: schema(origin).keyspaces,
+            keyspaces: schema(origin).visibleKeyspaces,
             currentKeyspace: origin.keyspace,
             cluster: ClusterDescription(
                 name: system.clusterName,

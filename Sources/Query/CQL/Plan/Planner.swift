@@ -2,6 +2,7 @@
 
 internal import CQLProtocol
 internal import Model
+internal import Storage
 
 /// What a statement does, with names looked up in one state of the schema.
 ///
@@ -211,7 +212,7 @@ extension Schema {
                 "No keyspace has been specified. USE a keyspace, or explicitly specify keyspace.tablename"
             )
         }
-        guard let definition = keyspaces[keyspace] else {
+        guard let definition = keyspaces[keyspace], definition.dropTime == nil else {
             throw .invalid("\(name.position) Keyspace '\(keyspace)' does not exist (keyspace \(keyspace) does not exist)")
         }
         guard let table = definition.tables[name.name.name], !table.isHiddenFromCQL else {

@@ -3,6 +3,7 @@
 internal import Access
 internal import CQLProtocol
 internal import Model
+internal import Storage
 
 /// Turns the statements that change roles and grants into schema edits, by Cassandra 5.0's rules.
 ///
@@ -92,7 +93,7 @@ struct RolePlanner {
             switch resource {
             case .table(let keyspace, let name): schema.table(keyspace, name)?.isHiddenFromCQL == false
             case .role(let name): schema.roles[name] != nil
-            default: resource.keyspace.map { schema.keyspaces[$0] != nil } ?? true
+            default: resource.keyspace.map { schema.hasKeyspace($0) } ?? true
             }
         guard exists else { throw .invalid("Resource \(resource) doesn't exist") }
         return resource

@@ -9,14 +9,4 @@ extension KeyspaceSchema {
         tables[TableSchema.receiptsName]?.options.comment == TableSchema.placeholderComment && types.isEmpty
             && tables.keys.allSatisfy { $0.hasPrefix("$") }
     }
-
-    /// The edits that make a placeholder an ordinary keyspace. Its receipts stay, since late attempts may still arrive.
-    var endingPlaceholder: [SchemaEdit] {
-        guard let receipts = tables[TableSchema.receiptsName], receipts.options.comment == TableSchema.placeholderComment else {
-            return []
-        }
-        var options = receipts.options
-        options.comment = ""
-        return [.putTable(receipts.changing(options: options))]
-    }
 }

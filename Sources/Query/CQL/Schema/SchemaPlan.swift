@@ -26,6 +26,7 @@ package struct SchemaPlan: Sendable {
         // The first edit is the change itself.
         for edit in edits.dropFirst() {
             switch edit {
+            case .putTable(let table) where table.isHiddenFromCQL: break
             case .putTable(let table):
                 notices.append(SchemaNotice(.updated, keyspace: table.keyspace, target: .table(table.name)))
             case .putType(let type):

@@ -2,6 +2,7 @@
 
 internal import CQLProtocol
 internal import Model
+internal import Storage
 
 /// Keyspaces.
 extension SchemaPlanner {
@@ -49,7 +50,7 @@ extension SchemaPlanner {
         try protect(name, "ALTER", "<keyspace \(name)>")
         try Self.checkKeyspaceName(name)
         let properties = try Self.properties(statement.properties)
-        guard let old = schema.keyspaces[name] else {
+        guard let old = schema.visibleKeyspaces[name] else {
             if statement.ifExists { return .nothing }
             throw .missing(keyspace: name)
         }
@@ -97,7 +98,7 @@ extension SchemaPlanner {
     func drop(_ statement: DropKeyspaceStatement) throws(CQLError) -> SchemaPlan {
         let name = statement.keyspace.name
         try protect(name, "DROP", "<keyspace \(name)>")
-        guard schema.keyspaces[name] != nil else {
+        guard schema.hasKeyspace(name) else {
             if statement.ifExists { return .nothing }
             throw .missing(keyspace: name)
         }

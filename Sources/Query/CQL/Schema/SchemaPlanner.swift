@@ -2,6 +2,7 @@
 
 package import CQLProtocol
 package import Model
+internal import Storage
 
 /// Turns schema statements into edits of the schema: pure functions over a `Schema` value.
 ///
@@ -74,7 +75,7 @@ package struct SchemaPlanner {
         let keyspace = try keyspaceName(of: statement.table)
         let name = statement.table.name.name
         try protect(keyspace, "CREATE", "<keyspace \(keyspace)>")
-        guard let existing = schema.keyspaces[keyspace] else { throw .missing(keyspace: keyspace) }
+        guard let existing = schema.visibleKeyspaces[keyspace] else { throw .missing(keyspace: keyspace) }
         // Before the definition is looked at: it needn't be that of the table that is there.
         if existing.tables[name] != nil {
             if statement.ifNotExists { return .nothing }
@@ -128,7 +129,7 @@ package struct SchemaPlanner {
         newID: () -> UUID
     ) throws(CQLError) -> SchemaPlan {
         let (keyspace, name) = try place(of: qualified, for: "MODIFY")
-        guard schema.keyspaces[keyspace] != nil else {
+        guard schema.hasKeyspace(keyspace) else {
             throw .invalid("keyspace \(keyspace) does not exist")
         }
         guard let table = schema.table(keyspace, name) else {

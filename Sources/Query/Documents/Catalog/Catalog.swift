@@ -287,7 +287,9 @@ final class Catalog: Sendable {
                 throw DocumentError(.databaseDifferCase, "database '\(twin)' exists; '\(database)' differs only in case or accents")
             }
         }
-        if !exists { edits.append(.putKeyspace(name: database, replication: newReplication, durableWrites: true)) }
+        if !schema.hasKeyspace(database) {
+            edits.append(.putKeyspace(name: database, replication: newReplication, durableWrites: true))
+        }
         guard schema.table(database, namespace.collection) == nil else {
             throw DocumentError(.namespaceExists, "\(namespace) exists, or a collection whose name is equivalent in Unicode")
         }

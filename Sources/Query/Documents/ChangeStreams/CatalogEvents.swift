@@ -101,12 +101,16 @@ struct CatalogEvents: Sendable {
     /// What `dropKeyspace` does, but to the hidden tables that outlast a database.
     static func emptying(_ database: String, in schema: Schema) -> [SchemaEdit] {
         let tables: [TableSchema] = schema.keyspaces[database]?.tables.values.filter { !CollectionTables.isHidden($0) } ?? []
-        let roles: [SchemaEdit] = schema.roles.all.compactMap { role in
+        return revokingGrants(on: database, in: schema)
+            + tables.sorted { $0.name < $1.name }.flatMap { Catalog.dropping($0, in: schema) }
+    }
+
+    static func revokingGrants(on database: String, in schema: Schema) -> [SchemaEdit] {
+        schema.roles.all.compactMap { role in
             var changed: RoleSchema = role
             changed.grants = role.grants.filter { $0.key.keyspace != database }
             return changed == role ? nil : .putRole(changed)
         }
-        return roles + tables.sorted { $0.name < $1.name }.flatMap { Catalog.dropping($0, in: schema) }
     }
 
     /// Fences the collections that the edits drop or rename, and returns their events and the hidden names of the dropped ones.

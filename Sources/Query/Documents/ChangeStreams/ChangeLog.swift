@@ -5,6 +5,7 @@ internal import BSON
 internal import Cluster
 internal import Model
 internal import Node
+internal import Storage
 
 /// What a change stream reads: the history of a database, or those of all databases merged.
 ///
@@ -43,7 +44,7 @@ struct ChangeLog: Sendable {
     /// Whether starting the history would create a database, which the client may not do.
     func mustAwaitDatabase(_ operation: Operation) -> Bool {
         guard let database, let privileges = operation.permissions?.privileges,
-            operation.service.node.schema.keyspaces[database] == nil,
+            !operation.service.node.schema.hasKeyspace(database),
             operation.proxy.isEnabled(.historyDeltas)
         else { return false }
         return !privileges.allows(.create, on: nil, in: database)

@@ -4,6 +4,7 @@ package import BSON
 internal import Cluster
 internal import Model
 internal import Node
+internal import Storage
 
 /// Turns the history of a database on and off (docs/internals/history-retention.md).
 extension DocumentService {
@@ -25,7 +26,7 @@ extension DocumentService {
                 "a history can be turned off once all nodes are upgraded and none holds the feature level"
             )
         }
-        guard node.schema.keyspaces[database] != nil else {
+        guard node.schema.hasKeyspace(database) else {
             throw DocumentError(.namespaceNotFound, "there is no database \(name)")
         }
         let stopping = try await catalog.commit { (schema) throws(DocumentError) in

@@ -86,7 +86,7 @@ final class TableChanges: ChangeRecorder {
     func hasHistory(_ keyspace: String, in schema: Schema) -> Bool { History(keyspace, in: schema) != nil }
 
     func startHistory(_ keyspace: String, of node: Node) async -> String? {
-        guard node.schema.keyspaces[keyspace] != nil else { return "the keyspace was dropped" }
+        guard node.schema.hasKeyspace(keyspace) else { return "the keyspace was dropped" }
         do throws(DocumentError) { _ = try await History.start(keyspace, Catalog(node: node), node.proxy) } catch {
             return error.message
         }
@@ -94,7 +94,10 @@ final class TableChanges: ChangeRecorder {
     }
 
     func addingEvents(to edits: [SchemaEdit], in schema: Schema, of node: Node) -> [SchemaEdit] {
-        CatalogEvents.addingTableEvents(to: edits, at: node.clock.now(), in: schema, newID: Catalog(node: node).newID)
+        if case .dropKeyspace(let name)? = edits.first, let keyspace = schema.keyspaces[name] {
+            return Catalog(node: node).dropping(keyspace: keyspace, in: schema) + edits.dropFirst()
+        }
+        return CatalogEvents.addingTableEvents(to: edits, at: node.clock.now(), in: schema, newID: Catalog(node: node).newID)
     }
 
     func writeEvents(in keyspace: String, of node: Node) async {

@@ -78,8 +78,8 @@ struct Attempt: Sendable {
 }
 
 extension Operation {
-    /// Whether its inserts leave receipts, which outlast a drop or rename. A lone node has `RecentWrites` instead.
-    var leavesInsertReceipts: Bool { retry != nil && service.needsReceipts }
+    /// Whether its inserts leave receipts, which outlast a drop or rename.
+    var leavesInsertReceipts: Bool { retry != nil }
 }
 
 /// The record, in a document's partition, of how a statement ended, or that an attempt must not be applied any more.

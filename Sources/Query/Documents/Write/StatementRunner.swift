@@ -55,7 +55,6 @@ struct StatementRunner {
             }
             collection = try await ensure()
         }
-        operation.noteRetryRecords(in: collection.table)
         let writer: DocumentWriter = DocumentWriter(collection, operation)
         if documents.count == 1, let change = try? change(0) {
             return [try await writer.apply([change], isOrdered: false)[0].checkedResult()]
@@ -136,7 +135,6 @@ struct StatementRunner {
             let collection = try? catalog.collection(namespace)
         {
             change.attempt = attempt(0)
-            operation.noteRetryRecords(in: collection.receipts)
             return [
                 withholdingValues(
                     try await DocumentWriter(collection, operation).apply([change], isOrdered: false)[0].checkedResult()
@@ -186,7 +184,6 @@ struct StatementRunner {
         _ statements: ArraySlice<Result<WriteStatement, DocumentError>>,
         on collection: Collection
     ) async throws(DocumentError) -> [Outcome] {
-        operation.noteRetryRecords(in: collection.receipts)
         var changes: [DocumentChange] = []
         for (position, parsed) in zip(statements.indices, statements) {
             guard let statement = try? parsed.get(), var change = direct(statement) else { break }

@@ -117,7 +117,7 @@ enum BackupCommands {
         var encoded: ByteWriter = ByteWriter()
         var statements: [String] = []
         let includesHidden = arguments.flag("hidden", default: false)
-        for (name, var keyspace) in schema.keyspaces.sorted(by: { $0.key < $1.key }) {
+        for (name, var keyspace) in schema.visibleKeyspaces.sorted(by: { $0.key < $1.key }) {
             guard names.isEmpty ? !SchemaText.systemKeyspaces.contains(name) : names.contains(name) else { continue }
             keyspace.tables = keyspace.tables.filter { name, table in
                 // A restore rebuilds the other hidden tables from the documents.
@@ -221,7 +221,8 @@ enum BackupCommands {
             return true
         }
         let names: [String] = arguments.texts("keyspaces")
-        guard names.isEmpty || SchemaText.systemKeyspaces.union(names).isSuperset(of: context.node.schema.keyspaceNames) else {
+        guard names.isEmpty || SchemaText.systemKeyspaces.union(names).isSuperset(of: context.node.schema.visibleKeyspaces.keys)
+        else {
             return false
         }
         try context.lastBackup.record(age: Int64(age))

@@ -105,7 +105,10 @@ struct BackupRestore: Sendable {
         guard !target.context.documents.databasesWithHistory(among: ["admin"]).isEmpty else { return }
         let keyspaces = plan.edits.filter { if case .putKeyspace = $0 { true } else { false } }
         try await target.changeSchema { schema in
-            keyspaces.filter { if case .putKeyspace(let name, _, _) = $0 { schema.keyspaces[name] == nil } else { false } }
+            keyspaces.flatMap { (edit) -> [SchemaEdit] in
+                guard case .putKeyspace(let name, _, _) = edit, !schema.hasKeyspace(name) else { return [] }
+                return [edit] + (schema.keyspaces[name]?.endingPlaceholder ?? [])
+            }
         }
         for name in Set(saved.tables.filter { $0.collection != nil || $0.options.isTracked }.map(\.keyspace)).sorted() {
             do throws(DocumentError) {

@@ -5,6 +5,7 @@ import AdminProtocol
 internal import Environment
 import Model
 internal import Node
+import Storage
 
 /// `restoreroles`: creates the users and roles of a backup that the cluster lacks.
 ///
@@ -79,7 +80,7 @@ struct RoleRestore: Sendable {
         switch resource {
         case .table(let keyspace, let name): schema.table(keyspace, name) != nil
         case .role(let name): schema.roles[name] != nil
-        default: resource.keyspace.map { schema.keyspaces[$0] != nil } ?? true
+        default: resource.keyspace.map { schema.hasKeyspace($0) } ?? true
         }
     }
 
