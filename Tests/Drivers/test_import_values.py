@@ -219,7 +219,7 @@ TYPES = {
     "map<frozen<tuple<int, text>>, frozen<place>>": ("{(1, 'a: b'): {street: 'x', zip: null}}", "null"),
     "frozen<list<frozen<map<text, int>>>>": ("[{'a': 1, '$date': 2}, {}]", "[]"),
     "tuple<int, text, frozen<list<uuid>>>": ("(null, 'a)', [123e4567-e89b-42d3-a456-426614174000])", "(1, '', [])"),
-    "place": ("{street: 'Mill Lane', \"Zip Code\": [1], \"Floor\": 2}", "{zip: 1}"),
+    "place": ('{street: \'Mill Lane\', "Zip Code": [1], "Floor": 2}', "{zip: 1}"),
     "frozen<place>": ("{street: null, zip: 7}", "null"),
     "vector<float, 3>": ("[1.5, -2, 0]", "null"),
     "vector<text, 2>": ("['a', 'it''s']", "null"),
@@ -319,3 +319,35 @@ def test_each_cell_and_element_gets_its_write_time_and_ttl(fresh_node, copies):
         while rows(session, f"SELECT c, s FROM t_{way} WHERE p = 2") != [(None, 5)]:
             assert time.monotonic() < deadline
             time.sleep(0.1)
+
+
+def test_lists_with_write_times_can_be_imported_again_and_caught_up(fresh_node, copies):
+    session, load = copies
+    # Each row's list and write times in an earlier and a later export, and the result.
+    exports = [
+        ("[a,a,b]", "10", "[a,a,b]", "10", "aab"),
+        ("[a,b]", "10", "[a,b,a]", "[10,10,20]", "aba"),
+        ("[a,b]", "[10,20]", "[y,z,a,b]", "[40,30,10,20]", "yzab"),
+        ("[a,b,c]", "10", "[a,x,c]", "[10,20,10]", "axc"),
+        ("[a,b]", "[10,20]", "[c]", "30", "c"),
+        ("[a,b]", "10", "[a,b,c,d]", "[10,10,20,30]", "abcd"),
+    ]
+    for name, start in [("early", 0), ("late", 2)]:
+        lines = [f"{key},1" + f',"{row[start]}","{row[start + 1]}"' * 2 for key, row in enumerate(exports)]
+        (fresh_node.folder / f"{name}.csv").write_text("\n".join(["p,c,l,writetime(l),s,writetime(s)", *lines]))
+    for way in ["node", "folder"]:
+        session.execute(f"CREATE TABLE k.t_{way} (p int, c int, l list<text>, s list<text> static, PRIMARY KEY (p, c))")
+        session.execute(f"INSERT INTO k.t_{way} (p, c, l, s) VALUES (5, 1, ['a', 'b'], ['a', 'b']) USING TIMESTAMP 10")
+    session = load([("t", f"{name}.csv") for name in ["early", "late", "late", "early"]])
+    for way in ["node", "folder"]:
+        assert rows(session, f"SELECT p, l, s FROM t_{way}") == [(key, [*row[4]], [*row[4]]) for key, row in enumerate(exports)]
+
+
+@pytest.mark.parametrize("cdc", [False, True])
+def test_a_repeated_import_keeps_later_changes_of_a_list(session, load, cdc):
+    session.execute(f"CREATE TABLE t (id int PRIMARY KEY, l list<int>) WITH cdc = {cdc}")
+    load("t", 'id,l\n1,"[1,2,3]"\n1,"[1,2,3]"\n', "--timestamp", 1_700_000_000_000_000)
+    for change in ["l + [4]", "[0] + l", "l - [2]"]:
+        session.execute(f"UPDATE t SET l = {change} WHERE id = 1")
+    load("t", 'id,l\n1,"[1,2,3]"\n', "--timestamp", 1_700_000_000_000_000)
+    assert rows(session, "SELECT l FROM t") == [([0, 1, 3, 4],)]

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 package import Bytes
+package import Model
 
 /// Some hundreds of rows as serialized CQL values in one flat buffer: nothing is allocated per cell.
 ///
@@ -62,6 +63,11 @@ package struct RowWrite: Equatable {
     package var mode: Mode = .insert
     /// Its number among the rows that one record became.
     package var part: UInt32 = 0
+    /// Set if it appends a part of a list with write times.
+    package var listRun: ListRun?
+
+    /// Where the elements of its non-frozen lists go; nil if the import chooses the write time.
+    var listPosition: ListRun? { listRun ?? timestamp.map { ListRun(whole: $0) } }
 }
 
 /// A value to be written.

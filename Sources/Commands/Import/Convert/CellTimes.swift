@@ -109,6 +109,7 @@ final class CellTimes {
             if runs.count > 1 {
                 // The collection is emptied before its oldest element, and the row lives as long as its last.
                 whole.value = nil
+                whole.write.listRun = nil
                 whole.write.timestamp = runs.compactMap(\.write.timestamp).min().map { $0 - 1 }
                 whole.write.timeToLive = runs.map(\.write.timeToLive).max { Self.rank($0) < Self.rank($1) } ?? nil
             }
@@ -171,6 +172,10 @@ final class CellTimes {
         guard
             groups.count < 2 || groups.allSatisfy({ $0.write.timestamp != nil }) || groups.allSatisfy({ $0.write.timestamp == nil })
         else { throw Invalid(reason: "column \(column.name): expected a write time for each element, or for none") }
+        if case .list = type, groups.count > 1 {
+            let runs = groups.compactMap { group in group.write.timestamp.map { (timestamp: $0, count: group.indices.count) } }
+            for (index, position) in ListRun.positions(of: runs).enumerated() { groups[index].write.listRun = position }
+        }
         return groups.map { write, indices in
             if type.isUserDefined {
                 let kept = Set(indices)

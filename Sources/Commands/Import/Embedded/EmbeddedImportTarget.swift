@@ -33,7 +33,7 @@ package final class EmbeddedImportTarget: ImportTarget {
     var documents: LocalEndpoint { LocalEndpoint(place: name, run: embedded.database.run, close: close) }
 
     package func hasKeyspace(_ name: String) async throws -> Bool {
-        node.schema.keyspaces[name] != nil
+        node.schema.hasKeyspace(name)
     }
 
     package func table(_ name: TableName) async throws -> ImportTable? {
@@ -102,7 +102,7 @@ package final class EmbeddedImportTarget: ImportTarget {
             now: node.environment.clock.secondsSinceEpoch(),
             random: node.environment.random
         )
-        let mutations = encoder.encode(batch)
+        let mutations = try await encode(batch, of: plan.table, with: encoder)
         guard !mutations.isEmpty else { return }
         if plan.hasCounters {
             for (shard, bytes) in mutations { try await increment(bytes, on: shard) }
@@ -122,6 +122,20 @@ package final class EmbeddedImportTarget: ImportTarget {
             }
         }
         if let failure { throw ImportError.failure("\(failure)") }
+    }
+
+    /// Encodes a batch, and again if its lists with write times go to rows that exist.
+    private func encode(
+        _ batch: RowBatch,
+        of table: TableSchema,
+        with encoder: RowMutationEncoder
+    ) async throws -> [(shard: Int, bytes: [UInt8])] {
+        let mutations = encoder.encode(batch)
+        let keys = Array(encoder.listKeys)
+        guard !keys.isEmpty else { return mutations }
+        let rows = try await node.proxy.read(keys, of: table, at: .one)
+        for (key, row) in zip(keys, rows) { try row?.withView { try encoder.noteStored($0, at: key) } }
+        return rows.contains { $0 != nil } ? encoder.encode(batch) : mutations
     }
 
     /// Adds to counters, and waits while the memtables are full.

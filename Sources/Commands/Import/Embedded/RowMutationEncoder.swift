@@ -22,6 +22,7 @@ final class RowMutationPlan: Sendable {
         let isDescending: Bool
     }
 
+    let table: TableSchema
     let storageID: UUID
     /// Seconds; 0 when rows do not expire.
     let timeToLive: UInt32
@@ -38,6 +39,7 @@ final class RowMutationPlan: Sendable {
 
     /// A plan for rows whose cells stand for `columns`, among them all key columns of `table`.
     init(_ table: TableSchema, columns: [ImportColumn], shards: ShardMap) {
+        self.table = table
         storageID = table.storageID
         timeToLive = UInt32(max(0, table.options.defaultTimeToLive))
         hasCounters = table.isCounter
@@ -108,6 +110,10 @@ final class RowMutationEncoder {
     /// Of the row that is being encoded.
     private var write = RowWrite()
     private var timeToLive: UInt32 = 0
+    /// The keys of the encoded rows that have lists with write times.
+    private(set) var listKeys: Set<[UInt8]> = []
+    /// The stored elements of those rows, by key and column.
+    private var stored: [[UInt8]: [UInt32: [ListRun.Stored]]] = [:]
 
     /// `now` is in seconds since 1970, for expiry and deletions.
     init(_ plan: RowMutationPlan, now: Int64, random: any RandomSource) {
@@ -149,6 +155,15 @@ final class RowMutationEncoder {
             done.append((shard, open[shard].take()))
         }
         return done
+    }
+
+    /// Makes the next `encode` leave out the list elements that a stored row has.
+    func noteStored(_ fragment: ByteView, at key: [UInt8]) throws(MalformedBytes) {
+        var row = try RowFragment(fragment)
+        while let cell = try row.nextCell() {
+            guard cell.flags.contains(.path), cell.isLive(at: now) else { continue }
+            stored[key, default: [:]][cell.column, default: []].append((cell.path.array, cell.value.array, cell.timestamp))
+        }
     }
 
     private func add(to shard: Int) {
@@ -281,11 +296,14 @@ final class RowMutationEncoder {
         guard let elements = CollectionElements(view, type: column.type) else {
             invariantFailure("a collection of our own is malformed")
         }
-        // A chosen timestamp does not delete the list of an earlier run, so the elements go to the same places again: between
-        // all that CQL prepends and appends.
-        let list =
-            write.timestamp == nil
-            ? ListPath(appendedAt: timestamp, sequence: salt) : ListPath(appendedAt: 946_684_800_000_000, sequence: write.part)
+        if case .list = column.type, let position = write.listPosition {
+            let row = key.array
+            listKeys.insert(row)
+            return position.place(elements.sorted.map(\.value), at: timestamp, among: stored[row]?[column.id] ?? []) {
+                put(column.id, .path, timestamp, path: $0, value: $1)
+            }
+        }
+        let list = ListPath(appendedAt: timestamp, sequence: salt)
         for (index, element) in elements.sorted.enumerated() {
             path.removeAll()
             if case .list = column.type {

@@ -33,6 +33,10 @@ final class RemoteRowWriter: Sendable {
     /// It has its timestamp, but a list's elements would get new places each time.
     private let isIdempotent: Bool
     private let firstClustering: Int?
+    /// The columns that are non-frozen lists.
+    private let lists: [Int]
+    /// False for a server that cannot add elements at a `ListRun`, such as one of an earlier release.
+    private let placesLists: Atomic<Bool> = Atomic(true)
     private let statements: Mutex<[WriteStatement.Kind: (WriteStatement, PreparedStatement)]> = Mutex([:])
 
     /// Prepares the usual statement, so that a table which cannot be written is refused before any row is read.
@@ -55,7 +59,24 @@ final class RemoteRowWriter: Sendable {
         hasCounters = table.hasCounters
         isIdempotent = RemoteImportTarget.isIdempotent(columns)
         firstClustering = columns.firstIndex(where: \.role.isClustering)
+        lists = columns.indices.filter { if case .list = columns[$0].type { columns[$0].type.isMultiCell } else { false } }
         _ = try await statement(WriteStatement.Kind(isStatic: false, mode: hasCounters ? .append : .insert))
+        do throws(ClientError) {
+            if let list = lists.first { _ = try await statement(placing: list) }
+        } catch {
+            guard case .syntax? = error.serverError?.kind else { throw error }
+            placesLists.store(false, ordering: .relaxed)
+        }
+    }
+
+    private func statement(placing list: Int) async throws(ClientError) -> (WriteStatement, PreparedStatement) {
+        try await statement(WriteStatement.Kind(isStatic: columns[list].role == .static, mode: .append, list: list))
+    }
+
+    /// The lists of a row that have a write time. Each takes a statement of its own, which changes nothing if it is repeated.
+    private func timedLists(of row: Int, in batch: RowBatch) -> [Int] {
+        guard batch.write(row: row).timestamp != nil, placesLists.load(ordering: .relaxed) else { return [] }
+        return lists.filter { if case .value = batch.cell(row: row, column: $0) { true } else { false } }
     }
 
     private func statement(_ kind: WriteStatement.Kind) async throws(ClientError) -> (WriteStatement, PreparedStatement) {
@@ -100,7 +121,15 @@ final class RemoteRowWriter: Sendable {
                 last = (kind, statement, prepared)
             }
             guard let last else { continue }
-            record.append(BoundStatement(last.prepared, last.statement.bind(batch, row: row, with: &builder)))
+            let timed = timedLists(of: row, in: batch)
+            // A row that appends has only one cell.
+            if timed.isEmpty || kind.mode != .append {
+                record.append(BoundStatement(last.prepared, last.statement.bind(batch, row: row, emptied: timed, with: &builder)))
+            }
+            for list in timed {
+                let (statement, prepared) = try await statement(placing: list)
+                record.append(BoundStatement(prepared, statement.bind(batch, row: row, with: &builder)))
+            }
             guard row + 1 == batch.rowCount || batch.write(row: row + 1).part == 0 else { continue }
             if isTransactional {
                 lanes[lane(of: row, in: batch)].append(record)

@@ -12,12 +12,15 @@ struct WriteStatement: Sendable {
         let isStatic: Bool
         /// Counters are appended to.
         let mode: RowWrite.Mode
+        /// If set, it only adds the elements of this column at their `ListRun`.
+        var list: Int?
     }
 
     private enum Marker {
         case cell(Int)
         /// A field of the user-defined type in a cell.
         case field(Int, place: Int)
+        case listPosition
         case timestamp
         case timeToLive
     }
@@ -49,16 +52,21 @@ struct WriteStatement: Sendable {
                 assignments.append(("\(names[index]).\(CQLIdentifier.quotedIfNeeded(field.name)) = ?", .field(index, place: place)))
             }
         }
+        if let list = kind.list { assignments = [("\(names[list]) += ? AT ?", .cell(list))] }
+        let position: [Marker] = kind.list == nil ? [] : [.listPosition]
         let key = used.filter { columns[$0].role.isKey }
         text =
             "UPDATE \(table.name.cql)\(using) SET \(assignments.map(\.text).joined(separator: ", ")) WHERE "
             + key.map { "\(names[$0]) = ?" }.joined(separator: " AND ")
-        markers = times + assignments.map(\.marker) + key.map(Marker.cell)
+        markers = times + assignments.map(\.marker) + position + key.map(Marker.cell)
     }
 
-    func bind(_ batch: RowBatch, row: Int, with builder: inout BoundValuesBuilder) -> BoundValues {
+    /// - Parameter emptied: the columns that get null instead of their values.
+    func bind(_ batch: RowBatch, row: Int, emptied: [Int] = [], with builder: inout BoundValuesBuilder) -> BoundValues {
         for marker in markers {
             switch marker {
+            case .cell(let column) where emptied.contains(column): builder.appendNull()
+            case .listPosition: builder.append(batch.write(row: row).listPosition?.bytes ?? [])
             case .cell(let column):
                 switch batch.cell(row: row, column: column) {
                 case .unset: builder.appendUnset()

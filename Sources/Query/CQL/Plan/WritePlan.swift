@@ -15,6 +15,8 @@ struct CellChange: Sendable {
         case add(Expression)
         /// `c = […] + c`: elements at a list's start.
         case prepend(Expression)
+        /// `c += […] AT position`: those elements of a `ListRun` that the list lacks.
+        case place(Expression, position: Expression)
         /// `c = c - {…}`: elements of a set, keys of a map, values of a list.
         case remove(Expression)
         /// `c[k] = v`, and `c.f = v`, of which the key is the path of the field's cell.
@@ -35,7 +37,7 @@ struct CellChange: Sendable {
         if case .increase = action { return true }
         guard case .list = column.type, column.type.isMultiCell else { return false }
         switch action {
-        case .remove, .setElement, .deleteElement: return true
+        case .remove, .setElement, .deleteElement, .place: return true
         case .set, .delete, .add, .prepend, .increase, .increment: return false
         }
     }

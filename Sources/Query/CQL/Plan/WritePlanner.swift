@@ -168,7 +168,7 @@ struct WritePlanner {
                 "Cannot set the value of counter column \(column.name) (counters can only be"
                     + " incremented/decremented, not set)"
             )
-        case .prepend(let term):
+        case .prepend(let term), .place(let term, _):
             let operation = "\(column.name) = \(SelectorName.of(term)) + \(column.name)"
             throw .invalid("Invalid operation (\(operation)) for non list column \(column.name)")
         case .setElement(let key, let value):
@@ -205,6 +205,12 @@ struct WritePlanner {
         case .prepend(let term):
             try requireList(column, "\(name) = \(SelectorName.of(term)) + \(name)")
             return .prepend(try compiler.compile(term, as: column.type, for: name))
+        case .place(let term, let position):
+            try requireList(column, "\(name) += \(SelectorName.of(term)) AT \(SelectorName.of(position))")
+            return .place(
+                try compiler.compile(term, as: column.type, for: name),
+                position: try compiler.compile(position, as: .blob, for: "position(\(name))")
+            )
         case .subtract(let term):
             if compiler.references != nil, column.type.isNumeric {
                 let negation: ScalarFunction = .generic(.negation, of: [column.type], result: column.type)

@@ -96,6 +96,17 @@ struct CellAppender {
             try expression.evaluate(bindings).withView { (view) throws(CQLError) in
                 if let view { try appendElements(view, column, isPrepended: true, to: &writer) }
             }
+        case .place(let expression, let position):
+            guard let run = try position.evaluate(bindings).withView({ $0.flatMap { ListRun($0) } }) else {
+                throw .invalid("Invalid position in list \(column.name); AT is reserved for tholos import")
+            }
+            let stored: [ListRun.Stored] = row?.elements(of: column).map { ($0.path, $0.value, $0.timestamp) } ?? []
+            try expression.evaluate(bindings).withView { (view) throws(CQLError) in
+                guard let view else { return }
+                let values = try CQLType.elements(of: view)
+                try charge(8 * (values.count + stored.count))
+                run.place(values, at: time.timestamp, among: stored) { put(time.cell(column.id, path: $0, $1), to: &writer) }
+            }
         case .remove(let expression):
             try expression.evaluate(bindings).withView { (view) throws(CQLError) in
                 if let view { try appendRemoval(view, column, &list, to: &writer) }

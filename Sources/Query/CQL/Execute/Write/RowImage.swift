@@ -15,6 +15,7 @@ struct RowImage {
         let value: [UInt8]
         /// The set element or map key as it was written, if the path does not decode to it.
         var originalKey: [UInt8]?
+        var timestamp: Int64 = 0
     }
 
     /// Whether the row is there: it was inserted or has a live cell.
@@ -39,7 +40,8 @@ struct RowImage {
             if column < holdsColumn.count, !holdsColumn[column] { continue }
             exists = true
             if cell.flags.contains(.path) {
-                let element = Element(path: cell.path.array, value: cell.value.array, originalKey: try reader.originalKey(of: cell)?.array)
+                let key = try reader.originalKey(of: cell)?.array
+                let element = Element(path: cell.path.array, value: cell.value.array, originalKey: key, timestamp: cell.timestamp)
                 collections[cell.column, default: []].append(element)
             } else {
                 cells[cell.column] = cell.value.array

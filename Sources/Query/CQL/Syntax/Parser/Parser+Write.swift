@@ -112,7 +112,10 @@ extension Parser {
             change = try assignedValue(column)
         case .plusEqual:
             try advance()
-            change = .add(try term())
+            let added = try term()
+            let hasPosition = token.end - token.start == 2 && rawText.lowercased() == "at"
+            if hasPosition { try advance() }
+            change = hasPosition ? .place(added, position: try term()) : .add(added)
         case .minusEqual:
             try advance()
             change = .subtract(try term())
