@@ -1,11 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 
 package import Bytes
+package import Model
 
 /// A request about a node's hybrid clock or its open writes (docs/internals/transactions.md).
 ///
 ///     body = 01 | 02 time (8) keyspace (UTF-8) | 03 storage-id (16) partition (length-prefixed) 2 ballots (16 each) | 04
-///          | 10 key (4)* | 11 keyspace (UTF-8)
+///          | 10 key (4)* | 11 keyspace (UTF-8) | 12 storage-id (16)
 package enum ClockMessage: MessageBody, Hashable {
     /// Asks for a `ClockAnswer` at once.
     case read
@@ -27,6 +28,8 @@ package enum ClockMessage: MessageBody, Hashable {
     /// Asks for one with two times: of the last change in a keyspace, and the present if a change stream is open on it, or else 0.
     /// It needs that feature too.
     case activity(String)
+    /// Asks for one with a number that changes with each write to a collection. It needs `ClusterFeature.writeMarks`.
+    case writeMark(storageID: UUID)
 
     package func append(to writer: inout ByteWriter) {
         switch self {
@@ -40,6 +43,10 @@ package enum ClockMessage: MessageBody, Hashable {
         case .activity(let keyspace):
             writer.append(0x11)
             writer.append(utf8: keyspace)
+        case .writeMark(let storageID):
+            writer.append(0x12)
+            writer.appendBigEndian(storageID.high)
+            writer.appendBigEndian(storageID.low)
         case .writeTimes(let keys):
             writer.append(0x10)
             for key in keys { writer.appendBigEndian(key) }
@@ -61,6 +68,7 @@ package enum ClockMessage: MessageBody, Hashable {
         case 4: self = .readWallClock
         case 5: self = .turn(try TablePartition(from: &reader), try reader.readBigEndian(), isEnd: try reader.readByte() != 0)
         case 0x11: self = .activity(String(decoding: try reader.readView(reader.remaining).buffer, as: UTF8.self))
+        case 0x12: self = .writeMark(storageID: UUID(high: try reader.readBigEndian(), low: try reader.readBigEndian()))
         case 0x10:
             var keys: [UInt32] = []
             while !reader.isAtEnd { keys.append(try reader.readBigEndian()) }

@@ -44,6 +44,7 @@ package enum ClusterFeature: String, Sendable {
     case replicationChanges = "changing the replication of a keyspace"
     case readDigests = "digests of index pages and of versions"
     case keyLists = "reads of many keys in one message"
+    case writeMarks = "asking other nodes whether a collection has changed"
     case writeIntents = "write intents of open transactions on other nodes"
     case replicaScans = "counts and filters of index scans on replicas"
     case clockOffsets = "comparing the nodes' wall clocks"
@@ -66,6 +67,7 @@ package enum ClusterFeature: String, Sendable {
         case .chainedRounds, .readDigests: .replicationChanges
         case .keyLists, .replicaScans: .majorities
         case .clockOffsets, .restoreEvents: .majorities
+        case .writeMarks: .safeguards
         case .documentRoles: .replicationChanges
         case .pendingIndexes, .writeIntents: .majorities
         case .collections, .roles, .columnMasks, .readdedColumns, .partitionRateLimits, .vectorIndexes: .documents

@@ -235,6 +235,7 @@ extension ReplicaService {
         switch message {
         case .read: reply(nil)
         case .activity(let keyspace): node.activity(in: keyspace) { answer(.clockAnswer, $0.bytes) }
+        case .writeMark(let storageID): node.writeMark(of: storageID) { answer(.clockAnswer, $0.bytes) }
         case .writeTimes(let keys):
             let times = node.writeTimes.times(of: keys, on: node)
             if let failure = staleness(of: RequestTerms(epoch: epoch)) { return answer(.failure, failure.bytes) }

@@ -12,11 +12,16 @@ internal import Synchronization
 /// It starts with the index `_id_`, which costs a read by key for each document. If few of those match, or if each needs a block
 /// that is not cached, it also scans the files in their order and sorts the matches. That scan advances in step with the index,
 /// so that no batch waits for all of it and a cursor that is abandoned has wasted little. It takes over when it is complete.
+/// If a later batch finds that the collection has been written, the sorted documents are discarded and the index goes on.
 final class IDOrderScan: DocumentStream {
     /// The scan in token order, which has its own counts.
     private struct Sort {
         let scan: ScanContext
         let stream: SortStream
+        /// From before its first read.
+        let mark: WriteMark?
+        /// The cursor's batch in which the mark was last current.
+        var batch: UInt64
     }
 
     /// Beyond so many bytes the sort spills.
@@ -35,9 +40,10 @@ final class IDOrderScan: DocumentStream {
     private var context: QueryContext
     private var matchCount: Int = 0
     private var matchBytes: Int = 0
-    /// That of the last document that the index has given.
+    /// That of the last document that was given.
     private var lastID: [UInt8] = []
-    private var hasTriedSorting: Bool = false
+    /// A write after the short first batch should not cost a long result its sort, so there is a second attempt.
+    private var sortsLeft: Int = 2
     private var estimate: IndexEstimate?
 
     /// The scan of `_id_` to start with.
@@ -63,9 +69,10 @@ final class IDOrderScan: DocumentStream {
     private var examinedCount: Int { scan.documentsExamined.load(ordering: .relaxed) }
 
     func next(wanted: Int) async throws(DocumentError) -> [Document]? {
+        await discardStaleSort()
         guard let index else { return try await sort?.stream.next(wanted: wanted).map(unseen) }
         if !index.hasPage, !index.isAtEnd {
-            if !hasTriedSorting, await isWorthSorting(wanted: wanted) { try beginSort() }
+            if sort == nil, sortsLeft > 0, await isWorthSorting(wanted: wanted) { try await beginSort() }
             if let first = await advanceSort(wanted: wanted) { return first }
         }
         guard let documents = try await index.next(wanted: wanted) else {
@@ -73,10 +80,22 @@ final class IDOrderScan: DocumentStream {
             return nil
         }
         matchCount += documents.count
-        guard !index.isAtEnd, let last = documents.last else { return documents }
-        lastID = DocumentRow.id(of: last)
-        matchBytes += documents.count * last.size
-        return documents
+        if index.isAtEnd, lastID.isEmpty { return documents }
+        matchBytes += documents.count * (documents.last?.size ?? 0)
+        return unseen(documents)
+    }
+
+    private func discardStaleSort() async {
+        let operation = scan.operation
+        guard let sort, sort.batch != operation.batchID, operation.snapshot == nil else { return }
+        self.sort?.batch = operation.batchID
+        if let mark = sort.mark, await operation.proxy.writeMark(of: scan.table) == mark { return }
+        self.sort = nil
+        guard index == nil else { return }
+        index = IndexStream(
+            OrderedScan(index: collection.indexes[0].schema.id, ranges: [KeyBounds(lower: lastID, upper: [])]),
+            scan
+        )
     }
 
     private func isWorthSorting(wanted: Int) async -> Bool {
@@ -91,11 +110,13 @@ final class IDOrderScan: DocumentStream {
         return size <= Double(max(context.memoryMax, context.allowsDiskUse ? scan.operation.service.workspace.spareDisk : 0))
     }
 
-    private func beginSort() throws(DocumentError) {
-        hasTriedSorting = true
+    private func beginSort() async throws(DocumentError) {
+        sortsLeft -= 1
+        let mark = await scan.operation.proxy.writeMark(of: scan.table)
         let own: ScanContext = ScanContext(scan.table, filter: scan.filter, context: scan.context, scan.operation)
         let order: SortOrder = try SortOrder(["_id": 1], context: context)
-        sort = Sort(scan: own, stream: SortStream(TokenScan(own), order: order, limit: nil, context: context))
+        let stream = SortStream(TokenScan(own), order: order, limit: nil, context: context)
+        sort = Sort(scan: own, stream: stream, mark: mark, batch: scan.operation.batchID)
     }
 
     /// Whether matches are so rare that most of the sort would be done before the index fills this batch. Its reads are wasted then.
@@ -120,6 +141,7 @@ final class IDOrderScan: DocumentStream {
             } catch {
                 // The index needs neither memory nor disk, and meets any other error again.
                 self.sort = nil
+                sortsLeft = 0
                 return nil
             }
             if documents?.isEmpty == true { continue }
@@ -132,11 +154,10 @@ final class IDOrderScan: DocumentStream {
         return nil
     }
 
-    /// Drops the sorted documents that the index has given already.
+    /// Drops the documents that the other scan has given already.
     private func unseen(_ documents: [Document]) -> [Document] {
-        guard !lastID.isEmpty else { return documents }
         let count: Int = documents.prefixCount { !lastID.lexicographicallyPrecedes(DocumentRow.id(of: $0)) }
-        if count < documents.count { lastID = [] }
-        return Array(documents.dropFirst(count))
+        if count < documents.count { lastID = DocumentRow.id(of: documents[documents.count - 1]) }
+        return count == 0 ? documents : Array(documents.dropFirst(count))
     }
 }

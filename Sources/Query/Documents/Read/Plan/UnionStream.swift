@@ -22,6 +22,8 @@ final class UnionStream: PlanStream {
         /// The bytes of its last page.
         var size: Int = 0
         var pageCount: Int = 1
+        /// The cursor's batch in which that page was read.
+        var batch: UInt64 = 0
         var firstPage: Result<OrderedScanResult, ProxyError>?
 
         init(_ stream: any PlanStream) { self.stream = stream }
@@ -114,6 +116,7 @@ final class UnionStream: PlanStream {
             return Match(key: try order?.key(of: document) ?? [], id: DocumentRow.id(of: document), document: document)
         }
         branch.matches = matches[...]
+        branch.batch = scan.operation.batchID
         pagesSize -= exchange(&branch.size, with: matches.reduce(0) { $0 + $1.document.size + $1.key.count + 128 })
         pagesSize += branch.size
         // They count as matches when they are given.
@@ -125,6 +128,7 @@ final class UnionStream: PlanStream {
         guard !isAtEnd else { return nil }
         var documents: [Document] = []
         var hasRead: Bool = false
+        var isStale: Bool = false
         while documents.count < min(max(wanted, 1), 1024) {
             if let branch = empty.last, order != nil || ready.isEmpty {
                 if branch.matches.isEmpty, !branch.stream.isAtEnd {
@@ -139,8 +143,10 @@ final class UnionStream: PlanStream {
             }
             guard let branch = ready.popLast(), let match = branch.matches.popFirst() else { break }
             if allowsRepeats || isNew(match) { documents.append(match.document) }
+            if branch.batch != scan.operation.batchID { isStale = true }
             if branch.matches.isEmpty { release(branch) } else { enlist(branch) }
         }
+        if isStale, order == nil, scan.operation.snapshot == nil { documents = try await scan.currentVersions(of: documents) }
         try scan.note(documents: 0, matches: documents.count)
         return documents
     }

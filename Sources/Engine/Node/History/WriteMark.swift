@@ -1,0 +1,45 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Cluster
+internal import Environment
+package import Model
+internal import Storage
+
+/// Two marks of a collection differ if a node has applied a write to it between them. No clocks are compared.
+package struct WriteMark: Equatable, Sendable {
+    fileprivate let own: WriteTimesAnswer
+    fileprivate var others: [NodeID: WriteTimesAnswer] = [:]
+}
+
+extension Node {
+    /// This node's answer to `ClockMessage.writeMark`.
+    func writeMark(of storageID: UUID, done: @escaping @Sendable (WriteTimesAnswer) -> Void) {
+        let sum = Collected<UInt64>(0)
+        onEachShard { shard, finish in
+            let time = shard.store.table(storageID: storageID)?.lastWriteTime ?? 0
+            sum.change { $0 &+= time }
+            finish(nil)
+        } done: { _ in
+            done(WriteTimesAnswer([Int64(bitPattern: sum.value)]))
+        }
+    }
+}
+
+extension StorageProxy {
+    /// Nil if a live node does not answer, or the cluster's feature level is too low to ask.
+    package func writeMark(of table: TableSchema) async -> WriteMark? {
+        let peers = otherOwners.filter(isAlive)
+        guard peers.isEmpty || isEnabled(.writeMarks) else { return nil }
+        let own: WriteTimesAnswer = await withUnsafeContinuation { continuation in
+            node.writeMark(of: table.storageID) { continuation.resume(returning: $0) }
+        }
+        var mark = WriteMark(own: own)
+        guard let coordinator = node.coordinator, !peers.isEmpty else { return mark }
+        let request = ClockMessage.writeMark(storageID: table.storageID).bytes
+        let answers: [NodeID: InternodeMessage] = await withUnsafeContinuation { continuation in
+            coordinator.askResponsive(peers, .clock, request) { continuation.resume(returning: $0) }
+        }
+        mark.others = answers.compactMapValues { $0.kind == .clockAnswer ? try? WriteTimesAnswer(decoding: $0.body) : nil }
+        return mark.others.count == peers.count ? mark : nil
+    }
+}

@@ -1,0 +1,61 @@
+# SPDX-License-Identifier: Apache-2.0
+"""A client sees its own writes in their order: in the later batches of a cursor, and in the ids that nodes make."""
+
+import contextlib
+import itertools
+
+import pytest
+
+RARE = list(range(39, 1600, 40))
+VERSIONS = itertools.count(1)
+READS = {
+    "scan": lambda jobs: jobs.find({"state": "new"}, batch_size=3),
+    "pipeline": lambda jobs: jobs.aggregate([{"$match": {"state": "new"}}, {"$set": {"seen": True}}], batchSize=3),
+    "ids": lambda jobs: jobs.find({"_id": {"$in": RARE}, "state": "new"}, batch_size=3),
+    "index": lambda jobs: jobs.find({"a": {"$gte": 0}, "state": "new"}, batch_size=3),
+    "race": lambda jobs: jobs.find({"a": {"$gte": 0}, "b": {"$gte": 0}, "state": "new"}, batch_size=3),
+    "union": lambda jobs: jobs.find({"$or": [{"a": {"$lt": 800}}, {"b": {"$gte": 800}}], "state": "new"}, batch_size=3),
+}
+
+
+@pytest.fixture(scope="module", params=["node", "cluster"])
+def jobs(request):
+    """One collection, through a node for reads and a node for writes."""
+    nodes = request.getfixturevalue(request.param)
+    nodes = nodes if isinstance(nodes, list) else [nodes]
+    with nodes[0].connect() as reader, nodes[-1].connect() as writer:
+        for field in "ab":
+            reader.own_writes.jobs.create_index(field)
+        reader.own_writes.jobs.insert_many({"_id": key} | ({"a": key, "b": key} if key in RARE else {}) for key in range(1600))
+        yield reader.own_writes.jobs, writer.own_writes.jobs
+        reader.drop_database("own_writes")
+
+
+@pytest.mark.parametrize("read", READS)
+def test_later_batches_have_current_versions(jobs, read):
+    reader, writer = jobs
+    writer.update_many({"_id": {"$in": RARE}}, {"$set": {"state": "new"}})
+    cursor = READS[read](reader)
+    rest = set(RARE) - {job["_id"] for job in itertools.islice(cursor, 12)}
+    for _ in range(2):
+        version = next(VERSIONS)
+        cancelled = sorted(rest)[1::12]
+        writer.update_many({"_id": {"$in": RARE}}, {"$set": {"version": version}})
+        writer.update_many({"_id": {"$in": cancelled}}, {"$set": {"state": "cancelled"}})
+        rest.difference_update(cancelled)
+        for job in itertools.islice(cursor, 6):
+            assert job["_id"] in rest and job.get("version") == version
+            rest.remove(job["_id"])
+    assert sorted(job["_id"] for job in cursor) == sorted(rest)
+
+
+def test_the_ids_of_consecutive_writes_ascend_across_nodes(cluster):
+    with contextlib.ExitStack() as stack:
+        databases = [stack.enter_context(node.connect()).ascending for node in cluster]
+        for number, db in zip(range(18), itertools.cycle(databases)):
+            if number % 2:
+                db.c.update_one({"number": number}, {"$set": {"score": 7}}, upsert=True)
+            else:
+                db.command("insert", "c", documents=[{"number": number}])
+        assert [each["number"] for each in db.c.find().sort("_id")] == list(range(18))
+        db.client.drop_database(db.name)
