@@ -70,6 +70,15 @@ groups:
           summary: "Repair is overdue for {{ $value }} token ranges of {{ $labels.instance }}."
           description: "Bring all nodes up, then run 'tholos admin repair' on this node."
 
+      - alert: TholosTombstonesHeld
+        expr: tholos_tombstones_held_bytes > 100 * 1024 * 1024
+        for: 1h
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.instance }} keeps tombstones past gc_grace_seconds for a replica that was down."
+          description: "Start or remove the nodes that are down, then run 'tholos admin repair' on this node."
+
       - alert: TholosDamageFound
         expr: tholos_sstables_damaged > 0
         labels:

@@ -74,6 +74,10 @@
 # Values: a text, or none.
 # replace_address_first_boot: none
 
+# Whether the node starts even if that brings deleted rows back.
+# Values: true or false.
+# accept_missed_deletions: false
+
 # The highest feature level that is enabled automatically. 4 keeps the way back to 0.3.0 open until
 # tholos admin raisefeaturelevel.
 # Values: a whole number from 3 to 5, or auto.

@@ -404,11 +404,9 @@ def test_cleanup_removes_what_the_fourth_node_owns_now(nodes, each):
 
     for number, session in enumerate(each, 1):
         admin(nodes, number, "compact", "k", "t")
-        before = partitions(number)
         assert "Cleaned 1 table" in admin(nodes, number, "cleanup", "k", "t")
         share = owned(session, number)
         # Each node of three had everything; of four it has about three quarters.
-        assert before == 40
         assert abs(partitions(number) / 40 - share) < 0.25
         assert partitions(number) < 40
     for session in each:

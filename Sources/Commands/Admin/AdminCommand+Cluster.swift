@@ -163,13 +163,17 @@ extension AdminCommand {
         )
         var subject: String
 
+        @Flag(help: "Use former owners' outdated rows where no replica is left. Deleted rows may return.")
+        var keepLastCopies: Bool = false
+
         @OptionGroup var connection: Connection
         @ParentCommand var parent: AdminCommand
 
         var request: AdminRequest {
             let isWord = subject == "status" || subject == "force"
-            let arguments: [String: AdminRequest.Value] = isWord
+            var arguments: [String: AdminRequest.Value] = isWord
                 ? [subject: .flag(true)] : ["host_id": .text(subject)]
+            if keepLastCopies { arguments["keep_last_copies"] = .flag(true) }
             return AdminRequest(command: "removenode", arguments: arguments)
         }
 

@@ -115,7 +115,7 @@ extension AdminCommand {
             commandName: "cleanup",
             abstract: "Delete the data of ranges that this node no longer owns.",
             discussion: """
-                Run it on the existing nodes after a join or a move. SSTables without owned data are deleted at once; \
+                Nodes also do this by themselves, more slowly. SSTables without owned data are deleted at once; \
                 the others are rewritten.
 
                 EXAMPLES
@@ -126,10 +126,17 @@ extension AdminCommand {
 
         @OptionGroup var which: WhichTables
 
+        @Option(help: ArgumentHelp("Send rows that their replicas may lack there, or delete them.", valueName: "restore|discard"))
+        var lastCopies: String?
+
         @OptionGroup var connection: Connection
         @ParentCommand var parent: AdminCommand
 
-        var request: AdminRequest { .tables("cleanup", which.keyspace, which.tables) }
+        var request: AdminRequest {
+            var request = AdminRequest.tables("cleanup", which.keyspace, which.tables)
+            request.arguments["last_copies"] = lastCopies.map { .text($0) }
+            return request
+        }
 
         func text(_ answer: TableWork) -> String { AnswerText.cleanup(answer) }
     }

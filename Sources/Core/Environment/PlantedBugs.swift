@@ -45,6 +45,12 @@ package enum PlantedBug: String, CaseIterable, Sendable {
     case skipRetryReceipt = "skip-retry-receipt"
     /// A keyspace's new replicas serve reads without having fetched its rows.
     case skipReplicationStreaming = "skip-replication-streaming"
+    /// Tombstones are purged after their grace period, though a replica that was down may lack them.
+    case purgeDespiteAbsence = "purge-despite-absence"
+    /// A node keeps the rows of ranges that it has given up, also when it gains those ranges again.
+    case keepLeftovers = "keep-leftovers"
+    /// A range without replicas is taken for empty when it gets some.
+    case emptyWithoutSource = "empty-without-source"
     /// A retryable write that changes nothing, or fails, leaves no receipt to stop its other attempts.
     case allowLateAttempt = "allow-late-attempt"
     /// A tracked write takes its timestamp without the clocks of the promises.

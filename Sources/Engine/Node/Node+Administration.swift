@@ -78,13 +78,15 @@ extension Node {
             { [self] store, table, finish in
                 let keyspace = table.schema.keyspace
                 // Asked on the shard: what it takes of tokens that it gets later comes later.
-                let kept = { @Sendable [self] in
-                    coordinator.flatMap { $0.view.rangesKept(of: keyspace) }
+                let kept = { @Sendable [self, id = table.schema.storageID] () -> [TokenRange]? in
+                    guard let member, let own = member.coordinator.view.rangesKept(of: keyspace) else { return nil }
+                    return member.leftovers.lastCopies(of: id).reduce(own, TokenRange.union)
                 }
                 cleanUp(table, in: store, keeping: kept, merges: merges, done: finish)
             },
             done: { [self] error in
                 member?.transferNotes.restartRebuilds()
+                if let member, error == nil { member.control.execute { member.leftovers.lookAgain() } }
                 renewLogs(after: error, done: done)
             }
         )
@@ -208,6 +210,7 @@ extension Node {
             },
             done: { [self] error in
                 member?.transferNotes.restartRebuilds()
+                if found.value.values.joined().contains(where: { !$0.lost.isEmpty || $0.isLostWhole }) { member?.noteLostRows() }
                 done(found.value, error)
             }
         )
@@ -298,8 +301,10 @@ extension Node {
     package func takeSnapshot(
         _ name: String,
         of tables: [Snapshots.Table],
+        omitsLeftovers: Bool = true,
         done: @escaping @Sendable (AdministrationError?) -> Void
     ) {
+        let tables = omitsLeftovers ? tables.map(withoutLeftovers) : tables
         flush(tables.map(\.schema.storageID)) { [self] error in
             if let error { return done(.storage(error)) }
             environment.reading.execute { [snapshots] in
@@ -311,6 +316,13 @@ extension Node {
                 }
             }
         }
+    }
+
+    /// Limits a table's snapshot to this node's ranges.
+    func withoutLeftovers(_ table: Snapshots.Table) -> Snapshots.Table {
+        var limited = table
+        limited.ranges = member?.leftovers.keptRanges(of: table.schema.keyspace) ?? [.all]
+        return limited
     }
 
     /// The most bytes a second that compactions of all shards handle; 0 for no bound.

@@ -55,7 +55,7 @@ extension Node {
                 do throws(FileError) {
                     for (table, isDropped) in tables {
                         let folder = try snapshots.takeLast(
-                            of: Snapshots.Table(schema: table, statements: statements(table)),
+                            of: withoutLeftovers(Snapshots.Table(schema: table, statements: statements(table))),
                             fate: isDropped ? "dropped" : "truncated"
                         )
                         if let folder { folders.append(folder) }

@@ -24,6 +24,8 @@ tests:
       - {series: 'tholos_compaction_backlog_ratio{instance="good"}', values: 0.2x90}
       - {series: 'tholos_repair_overdue_ranges{instance="bad"}', values: 4x90}
       - {series: 'tholos_repair_overdue_ranges{instance="good"}', values: 0x60 4x30}
+      - {series: 'tholos_tombstones_held_bytes{instance="bad"}', values: 200000000x90}
+      - {series: 'tholos_tombstones_held_bytes{instance="good"}', values: 4000x90}
       - {series: 'tholos_certificate_expiry_timestamp_seconds{instance="bad"}', values: 2592000x90}
       - {series: 'tholos_certificate_expiry_timestamp_seconds{instance="good"}', values: 2600000x90}
       - {series: 'tholos_sstables_damaged{instance="bad"}', values: 1x90}
@@ -43,6 +45,7 @@ tests:
           - {labels: '{alertname="TholosDiskFull", instance="bad"}', value: 1}
           - {labels: '{alertname="TholosCompactionBehind", instance="bad"}', value: 1}
           - {labels: '{alertname="TholosRepairOverdue", instance="bad"}', value: 1}
+          - {labels: '{alertname="TholosTombstonesHeld", instance="bad"}', value: 1}
           - {labels: '{alertname="TholosCertificateExpiring", instance="bad"}', value: 1}
           - {labels: '{alertname="TholosDamageFound", instance="bad"}', value: 1}
           - {labels: '{alertname="TholosStorageFailing", instance="bad"}', value: 1}

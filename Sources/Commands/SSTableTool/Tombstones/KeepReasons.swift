@@ -62,7 +62,7 @@ struct KeepReasons {
                 "gc_disabled",
                 analysis.inGrace,
                 "kept because tombstone_gc is disabled",
-                alter("tombstone_gc = {'mode': 'timeout'}")
+                alter("tombstone_gc = {}")
             )
         } else if let times = analysis.graceTimes {
             let (first, last): (Int64, Int64) = (graceEnd(times.lowerBound), graceEnd(times.upperBound))

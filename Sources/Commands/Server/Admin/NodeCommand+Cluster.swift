@@ -75,6 +75,7 @@ extension NodeCommand {
                 .init("host_id", .text, "The node's host id, as status shows it."),
                 .init("status", .flag, "Only show the progress of running removals."),
                 .init("force", .flag, "Finish the running removal without waiting for streaming."),
+                .init("keep_last_copies", .flag, "Use former owners' outdated rows where no replica is left."),
             ]
         ) { (arguments, context) throws(AdminFailure) in try await remove(arguments, context) },
         NodeCommand(
@@ -388,7 +389,9 @@ extension NodeCommand {
         let isForced = arguments.flag("force", default: false)
         var facts = RemovalFacts()
         var removed: MembershipChange?
+        let keepsLastCopies = arguments.flag("keep_last_copies", default: false)
         if isForced || arguments.flag("status", default: false) {
+            guard !keepsLastCopies else { throw AdminFailure(.badRequest, "keep_last_copies needs a host id, not status or force") }
             let removals = await withCheckedContinuation { continuation in
                 member.removals { continuation.resume(returning: $0) }
             }
@@ -401,7 +404,7 @@ extension NodeCommand {
             }
         } else {
             let id = try hostID(arguments)
-            removed = try await change(context, id) { done in member.removeNode(NodeID(id), done: done) }
+            removed = try await change(context, id) { member.removeNode(NodeID(id), keepsLastCopies: keepsLastCopies, done: $0) }
         }
         facts.hostId = removed?.hostId
         facts.milliseconds = removed?.milliseconds ?? 0

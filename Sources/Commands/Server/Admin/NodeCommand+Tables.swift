@@ -35,14 +35,21 @@ extension NodeCommand {
             "cleanup",
             .change,
             "Delete the data of ranges that this node no longer owns.",
-            [keyspace, tables]
+            [keyspace, tables, .init("last_copies", .text, "What to do with rows that their replicas may lack: restore or discard.")]
         ) { (arguments, context) throws(AdminFailure) in
+            let choice = arguments.text("last_copies").flatMap(LastCopyChoice.init)
+            if choice == nil, let text = arguments.text("last_copies") {
+                throw AdminFailure(.badRequest, "last_copies: expected restore or discard, got \(AdminService.quoted(text))")
+            }
             // After ALTER KEYSPACE, the former replicas keep their rows until the change has ended.
             if let member = context.node.member {
                 let obstacle = await withCheckedContinuation { continuation in
                     member.whenReplicated(arguments.text("keyspace")) { continuation.resume(returning: $0) }
                 }
                 if let obstacle { throw AdminFailure(.failed, member.coordinator.view.withAddresses(obstacle)) }
+                if let refusal = await member.settleLastCopies(of: try context.tablesWithHidden(arguments), by: choice) {
+                    throw AdminFailure(.failed, refusal)
+                }
             }
             return try await work(arguments, context) { $0.cleanUp($1, done: $2) }
         },

@@ -38,6 +38,7 @@ package struct Configuration: Sendable, Equatable {
     package var initialToken: String?
     /// The address of a dead node whose place this one takes.
     package var replaceAddress: String?
+    package var acceptsMissedDeletions: Bool = false
     /// The highest feature level that the node enables by itself; nil for that of its release.
     package var featureLevel: Int?
     package var readRequestTimeout = Duration.seconds(5)

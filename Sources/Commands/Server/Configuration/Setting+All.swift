@@ -113,6 +113,11 @@ extension Setting {
                     absent: "none",
                     "The address of a dead node that this new node replaces."
                 ),
+                .flag(
+                    "accept_missed_deletions",
+                    \.acceptsMissedDeletions,
+                    "Whether the node starts even if that brings deleted rows back."
+                ),
                 .number(
                     "feature_level",
                     \.featureLevel,

@@ -25,6 +25,8 @@ struct Doctor {
     /// The problems that follow from the figures alone.
     init(_ state: NodeCondition) {
         checkPeers(state)
+        checkHeldTombstones(state)
+        for finding in state.leftovers { check(finding) }
         checkClock(of: "this node", offset: state.clockOffset)
         for peer in state.peers {
             checkClock(of: "node \(peer.record.address)", offset: state.peerClockOffsets[peer.record.id] ?? 0)
@@ -227,11 +229,11 @@ struct Doctor {
 
     private static func count(_ number: Int, _ noun: String) -> String { "\(number) \(noun)\(number == 1 ? "" : "s")" }
 
-    private static func size(_ bytes: Int) -> String {
+    static func size(_ bytes: Int) -> String {
         bytes >= 10 << 30 ? "\(bytes >> 30) GiB" : bytes >= 10 << 20 ? "\(bytes >> 20) MiB" : "\((bytes + 1023) >> 10) KiB"
     }
 
-    private static func names(_ tables: [NodeCondition.Table]) -> String {
+    static func names(_ tables: [NodeCondition.Table]) -> String {
         tables.prefix(3).map(\.schema.qualifiedName).joined(separator: ", ")
             + (tables.count > 3 ? " and \(count(tables.count - 3, "more table"))" : "")
     }

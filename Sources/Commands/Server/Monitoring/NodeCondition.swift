@@ -39,6 +39,7 @@ struct NodeCondition: Sendable {
     var clockOffset: Int64 = 0
     var peerClockOffsets: [NodeID: Int64] = [:]
     var hints: HintCounts?
+    var leftovers: [LeftoverFinding] = []
     var repairs: RepairCounts = RepairCounts()
     var transfers: [(purpose: String, progress: TransferProgress)] = []
 
@@ -58,6 +59,7 @@ struct NodeCondition: Sendable {
         hints = await withCheckedContinuation { continuation in member.hints.report { continuation.resume(returning: $0) } }
         repairs = await withCheckedContinuation { continuation in member.repairCounts { continuation.resume(returning: $0) } }
         transfers = await withCheckedContinuation { continuation in member.transfers { continuation.resume(returning: $0) } }
+        leftovers = await member.leftoverFindings()
         peers = Self.peers(of: member.coordinator, hints: hints)
         peerClockOffsets = member.clockOffsets
         clockOffset = peerClockOffsets.removeValue(forKey: member.coordinator.local) ?? 0

@@ -271,6 +271,7 @@ struct NodeMetrics {
         text.counter("tholos_scheduled_repairs_completed_total", state.repairs.done, "Scheduled repairs of a range that succeeded.")
         text.counter("tholos_scheduled_repairs_failed_total", state.repairs.failed, "Scheduled repairs of a range that failed.")
         text.gauge("tholos_repair_overdue_ranges", state.repairs.overdue, "Ranges of tables not repaired within gc_grace_seconds.")
+        text.gauge("tholos_tombstones_held_bytes", state.heldTombstoneBytes, "Tombstones kept for replicas that were down.")
         text.gauge("tholos_streams_active", streams.count, "Running joins, moves, removals, replication changes and rebuilds.")
         text.gauge(
             "tholos_stream_transferred_bytes",

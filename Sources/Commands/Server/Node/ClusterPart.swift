@@ -247,6 +247,7 @@ extension ClusterSettings {
         unresolvedSeeds = found.unresolved
         if !found.unresolved.isEmpty { notice("seeds: cannot resolve \(found.unresolved.joined(separator: ", "))") }
         tokenCount = configuration.tokenCount
+        acceptsMissedDeletions = configuration.acceptsMissedDeletions
         repairsBySchedule = configuration.autoRepair == .enabled
         if let text = configuration.initialToken { initialTokens = try Self.tokens(text) }
         if let text = configuration.replaceAddress {

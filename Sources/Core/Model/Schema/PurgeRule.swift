@@ -18,6 +18,11 @@ package struct PurgeRule: Sendable {
     package let propagationDelay: Int64
     /// In seconds.
     package let grace: Int64
+    /// Whether `tombstone_gc` is set. Compactions then purge as it says, also while a replica is down.
+    package let isExplicit: Bool
+
+    /// Whether tombstones past their grace period still count while a replica that was down may lack them.
+    package var heedsAbsences: Bool { mode == .timeout && !isByRepair && (!isExplicit || grace > 0) }
 
     package init(_ options: TableOptions) {
         switch options.tombstoneGC["mode"] {
@@ -30,6 +35,7 @@ package struct PurgeRule: Sendable {
             || options.compaction["only_purge_repaired_tombstones"]?.lowercased() == "true"
         propagationDelay = options.tombstoneGC["propagation_delay_in_seconds"].flatMap { Int64($0) } ?? 3600
         grace = Int64(options.gcGraceSeconds)
+        isExplicit = !options.tombstoneGC.isEmpty
     }
 
     /// Deletions made before this moment may be purged, as may TTLs that have ended before it, if no other node has

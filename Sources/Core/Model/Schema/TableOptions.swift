@@ -36,12 +36,12 @@ package struct TableOptions: Hashable, Sendable {
     /// Shown as blobs; the values are their hexadecimal text.
     package var extensions: Map = [:]
     /// When deletions may be purged (`PurgeRule`), by `mode`: `timeout`, `immediate`, `disabled` or `repair`. Cassandra
-    /// doesn't know the option, so it is shown only where it was changed.
+    /// doesn't know the option, so it is shown only where it was set.
     package var tombstoneGC = TableOptions.defaultTombstoneGC
     /// Shown only where it is set, too.
     package var partitionRateLimit: PartitionRateLimit = PartitionRateLimit()
 
-    package static let defaultTombstoneGC: Map = ["mode": "timeout"]
+    package static let defaultTombstoneGC: Map = [:]
 
     package init() {}
 

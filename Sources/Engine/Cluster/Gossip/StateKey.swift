@@ -44,6 +44,14 @@ package struct StateKey: Hashable, Comparable, Sendable, CustomStringConvertible
     package static let replicaSet: StateKey = StateKey(rawValue: 17)
     /// The `FeatureLevel` of the node's binary; absent if that is `featureLevel`.
     package static let supportedLevel: StateKey = StateKey(rawValue: 18)
+    /// The start of the earliest absence that the node knows to be unrepaired, in microseconds since 1970; empty without one.
+    package static let unrepairedSince: StateKey = StateKey(rawValue: 19)
+    /// The peers that have missed tombstones which the node has purged: `HOST-ID=MICROSECONDS`, separated by commas.
+    package static let missedPurges: StateKey = StateKey(rawValue: 20)
+    /// The node's findings about rows outside of its ranges.
+    package static let leftovers: StateKey = StateKey(rawValue: 21)
+    /// When the node last found that a replica lacks rows, in microseconds since 1970.
+    package static let lostRowsAt: StateKey = StateKey(rawValue: 22)
 
     /// The value of `status` after a clean stop.
     package static let shutdownStatus = "shutdown"
@@ -53,7 +61,8 @@ package struct StateKey: Hashable, Comparable, Sendable, CustomStringConvertible
     private static let names = [
         "STATUS", "LOAD", "SCHEMA", "DC", "RACK", "RELEASE_VERSION", "HOST_ID", "RPC_ADDRESS",
         "METADATA_EPOCH", "SHARDS", "SEVERITY", "SETTLED", "BUILT_VIEWS", "RPC_READY", "READ_USAGE",
-        "FEATURE_LEVEL", "CLUSTER_LEVEL", "REPLICA_SET", "SUPPORTED_LEVEL",
+        "FEATURE_LEVEL", "CLUSTER_LEVEL", "REPLICA_SET", "SUPPORTED_LEVEL", "UNREPAIRED_SINCE", "MISSED_PURGES", "LEFTOVERS",
+        "LOST_ROWS_AT",
     ]
 
     /// The name that users of `nodetool gossipinfo` know.

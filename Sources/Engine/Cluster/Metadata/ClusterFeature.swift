@@ -42,6 +42,7 @@ package enum ClusterFeature: String, Sendable {
     case partitionRateLimits = "partition rate limits"
     case vectorIndexes = "vector indexes"
     case replicationChanges = "changing the replication of a keyspace"
+    case firstReplicas = "giving replicas to a keyspace that has none"
     case readDigests = "digests of index pages and of versions"
     case keyLists = "reads of many keys in one message"
     case writeMarks = "asking other nodes whether a collection has changed"
@@ -66,6 +67,7 @@ package enum ClusterFeature: String, Sendable {
         case .paxosSurveys, .mixedBatches, .turns: .majorities
         case .chainedRounds, .readDigests: .replicationChanges
         case .keyLists, .replicaScans: .majorities
+        case .firstReplicas: .safeguards
         case .clockOffsets, .restoreEvents: .majorities
         case .writeMarks: .safeguards
         case .documentRoles: .replicationChanges
@@ -92,7 +94,11 @@ extension ClusterMetadata {
     private func feature(neededBy edit: SchemaEdit) -> ClusterFeature? {
         switch edit {
         case .putKeyspace(let name, let replication, _):
-            return movesRows(of: name, to: replication) ? .replicationChanges : nil
+            guard movesRows(of: name, to: replication), let keyspace = schema.keyspaces[name] else { return nil }
+            let source = effectiveReplication(of: keyspace)
+            let change = ReplicationChange(keyspace: name, source: source, target: replication, movement: epoch)
+            let needsSenders = replication != keyspace.replication && !ReplicaDelta(change, nodes: nodes).senders.isEmpty
+            return needsSenders ? .firstReplicas : .replicationChanges
         case .putRole(let role): return role.formatVersion > 1 ? .documentRoles : .roles
         case .dropRole: return .roles
         case .setting: return .clusterSettings

@@ -8,11 +8,19 @@ package struct ReplicaDelta: Sendable {
     package let ranges: [ReplicatedRange]
     package let source: ReplicationStrategy
     package let target: ReplicationStrategy
+    /// If a range has no replicas to read from, any node may have its rows. Then these are all nodes, and each sends what it has.
+    package let senders: [NodeID]
+    /// All nodes if a range loses its last replicas: they delete their leftovers now, or would send them later.
+    private let clearers: [NodeID]
 
     package init(_ change: ReplicationChange, nodes: [NodeRecord]) {
         source = ReplicationStrategy(options: change.source) ?? .networkTopology([])
         target = ReplicationStrategy(options: change.target) ?? .networkTopology([])
         ranges = ReplicaMap(source, joint: target, nodes: nodes, local: NodeID(UUID(high: 0, low: 0))).ranges
+        let lacksSource = ranges.contains { $0.replicas.natural.isEmpty && !$0.replicas.joint.isEmpty }
+        let all = nodes.filter { $0.state.ownsTokens && !$0.isLost }.map(\.id)
+        senders = lacksSource ? all : []
+        clearers = ranges.contains { !$0.replicas.natural.isEmpty && $0.replicas.joint.isEmpty } ? all : []
     }
 
     /// Whether a range only gains replicas, and local levels keep their meaning.
@@ -29,7 +37,8 @@ package struct ReplicaDelta: Sendable {
     /// The nodes that fetch a range's rows.
     package func receivers(of replicas: ReplicaSet) -> [NodeID] { onlyGrows(replicas) ? replicas.pending : replicas.joint }
 
-    package var receivers: Set<NodeID> { Set(ranges.flatMap { receivers(of: $0.replicas) }) }
+    /// The nodes that have work to do.
+    package var receivers: Set<NodeID> { Set(ranges.flatMap { receivers(of: $0.replicas) } + senders + clearers) }
 
     /// The nodes without which the change cannot finish, unless they are lost.
     package var required: Set<NodeID> {

@@ -155,8 +155,10 @@ package final class Coordinator: Sendable {
         isOnlyNode.store(view.nodes.count == 1, ordering: .releasing)
     }
 
-    /// Stops answering as a replica, for good.
+    /// Stops answering as a replica.
     func refuseAllRequests() { refusesAll.store(true, ordering: .releasing) }
+
+    func acceptRequests() { refusesAll.store(false, ordering: .releasing) }
 
     /// Whether requests from an address are meant for a node that was at this one's address before.
     private func isMistaken(by address: NodeAddress) -> Bool {

@@ -294,6 +294,15 @@ package final class HintStore: HintSink, @unchecked Sendable {  // Owner: `execu
         }
     }
 
+    /// For how many seconds hints are kept for a node that is down. On the store's executor.
+    var window: Int64 { options.window }
+
+    /// The hints of a node's first file. On the store's executor.
+    func oldestHints(for node: NodeID) -> [KeptHint] {
+        guard let number = targets[node]?.files.first?.number else { return [] }
+        return KeptHint.read(environment.fileSystem, path(node, number), number).hints
+    }
+
     /// Keeps no further hints: this node leaves. On the store's executor.
     func refuse() {
         isRefusing = true

@@ -57,7 +57,7 @@ extension ClusterMember {
     /// - Parameter force: even if keyspaces will have fewer replicas than they want.
     package func decommission(force: Bool, done: @escaping @Sendable (String?) -> Void) {
         whenReplicated(nil) { [self] obstacle in
-            if let obstacle { return done(obstacle) }
+            if let obstacle = obstacle ?? lastCopyObstacleToLeaving { return done(obstacle) }
             if group.metadata.node(id)?.state == .leaving {
                 membership.onLeft.append(done)
                 return
@@ -116,7 +116,9 @@ extension ClusterMember {
 
     /// Removes a node that is down for good: what it had the others get from each other; `done` is called with nil
     /// when it is gone. The others go on with it also without this one.
-    package func removeNode(_ other: NodeID, done: @escaping @Sendable (String?) -> Void) {
+    ///
+    /// - Parameter keepsLastCopies: whether former owners' rows may count again in ranges that have no other replica.
+    package func removeNode(_ other: NodeID, keepsLastCopies: Bool = false, done: @escaping @Sendable (String?) -> Void) {
         control.execute { [self] in
             guard let record = group.metadata.node(other) else { return done("there is no node \(other)") }
             guard other != id else {
@@ -129,7 +131,12 @@ extension ClusterMember {
             if record.state == .registered || record.state == .left || record.state == .joining && !record.isHandedOver {
                 return carryOut(.remove(other), done)
             }
-            remove(other, by: .giveUp(other), done)
+            guard !keepsLastCopies, lastCopyObstacle(toRemoving: other) != nil else { return remove(other, by: .giveUp(other), done) }
+            // Gossip may not have spread the news of a cleanup yet.
+            control.schedule(after: 3_000_000_000) { [self] in
+                if let obstacle = lastCopyObstacle(toRemoving: other) { return done(obstacle) }
+                removeNode(other, done: done)
+            }
         }
     }
 
@@ -274,6 +281,7 @@ extension ClusterMember {
         control.execute { [self] in
             repairs.note(proof)
             proofs.note(proof, self)
+            absences.note(proof, self)
         }
     }
 

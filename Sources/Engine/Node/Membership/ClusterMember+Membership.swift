@@ -38,6 +38,8 @@ extension ClusterMember {
             }
         }
         guard discovery.supersession == nil else { return spreadSupersession() }
+        guard !isStale() else { return }
+        leftovers.tick(self)
         checkReach()
         startClearing()
         endReplicationWaits()
@@ -100,7 +102,7 @@ extension ClusterMember {
     private func becomeReady() {
         guard !membership.isReady, gossip.hasSettled(self) else { return }
         whenAdopted { [self] in
-            guard !membership.isReady, discovery.supersession == nil else { return }
+            guard !membership.isReady, discovery.supersession == nil, !absences.purges.isStale else { return }
             membership.isReady = true
             checkReach()
             for body in membership.onReady { body() }

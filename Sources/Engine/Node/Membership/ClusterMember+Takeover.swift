@@ -58,6 +58,7 @@ extension ClusterMember {
         guard !former.isLost else {
             return wait("node \(former.id), which had this \(shared), is being removed; then this node joins")
         }
+        if let obstacle = lastCopyObstacle(toRemoving: former.id) { return wait(obstacle, .warning) }
         guard settings.replaces != former.address else { return true }
         let since: Int64 = membership.formerDownSince ?? now
         membership.formerDownSince = since

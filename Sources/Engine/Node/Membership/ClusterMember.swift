@@ -53,6 +53,8 @@ package final class ClusterMember: @unchecked Sendable {  // Owner: `control`.
     let clocks: ClockMonitor
     let repairs: RepairScheduler
     let proofs: RepairProofs
+    let absences: AbsenceTracker
+    let leftovers: Leftovers
     let viewHandover = ViewHandover()
     /// What is done of transfers, also by the process before this one.
     let transferNotes: TransferNotes
@@ -88,6 +90,8 @@ package final class ClusterMember: @unchecked Sendable {  // Owner: `control`.
             notice: notice
         )
         proofs = RepairProofs(node.environment, dataDirectory: node.options.dataDirectory, notice: notice)
+        absences = AbsenceTracker(node, notice: notice)
+        leftovers = Leftovers(node, wasMember: group.metadata.identity != nil && !discovery.hasFounded, notice: notice)
         transferNotes = TransferNotes(node, control: control, notice: notice)
         let member = MemberBox()
         coordinator = Coordinator(
@@ -172,6 +176,7 @@ package final class ClusterMember: @unchecked Sendable {  // Owner: `control`.
             notice: notice
         )
         member.holdWrites(for: member.coordinator.view)
+        member.watchPurges()
         node.join(member)
         member.coordinator.listen()
         control.execute { member.begin() }
@@ -206,7 +211,7 @@ package final class ClusterMember: @unchecked Sendable {  // Owner: `control`.
             founding: UUID(clusterFoundedBy: record.id, at: settings.address, seconds: UInt64(max(seconds, 1))),
             node: record,
             schema: Schema(
-                edits: node.userSchemaEdits,
+                edits: node.foundingEdits(in: settings.location.dataCenter),
                 epoch: node.schema.epoch,
                 version: node.schema.version
             ),
@@ -223,6 +228,7 @@ package final class ClusterMember: @unchecked Sendable {  // Owner: `control`.
         }
         tellIfMisplaced()
         if discovery.supersession != nil { stopServing(because: "found before this start") }
+        checkEarlierPurges()
         gossip.begin(self)
         tickMembership()
         tick()
@@ -242,6 +248,7 @@ package final class ClusterMember: @unchecked Sendable {  // Owner: `control`.
             for fetch in membership.fetches.values { fetch.transfer?.cancel() }
             repairs.save(self)
             proofs.save(self)
+            absences.save(self)
             gossip.stop(self)
             hints.close()
             log.close()
@@ -513,6 +520,7 @@ package final class ClusterMember: @unchecked Sendable {  // Owner: `control`.
         _ = node.folderVersion.raise(to: view.featureLevel)
         holdWrites(for: view)
         coordinator.adopt(view)
+        leftovers.adopt(view, self)
         tell(of: view, after: old)
         gossip.adopt(view, self)
         adoptSchema()

@@ -23,6 +23,8 @@ package struct ClusterSettings: Sendable {
     package var allocationFactor = 3
     /// The dead node whose place this one takes, when it joins.
     package var replaces: NodeAddress?
+    /// Whether the node serves although its peers have purged tombstones that it missed.
+    package var acceptsMissedDeletions: Bool = false
     /// Whether this node repairs its ranges by itself.
     package var repairsBySchedule = true
     /// Tables with a shorter grace are repaired by schedule as if it were this, in seconds.

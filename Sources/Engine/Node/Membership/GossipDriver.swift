@@ -64,6 +64,7 @@ final class GossipDriver: @unchecked Sendable {  // Owner: the member's control 
         let now = member.node.environment.clock.monotonicNanoseconds()
         if rounds % Self.loadRounds == 0 { measureLoad(member) }
         sayBuiltViews(member)
+        member.announcePurges()
         rounds += 1
         // After a restart the metadata tells where others are: one's seed may be oneself.
         let isAlone = gossiper.live.count <= 1
@@ -71,6 +72,7 @@ final class GossipDriver: @unchecked Sendable {  // Owner: the member's control 
         gossiper.seeds = member.discovery.election.seeds.addresses + known
         perform(gossiper.tick(now, using: &generator), member)
         learnLatest(member)
+        member.absences.tick(member)
         member.clocks.measure(member.coordinator)
         member.control.schedule(after: Self.interval) { member.gossip.round(member) }
     }
@@ -130,6 +132,9 @@ final class GossipDriver: @unchecked Sendable {  // Owner: the member's control 
     /// Says before which moment all that this node was to pass on has come to its replicas.
     func say(settled time: Int64) { gossiper.set(.settled, String(time)) }
 
+    /// An empty value is only said to withdraw another.
+    func say(_ key: StateKey, _ text: String) { if gossiper.own[key] ?? "" != text { gossiper.set(key, text) } }
+
     func say(clusterLevel: FeatureLevel) { gossiper.set(.clusterLevel, String(clusterLevel.rawValue)) }
 
     func say(replicaSet: ReplicaSetMember) { gossiper.set(.replicaSet, replicaSet.gossipText) }
@@ -153,6 +158,8 @@ final class GossipDriver: @unchecked Sendable {  // Owner: the member's control 
     func stop(_ member: ClusterMember) { send(gossiper.shutdown(), member) }
 
     private func perform(_ output: GossipOutput, _ member: ClusterMember) {
+        member.checkMissedPurges()
+        defer { member.absences.observe(member) }
         send(output.messages, member)
         // Before a node of an earlier version is taken for alive, and so is asked.
         member.coordinator.note(reportsUsage: gossiper.states.allSatisfy { $0[.readUsage] != nil || !gossiper.isAlive($0.id) })

@@ -233,6 +233,7 @@ final class RepairRun: @unchecked Sendable {  // Owner: the member's control exe
             if answers.count == attempt.replicas.count {
                 member.repairs.note(attempt.message)
                 member.proofs.note(attempt.message, member)
+                member.absences.note(attempt.message, member)
                 prove(attempt, attempt.replicas, tells: 1)
             }
             next()

@@ -56,12 +56,18 @@ final class RepairScheduler: @unchecked Sendable {  // Owner: the member's contr
         counts.overdue = work.reduce(0) {
             $0 + schedule.overdue(tables: [$1.table], ranges: $1.ranges, now: now).count
         }
-        fillQueue(work, now: now)
+        fillQueue(work, now: now, member)
         runNext(member)
     }
 
-    private func fillQueue(_ all: [Work], now: Int64) {
-        let due: [(job: RepairSchedule.Job, work: Work)] = all.flatMap { work in
+    private func fillQueue(_ all: [Work], now: Int64, _ member: ClusterMember) {
+        // Without any grace, a range that a replica has missed writes of is due at once.
+        let split = all.flatMap { work -> [Work] in
+            let urgent = member.node.schema.table(id: work.table.id).map { member.absences.urgentRanges(of: $0, member) } ?? []
+            let early = work.ranges.filter { !urgent.common(with: [$0]).isEmpty }
+            return [(RepairSchedule.Table(id: work.table.id, grace: 0), early), (work.table, work.ranges.filter { !early.contains($0) })]
+        }
+        let due: [(job: RepairSchedule.Job, work: Work)] = split.flatMap { work in
             schedule.due(tables: [work.table], ranges: work.ranges, now: now).map { ($0, work) }
         }
         queue = due.sorted { $0.job.deadline < $1.job.deadline }.reversed()
@@ -145,7 +151,7 @@ final class RepairScheduler: @unchecked Sendable {  // Owner: the member's contr
                 return schedule.failed(job.table, job.range, now: now)
             }
             counts.done += 1
-            if queue.isEmpty { fillQueue(work(member), now: member.node.environment.clock.microsecondsSinceEpoch()) }
+            if queue.isEmpty { fillQueue(work(member), now: member.node.environment.clock.microsecondsSinceEpoch(), member) }
             runNext(member)
         }
     }

@@ -49,21 +49,18 @@ extension ClusterMember {
     func clear(for movement: Movement, then body: @escaping @Sendable () -> Void) {
         // A removal that is forced makes this node an owner at any moment.
         let isAwaited = { @Sendable [coordinator] in coordinator.view.movements.contains { $0.number == movement.number } }
-        node.remove(remains(before: movement), while: isAwaited) { [self] error in
+        let finish = { @Sendable [self] (error: AdministrationError?) in
             control.execute { [self] in
                 guard !isStopped else { return }
-                // Nothing comes to a full disk either. When there is room again, what was there before must not be left.
-                if let error, error.isOfFullDisk, isAwaited() {
-                    return control.schedule(after: Self.noteDelay) { [self] in clear(for: movement, then: body) }
-                }
-                if let error {
-                    notice(
-                        "Cannot remove this node's old data in the ranges that it is receiving, so rows deleted"
-                            + " since then may reappear: \(error)"
-                    )
-                }
-                body()
+                guard let error, isAwaited() else { return body() }
+                tell(ofWaiting: "this node cannot delete its old rows in the ranges that it gains: \(error)", .warning)
+                control.schedule(after: Self.noteDelay) { [self] in clear(for: movement, then: body) }
             }
+        }
+        let ranges = node.environment.planted.contains(.keepLeftovers) ? [:] : remains(before: movement)
+        setLastCopiesAside(in: ranges) { [node] error in
+            if let error { return finish(error) }
+            node.remove(ranges, while: isAwaited) { finish($0.map(AdministrationError.storage)) }
         }
     }
 
@@ -77,19 +74,12 @@ extension ClusterMember {
             guard let map = view.placement(of: table.keyspace)?.map else { continue }
             if gained[map.strategy] == nil {
                 let parts = movement.gains(from: map, in: view)
-                gained[map.strategy] = parts.filter { Self.isQuorumLeft(of: $0.replicas.natural, without: lost, view) }
-                    .map(\.range)
+                // Without an owner they are the last copy, and `removeNode` has made the operator choose.
+                gained[map.strategy] = parts.filter { !$0.replicas.natural.allSatisfy(lost.contains) }.map(\.range)
             }
             if let ranges = gained[map.strategy], !ranges.isEmpty { remains[table.storageID] = ranges }
         }
         return remains
-    }
-
-    /// Whether a quorum of some owners isn't lost, in each data center. Else what this node has may be all that is left.
-    private static func isQuorumLeft(of owners: [NodeID], without lost: [NodeID], _ view: ClusterView) -> Bool {
-        let byCenter = Dictionary(grouping: owners) { view.dataCenter(of: $0) }
-        return !owners.isEmpty
-            && byCenter.values.allSatisfy { owners in owners.count { !lost.contains($0) } > owners.count / 2 }
     }
 
     /// Calls `body` when the notes of transfers say, also after a restart, that a task has begun: cleared once more, this node

@@ -156,7 +156,10 @@ extension ClusterMember {
             LogLevel.error.write("A permanently lost node had the only replica of some rows of \(keyspaces); they are lost", to: notice)
         }
         transfer.start { [self] failure in
-            control.execute { [self] in end(task, transfer, failure) }
+            control.execute { [self] in
+                guard failure == nil, case .replicate(let change) = purpose else { return end(task, transfer, failure) }
+                sendUnownedRows(of: change.keyspace) { [self] in end(task, transfer, $0) }
+            }
         }
     }
 
@@ -306,10 +309,14 @@ extension ClusterMember {
     package func forceRemoval(done: @escaping @Sendable (String?) -> Void) {
         control.execute { [self] in
             guard let lost = underRemoval.first else { return done("there is no removal in progress to force") }
+            if let obstacle = lastCopyObstacle(toForcing: lost) { return done(obstacle) }
             let keepsHorizons: Bool = node.environment.planted.contains(.keepHorizonAfterForce)
             restartHistories(of: keepsHorizons ? [] : node.schema.keyspaceNames) { [self] failure in
                 if let failure { return done(failure) }
-                remove(lost.id, by: .handOver(lost.id, movement: lost.movement), done)
+                remove(lost.id, by: .handOver(lost.id, movement: lost.movement)) { [self] failure in
+                    noteLostRows()
+                    done(failure)
+                }
             }
         }
     }

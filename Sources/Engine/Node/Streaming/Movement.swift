@@ -43,7 +43,10 @@ enum Movement: Sendable {
         switch self {
         case .node(let mover): return (map.gains(by: mover.id, in: view.nodes)[view.local] ?? []).flatMap { map.ranges(in: $0) }
         case .replication(let change):
-            return ReplicaDelta(change, nodes: view.nodes).ranges.filter { $0.replicas.pending.contains(view.local) }
+            return ReplicaDelta(change, nodes: view.nodes).ranges.filter {
+                // Every node keeps a range that has no replicas.
+                $0.replicas.pending.contains(view.local) || $0.replicas.joint.isEmpty && !$0.replicas.natural.contains(view.local)
+            }
         }
     }
 }

@@ -138,7 +138,7 @@ struct TransferPlan: Sendable {
         case .gain(let mover): return map.gains(by: mover.id, in: view.nodes)[view.local] ?? []
         case .replicate(let change):
             let delta = ReplicaDelta(change, nodes: view.nodes)
-            // A keyspace without replicas has nobody to read from.
+            // A keyspace without replicas has nobody to read from: see `ReplicaDelta.senders`.
             return delta.ranges.filter { !$0.replicas.natural.isEmpty && delta.receivers(of: $0.replicas).contains(view.local) }
                 .map(\.range)
         case .rebuild: return map.ranges(of: view.local)

@@ -57,6 +57,7 @@ package final class CandidateRead: @unchecked Sendable {  // Used on one shard's
     ///
     /// - Throws: `.wouldBlock` when a block has to come from the disk (`ShardStore.read`); the next call goes on there.
     package func step(_ table: TableStore) throws(StorageError) -> ReplicaRead.Result? {
+        if table.schema.purging.heedsAbsences { purge.graceHorizon = table.purgeHorizon(now: run.now).earliest(in: .all) }
         var result: ReplicaRead.Result?
         do {
             table.blocks.beginCount()

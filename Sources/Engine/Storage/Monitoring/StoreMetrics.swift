@@ -37,6 +37,8 @@ package struct TableMetrics: Sendable {
     package private(set) var compactionBacklog: Double = 0
     /// Whether an operator has disabled its automatic compactions.
     package private(set) var isCompactionDisabled: Bool = false
+    /// An estimate of the bytes that are past their grace period, and kept for a replica that was down.
+    package private(set) var heldTombstoneBytes: Int = 0
 
     package init() {}
 
@@ -46,6 +48,7 @@ package struct TableMetrics: Sendable {
         (reads, writes) = (table.latencies.readCount, table.latencies.partitionWrites)
         compactionBacklog = max(table.backlog.files, table.backlog.replaced)
         isCompactionDisabled = table.isCompactionOff
+        heldTombstoneBytes = table.heldTombstoneBytes(now: store.environment.clock.secondsSinceEpoch())
     }
 
     /// Adds the figures of another shard.
@@ -53,6 +56,7 @@ package struct TableMetrics: Sendable {
         data.add(other.data)
         reads += other.reads
         writes += other.writes
+        heldTombstoneBytes += other.heldTombstoneBytes
         compactionBacklog = max(compactionBacklog, other.compactionBacklog)
         isCompactionDisabled = isCompactionDisabled || other.isCompactionDisabled
     }

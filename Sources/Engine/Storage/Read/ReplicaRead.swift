@@ -178,10 +178,8 @@ package struct ReplicaRead: ~Copyable {
         of memtable: Memtable,
         _ table: TableSchema
     ) throws(StorageError) -> Result {
-        // Of deletions that wait for repairs the replicas have left out what may be purged.
-        let isLeftOut = table.purging.isByRepair
-        let horizon = isLeftOut ? .never : PurgeHorizon(table.purging.graceHorizon(now: run.now))
-        var reader = ReplicaRead(run, table, horizon)
+        // The replicas have left out what may be purged.
+        var reader = ReplicaRead(run, table, .never)
         if run.wantsStatic { try reader.takeStatic(of: memtable) }
         let cursor = MergeCursor(
             sources: [.memtable(MemtableCursor(memtable), memtable)],

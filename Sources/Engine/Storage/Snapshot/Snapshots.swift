@@ -53,6 +53,8 @@ package final class Snapshots: Sendable {
     package struct Table: Sendable {
         package let schema: TableSchema
         package let statements: String
+        /// The tokens whose rows the snapshot takes.
+        package var ranges: [TokenRange] = [.all]
 
         package init(schema: TableSchema, statements: String) {
             self.schema = schema
@@ -116,12 +118,14 @@ package final class Snapshots: Sendable {
                     storageID: table.schema.storageID
                 )
                 for file in live {
+                    let ranges = file.ranges.common(with: table.ranges)
+                    if ranges.isEmpty { continue }
                     let path = files.path(file.number, table.schema)
                     let fileName = FilePath.name(of: path)
                     // One that is missing is in quarantine; a snapshot of the rest is better than none.
                     guard try fileSystem.kind(path) != nil else { continue }
                     try fileSystem.linkOrCopy(path, to: "\(unfinished)/\(fileName)")
-                    manifest.files.append((fileName, file.ranges))
+                    manifest.files.append((fileName, ranges))
                 }
                 return Array(manifest.text.utf8)
             }

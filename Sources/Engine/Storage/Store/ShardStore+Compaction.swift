@@ -198,7 +198,7 @@ extension ShardStore {
         var conditions = CompactionConditions(
             space: tokenSpace,
             now: now,
-            graceHorizon: table.purgeHorizon(now: environment.expiryClock.seconds(.short)),
+            graceHorizon: table.compactionHorizon(now: environment.expiryClock.seconds(.short)),
             // A memtable's bytes are about twice those of its file.
             flushSize: options.memtableSpace / 2
         )
@@ -297,7 +297,7 @@ extension ShardStore {
             sliceCount: choice.sliceCount,
             // A slice of rows that are spread evenly has by chance somewhat more than others.
             fileSize: smallest...max(smallest, wanted / 4 * 5),
-            graceHorizon: table.purgeHorizon(now: now),
+            graceHorizon: table.compactionHorizon(now: now),
             now: environment.expiryClock.seconds(.long),
             replacedShare: table.replacedShare,
             readAhead: options.compactionMemory
@@ -313,6 +313,7 @@ extension ShardStore {
         let facts = facts(table).filter { numbers.contains($0.number) }
         let size = facts.reduce(0) { $0 + $1.size }
         let plan = plan(choice, of: table, facts)
+        reportTimeoutPurge(by: plan, of: table)
         table.busy.formUnion(numbers)
         compactionTurn += 1
         table.compactionTurn = compactionTurn

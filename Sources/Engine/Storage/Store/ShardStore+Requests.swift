@@ -222,6 +222,17 @@ extension ShardStore {
         }
     }
 
+    /// Frees the space of rows outside of `kept` that no longer count, by rewriting one SSTable at a time.
+    package func reclaim(_ table: TableStore, outside kept: [TokenRange], done: @escaping @Sendable (StorageError?) -> Void) {
+        guard options.compactsAutomatically, table.compaction.isEnabled, !table.isCompactionOff else { return done(nil) }
+        let foreign = TokenRange.subtract(tokenRanges, kept)
+        let partial = table.sstables.filter { sstable in
+            guard let live = sstable.ranges, let tokens = sstable.tokens else { return false }
+            return !TokenRange.subtract(foreign, live).common(with: [tokens]).isEmpty
+        }
+        rewrite(partial.map(\.number)[...], of: table, done: done)
+    }
+
     /// Writes SSTables of a table anew, one after the other, each by itself. Those are passed over that were merged meanwhile.
     private func rewrite(
         _ numbers: ArraySlice<UInt64>,

@@ -136,6 +136,8 @@ package final class TableStore: @unchecked Sendable {  // Owner: the shard's exe
     package internal(set) var lastWriteTime: UInt64 = 0
     /// Before which moments deletions may be purged if repairs decide that; nil: no other node has rows of this one.
     var repairHorizon: PurgeHorizon?
+    /// No replica has missed an earlier tombstone by being down; nil until the cluster member has said so.
+    var absenceHorizon: PurgeHorizon?
 
     var isFlushRunning = false
     /// The numbers of the SSTables that compactions are reading.
@@ -226,6 +228,9 @@ package final class TableStore: @unchecked Sendable {  // Owner: the shard's exe
 
     /// Before which moments deletions may be purged, as of `now`, in seconds since 1970.
     func purgeHorizon(now: Int64) -> PurgeHorizon {
+        if repairHorizon != nil, schema.purging.heedsAbsences {
+            return absenceHorizon?.limited(to: schema.purging.graceHorizon(now: now)) ?? .never
+        }
         guard let repairHorizon, schema.purging.isByRepair else {
             return PurgeHorizon(schema.purging.graceHorizon(now: now))
         }

@@ -158,6 +158,7 @@ extension TableOptions {
 
     /// The option `tombstone_gc` in the form that is stored.
     private static func tombstoneGC(_ map: Map) throws(CQLError) -> Map {
+        guard !map.isEmpty else { return defaultTombstoneGC }
         let delay = "propagation_delay_in_seconds"
         let strangers = map.keys.filter { $0 != "mode" && $0 != delay }.sorted()
         guard strangers.isEmpty else {

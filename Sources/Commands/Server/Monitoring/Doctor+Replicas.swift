@@ -1,0 +1,58 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import AdminProtocol
+internal import Cluster
+import Model
+internal import Node
+import Storage
+
+extension NodeCondition {
+    var heldTombstoneBytes: Int { tables.reduce(0) { $0 + $1.metrics.heldTombstoneBytes } }
+}
+
+/// Problems with rows or tombstones that some replicas lack.
+extension Doctor {
+    private static let heldBytesMax: Int = 100 << 20
+
+    mutating func checkHeldTombstones(_ state: NodeCondition) {
+        // A little is normal after each restart, until the next repair.
+        guard state.heldTombstoneBytes > (state.peers.allSatisfy(\.isUp) ? Self.heldBytesMax : 0) else { return }
+        let tables = Self.names(state.tables.filter { $0.metrics.heldTombstoneBytes > 0 })
+        add(
+            "tombstones_held",
+            .warning,
+            "About \(Self.size(state.heldTombstoneBytes)) of tombstones in \(tables) are kept past gc_grace_seconds,"
+                + " because a replica that was down may lack them.",
+            "Start or remove the nodes that are down. The next repair, or 'tholos admin repair', lets compaction purge them."
+        )
+    }
+
+    mutating func check(_ finding: LeftoverFinding) {
+        let subject = "Node \(finding.node.address) has rows of keyspace \(finding.keyspace)"
+        switch finding.kind {
+        case .leftover: break
+        case .lastCopy:
+            add(
+                "last_copy",
+                .critical,
+                "\(subject) that it does not own, and that their replicas lack, so no read finds them.",
+                "On that node, run 'tholos admin cleanup --last-copies restore', which can also bring deleted rows back."
+                    + " If the rows were deleted on purpose, use '--last-copies discard'."
+            )
+        case .unowned:
+            add(
+                "no_replicas",
+                .critical,
+                "\(subject), whose replication places them on no node.",
+                "Give it replicas in data center \(finding.node.location.dataCenter) with ALTER KEYSPACE, which copies the rows."
+            )
+        case .underCopied:
+            add(
+                "rows_not_copied",
+                .critical,
+                "\(subject) that other replicas have never received, so reads can miss them.",
+                "Run 'tholos admin repair --full' on that node."
+            )
+        }
+    }
+}

@@ -1,0 +1,127 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import Bytes
+package import Model
+
+/// The times in which a node was out of contact with its peers, until repairs have made up for them.
+///
+/// A replica may lack the tombstones of such a time. The node's own downtime counts as an absence of all peers, because it cannot
+/// know which of them were up. Times are microseconds since 1970.
+package struct Absences: Sendable, Equatable {
+    /// All unrepaired absences of one peer.
+    package struct Gap: Sendable, Equatable {
+        package var start: Int64
+        /// `Int64.max` while the peer is away.
+        package var end: Int64 = .max
+        /// Since when this node has run without the peer.
+        package var missedSince: Int64 = .max
+
+        package var isOpen: Bool { end == .max }
+    }
+
+    /// A write may have been on its way before the last sign of life, or have its time from a slower clock.
+    private static let margin: Int64 = 60_000_000
+
+    package private(set) var lastHeard: [NodeID: Int64] = [:]
+    package private(set) var gaps: [NodeID: Gap] = [:]
+    /// The repairs since there have been gaps.
+    package var repairs: RepairSchedule = RepairSchedule()
+
+    package init() {}
+
+    package mutating func noteHeard(_ peer: NodeID, at now: Int64) {
+        lastHeard[peer] = now
+        if gaps[peer]?.isOpen == true { gaps[peer]?.end = now }
+    }
+
+    /// Opens a gap at the peer's last sign of life.
+    ///
+    /// - Parameter startedAt: when this node's process started.
+    package mutating func noteAway(_ peer: NodeID, startedAt: Int64) {
+        guard gaps[peer]?.isOpen != true else { return }
+        let heard = lastHeard[peer] ?? 0
+        gaps[peer] = Gap(start: min(gaps[peer]?.start ?? .max, heard - Self.margin), missedSince: max(heard, startedAt))
+    }
+
+    /// Takes over that any of some peers may have been away since `start`.
+    package mutating func adopt(start: Int64, of peers: [NodeID], now: Int64) {
+        for peer in peers {
+            var gap = gaps[peer] ?? Gap(start: start, end: now)
+            gap.start = min(gap.start, start)
+            gaps[peer] = gap
+        }
+    }
+
+    /// Some replica may lack tombstones of any age, whatever repairs have shown before.
+    package mutating func noteLoss(among peers: [NodeID], now: Int64) {
+        for peer in peers where gaps[peer]?.isOpen != true { gaps[peer] = nil }
+        adopt(start: 0, of: peers, now: now)
+        repairs = RepairSchedule()
+    }
+
+    /// Forgets the nodes that have left, and corrects the times of a clock that was ahead.
+    package mutating func keepOnly(_ peers: Set<NodeID>, now: Int64) {
+        lastHeard = lastHeard.filter { peers.contains($0.key) }.mapValues { min($0, now) }
+        gaps = gaps.filter { peers.contains($0.key) }.mapValues { gap in
+            Gap(start: min(gap.start, now), end: gap.isOpen ? .max : min(gap.end, now), missedSince: min(gap.missedSince, now))
+        }
+    }
+
+    /// Forgets the gaps of the peers that are back and not among `unrepaired`.
+    package mutating func close(except unrepaired: Set<NodeID>) {
+        gaps = gaps.filter { $0.value.isOpen || unrepaired.contains($0.key) }
+        if gaps.isEmpty { repairs = RepairSchedule() }
+    }
+
+    /// The replicas that may lack tombstones of a range, each with the part of its gap that no repair covers.
+    package func unrepaired(_ part: ReplicatedRange, of table: UUID) -> [(peer: NodeID, gap: Gap)] {
+        let repaired = repairs.provenTime(table, part.range) ?? .min
+        return (part.replicas.natural + part.replicas.pending).compactMap { peer in
+            guard var gap = gaps[peer], repaired < gap.end else { return nil }
+            gap.start = max(gap.start, repaired)
+            return (peer, gap)
+        }
+    }
+
+    // MARK: Binary form
+
+    package func encode(to writer: inout ByteWriter) {
+        writer.append(times: lastHeard)
+        writer.appendVarint(gaps.count)
+        for (peer, gap) in gaps.sorted(by: { $0.key < $1.key }) {
+            writer.appendUUID(peer.uuid)
+            for time in [gap.start, gap.end, gap.missedSince] { writer.appendBigEndian(time) }
+        }
+        repairs.encode(to: &writer)
+    }
+
+    package init(from reader: inout ByteReader) throws(MalformedBytes) {
+        lastHeard = try reader.readTimes()
+        for _ in 0..<(try reader.readCount(max: reader.remaining / 40)) {
+            let peer = NodeID(try reader.readUUID())
+            gaps[peer] = try Gap(start: reader.readBigEndian(), end: reader.readBigEndian(), missedSince: reader.readBigEndian())
+        }
+        repairs = try RepairSchedule(from: &reader)
+    }
+}
+
+extension ByteWriter {
+    package mutating func append(times: [NodeID: Int64]) {
+        appendVarint(times.count)
+        for (node, time) in times.sorted(by: { $0.key < $1.key }) {
+            appendUUID(node.uuid)
+            appendBigEndian(time)
+        }
+    }
+}
+
+extension ByteReader {
+    package mutating func readTimes() throws(MalformedBytes) -> [NodeID: Int64] {
+        var times: [NodeID: Int64] = [:]
+        for _ in 0..<(try readCount(max: remaining / 24)) {
+            let node = NodeID(try readUUID())
+            times[node] = try readBigEndian()
+        }
+        return times
+    }
+}

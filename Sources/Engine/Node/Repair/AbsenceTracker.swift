@@ -1,0 +1,221 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Bytes
+internal import Cluster
+internal import Environment
+internal import Model
+internal import Storage
+
+/// Keeps `Absences` up to date from gossip and repairs, and tells the shards which tombstones to keep.
+///
+///     DATA/cluster/absences: a `CheckedFile` of the format byte 1, `Absences` and `MissedPurges`
+///
+/// An outdated file is safe: its earlier times only keep more tombstones.
+final class AbsenceTracker: @unchecked Sendable {  // Owner: the member's control executor.
+    /// The effect of the absences on one table.
+    private struct Hold {
+        var horizon: PurgeHorizon = PurgeHorizon(.max)
+        /// The earliest time of `horizon`.
+        var earliest: Int64 = .max
+        var peers: Set<NodeID> = []
+        /// The ranges whose replicas are all back, with the time that a repair has to cover.
+        var repairable: [(range: TokenRange, start: Int64, end: Int64)] = []
+    }
+
+    private static let second: Int64 = 1_000_000
+    /// A longer silence is an absence even if gossip has not noticed it, as when this process was suspended.
+    private static let silenceMax: Int64 = 30 * second
+    /// A peer whose heartbeat is younger counts as present now.
+    private static let heartbeatAgeMax: Int64 = 3 * second
+    private static let saveInterval: Int64 = 600 * second
+
+    private let file: CheckedFile
+    private(set) var absences: Absences = Absences()
+    var purges: MissedPurges = MissedPurges()
+    let startedAt: Int64
+    /// False in a new data folder, and in one of a release that did not track absences.
+    private(set) var hadFile: Bool = false
+    private var heartbeats: [NodeID: (generation: UInt64, count: UInt64)] = [:]
+    private var knownLosses: [NodeID: String] = [:]
+    /// By table id; computed on demand.
+    private var holds: [UUID: Hold] = [:]
+    private var placementEpoch: UInt64 = 0
+    /// The tables at the last tick, if all peers were present then and this node was up to date.
+    private var tablesWithAllPresent: Set<UUID>?
+    private var savedAt: Int64 = 0
+
+    init(_ node: Node, notice: (String) -> Void) {
+        file = CheckedFile("\(node.options.dataDirectory)/cluster/absences", node.environment.fileSystem)
+        startedAt = node.environment.clock.microsecondsSinceEpoch()
+        let failure = file.read { (reader: inout ByteReader) throws(MalformedBytes) in
+            guard try reader.readByte() == 1 else { throw MalformedBytes(offset: 0, expected: "format 1") }
+            absences = try Absences(from: &reader)
+            purges = try MissedPurges(from: &reader)
+            hadFile = true
+        }
+        if let failure { notice("\(failure): this node learns from its peers which of them were down") }
+        for peer in absences.lastHeard.keys { absences.noteAway(peer, startedAt: startedAt) }
+    }
+
+    func save(_ member: ClusterMember) {
+        guard member.identity != nil else { return }
+        var contents = ByteWriter(capacity: 256)
+        contents.append(UInt8(1))
+        absences.encode(to: &contents)
+        purges.encode(to: &contents)
+        // After a failure the next tick tries again.
+        savedAt = file.write(contents.view) == nil ? member.wallTime : 0
+    }
+
+    /// Takes note of what gossip knows now.
+    func observe(_ member: ClusterMember) {
+        let view = member.coordinator.view
+        let now = member.wallTime
+        let before = absences
+        let peers = view.replicaPeers
+        for peer in peers { observe(peer, now: now, member) }
+        for node in peers + [view.local] {
+            guard let loss = member.gossip.gossiper.state(of: node)?[.lostRowsAt], !loss.isEmpty else { continue }
+            if knownLosses.updateValue(loss, forKey: node) != loss { absences.noteLoss(among: peers, now: now) }
+        }
+        let hasNewPeers = absences.lastHeard.count > before.lastHeard.count || placementEpoch != view.placementEpoch
+        // This node may now share ranges with a peer whose absence only others have seen, or still remember.
+        if hasNewPeers, let start = peers.compactMap({ Int64(member.gossip.gossiper.state(of: $0)?[.unrepairedSince] ?? "") }).min()
+        {
+            absences.adopt(start: max(start, 0), of: peers, now: now)
+        }
+        guard hasNewPeers || absences.gaps != before.gaps else { return }
+        placementEpoch = view.placementEpoch
+        holds = [:]
+        savedAt = 0
+        tellShards(member)
+    }
+
+    private func observe(_ peer: NodeID, now: Int64, _ member: ClusterMember) {
+        let isReachable = member.coordinator.isReachable(peer)
+        if let heard = absences.lastHeard[peer], now - heard > Self.silenceMax { absences.noteAway(peer, startedAt: startedAt) }
+        if let state = member.gossip.gossiper.state(of: peer),
+            isReachable || state.isShutdown && absences.gaps[peer]?.isOpen != true
+        {
+            let last = heartbeats.updateValue((state.generation, state.heartbeat), forKey: peer)
+            if let last, last.generation != state.generation { absences.noteAway(peer, startedAt: startedAt) }
+            // The first news of a stop may be old.
+            let isSignOfLife = isReachable ? last?.count != state.heartbeat : last != nil
+            if isSignOfLife { absences.noteHeard(peer, at: now) }
+        }
+        // Just after a start, every peer seems to be down.
+        if !isReachable, absences.lastHeard[peer] != nil || member.membership.isReady {
+            absences.noteAway(peer, startedAt: startedAt)
+        }
+    }
+
+    /// Call it once a second.
+    func tick(_ member: ClusterMember) {
+        let now = member.wallTime
+        let gaps = absences.gaps
+        absences.keepOnly(Set(member.coordinator.view.replicaPeers), now: now)
+        if absences.repairs.forgetFuture(now: now) || gaps != absences.gaps { holds = [:] }
+        let isCurrent = member.membership.isReady && member.adoption.ofOthers.values.allSatisfy { $0 <= member.adoption.epoch }
+        noteNewTables(member, isCurrent: isCurrent)
+        tellShards(member)
+        if isCurrent { absences.close(except: holds.values.reduce(into: []) { $0.formUnion($1.peers) }) }
+        if absences.gaps.isEmpty { member.gossip.say(.lostRowsAt, "") }
+        member.gossip.say(.unrepairedSince, absences.gaps.values.map(\.start).min().map { String($0) } ?? "")
+        if gaps != absences.gaps || abs(now - savedAt) > Self.saveInterval { save(member) }
+    }
+
+    /// A table that is created while all peers are present needs no repair for earlier absences.
+    private func noteNewTables(_ member: ClusterMember, isCurrent: Bool) {
+        let earlier = tablesWithAllPresent.take()
+        guard isCurrent, let end = absences.gaps.values.map(\.end).max(), end < .max else { return }
+        let tables = Set(member.node.schema.tables.map(\.id))
+        tablesWithAllPresent = tables
+        guard earlier != tables else { return }
+        for table in tables.subtracting(earlier ?? tables) { absences.repairs.succeeded(table, .all, begun: end) }
+        absences.repairs.keepOnly(Array(tables))
+        holds = [:]
+    }
+
+    /// All replicas of a range have what a repair has compared.
+    func note(_ proof: RepairMessage, _ member: ClusterMember) {
+        guard !absences.gaps.isEmpty, let table = member.node.schema.table(storageID: proof.storageID) else { return }
+        absences.repairs.succeeded(table.id, proof.range, begun: proof.begun)
+        holds[table.id] = nil
+        tellShards(of: [table], member)
+    }
+
+    /// The ranges that should be repaired ahead of the schedule: tombstones are about to be kept for them, or hints have run out.
+    func urgentRanges(of table: TableSchema, _ member: ClusterMember) -> [TokenRange] {
+        let now = member.wallTime
+        let urgent = holds[table.id]?.repairable.filter {
+            now - $0.start > table.purging.grace * Self.second / 2 || $0.end - $0.start > member.hints.window * Self.second
+        }
+        return urgent?.map(\.range) ?? []
+    }
+
+    private func tellShards(of tables: [TableSchema]? = nil, _ member: ClusterMember) {
+        let view = member.coordinator.view
+        let now = member.wallTime
+        // A silent peer may be down, which gossip takes 20 s to notice. The limit also holds if this process is suspended.
+        let heard = view.replicaPeers.filter { absences.gaps[$0]?.isOpen != true }.map { absences.lastHeard[$0] ?? 0 }.min()
+        let limit = heard.map { (now - $0 < Self.heartbeatAgeMax ? now + Self.heartbeatAgeMax : $0) / Self.second } ?? .max
+        let isPlanted = member.node.environment.planted.contains(.purgeDespiteAbsence)
+        var horizons: [UUID: PurgeHorizon] = [:]
+        var shared: [ReplicationStrategy: Hold] = [:]
+        for table in tables ?? member.node.schema.tables {
+            guard let map = view.placement(of: table.keyspace)?.map, !isPlanted else {
+                horizons[table.storageID] = PurgeHorizon(.max)
+                continue
+            }
+            let hold = holds[table.id] ?? makeHold(of: table, map, local: view.local, shared: &shared)
+            holds[table.id] = hold
+            // Reads are faster with one time for all tokens, which will do while the grace period lasts.
+            let isInGrace = hold.earliest >= table.purging.graceHorizon(now: now / Self.second)
+            horizons[table.storageID] = (isInGrace ? PurgeHorizon(hold.earliest) : hold.horizon).limited(to: limit)
+        }
+        for shard in member.node.shards { shard.run { [horizons] in $0.store.note(absenceHorizons: horizons) } }
+    }
+
+    /// - Parameter shared: the holds of tables without repairs, of which there may be thousands.
+    private func makeHold(
+        of table: TableSchema,
+        _ map: ReplicaMap,
+        local: NodeID,
+        shared: inout [ReplicationStrategy: Hold]
+    ) -> Hold {
+        var hold = Hold()
+        guard !absences.gaps.isEmpty else { return hold }
+        // Without replicas, no repair can run.
+        if map.ranges[0].replicas.natural.isEmpty { return Hold(horizon: .never, earliest: .min, peers: Set(absences.gaps.keys)) }
+        let isShared = absences.repairs.proven(table.id, in: .all).isEmpty && map.ranges[0].replicas.joint.isEmpty
+        if isShared, let known = shared[map.strategy] { return known }
+        for part in map.ranges where part.replicas.natural.contains(local) || part.replicas.pending.contains(local) {
+            let unrepaired = absences.unrepaired(part, of: table.id)
+            guard let start = unrepaired.map(\.gap.start).min(), let end = unrepaired.map(\.gap.end).max() else { continue }
+            hold.horizon.append(part.range, start / Self.second)
+            hold.earliest = min(hold.earliest, start / Self.second)
+            hold.peers.formUnion(unrepaired.map(\.peer))
+            if end < .max { hold.repairable.append((part.range, start, end)) }
+        }
+        if isShared { shared[map.strategy] = hold }
+        return hold
+    }
+}
+
+extension ClusterView {
+    /// The other nodes that get writes.
+    var replicaPeers: [NodeID] { nodes.filter { $0.id != local && ($0.state.ownsTokens || $0.state.isUnderWay) }.map(\.id) }
+}
+
+extension ClusterMember {
+    /// In microseconds since 1970.
+    var wallTime: Int64 { node.environment.clock.microsecondsSinceEpoch() }
+
+    /// Makes all nodes keep their tombstones and repair at once, because a replica lacks rows. On any thread.
+    func noteLostRows() {
+        control.execute { [self] in
+            gossip.say(.lostRowsAt, String(wallTime))
+            absences.observe(self)
+        }
+    }
+}

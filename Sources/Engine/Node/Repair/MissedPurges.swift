@@ -1,0 +1,176 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Bytes
+internal import Cluster
+internal import Environment
+internal import Model
+internal import Storage
+
+/// Tombstones that were purged although a replica had missed them: by an explicit timeout, or by release 0.3.0 or earlier.
+///
+/// Each time is that of the latest such tombstone, in microseconds since 1970.
+struct MissedPurges {
+    /// What this node has purged, by the peer that missed it.
+    var byPeer: [NodeID: Int64] = [:]
+    /// What this node has missed.
+    var own: Int64 = 0
+    /// Up to this time, the node serves in spite of that.
+    var accepted: Int64 = 0
+    /// Whether the node answers no requests until it has heard from a peer. It is not stored.
+    var awaitsPeers: Bool = false
+    /// For how many ticks each peer of `byPeer` has served clients. It is not stored.
+    var servingTicks: [NodeID: Int] = [:]
+
+    /// Whether this node would bring deleted rows back.
+    var isStale: Bool { own > accepted }
+
+    func encode(to writer: inout ByteWriter) {
+        writer.append(times: byPeer)
+        writer.appendBigEndian(own)
+        writer.appendBigEndian(accepted)
+    }
+}
+
+extension MissedPurges {
+    init(from reader: inout ByteReader) throws(MalformedBytes) {
+        try self.init(byPeer: reader.readTimes(), own: reader.readBigEndian(), accepted: reader.readBigEndian())
+    }
+}
+
+/// Keeps a node out of service whose peers have purged tombstones that it missed.
+extension ClusterMember {
+    private static let day: Int64 = 86_400
+    /// So many peers fit into a gossip value beside the others.
+    private static let stalePeersMax: Int = 24
+    /// A peer that has served for so many ticks has heard of its missed purges, and accepts them.
+    private static let acceptanceTicks: Int = 10
+    private static let hintSamplesMax: Int = 256
+
+    /// Call it before the node takes requests.
+    func watchPurges() {
+        if settings.acceptsMissedDeletions { absences.purges.accepted = max(absences.startedAt, absences.purges.own) }
+        let timeouts = node.schema.tables.map(\.purging).filter { $0.isExplicit && $0.heedsAbsences }.map(\.grace)
+        let downtime = (absences.startedAt - (absences.absences.lastHeard.values.max() ?? 0)) / 1_000_000
+        absences.purges.awaitsPeers = !coordinator.view.isAlone && downtime >= timeouts.reduce(Self.day, min)
+        if absences.purges.awaitsPeers || absences.purges.isStale { coordinator.refuseAllRequests() }
+        for shard in node.shards {
+            shard.run { [self] shard in
+                shard.store.onTimeoutPurge = { [weak self] table, time in
+                    guard let self else { return }
+                    control.execute { self.notePurge(of: table, upTo: time) }
+                }
+            }
+        }
+    }
+
+    private func notePurge(of storageID: UUID, upTo time: Int64) {
+        guard !isStopped, let table = node.schema.table(storageID: storageID) else { return }
+        absences.observe(self)
+        let replicas = coordinator.view.placement(of: table.keyspace)?.groups.filter { $0.contains(id) } ?? []
+        for peer in Set(replicas.joined()).sorted() {
+            if let gap = absences.absences.gaps[peer], gap.isOpen, gap.missedSince < time { note(peer, hasMissed: time, of: table) }
+        }
+    }
+
+    private func note(_ peer: NodeID, hasMissed time: Int64, of table: TableSchema) {
+        let known = absences.purges.byPeer[peer]
+        guard !isStopped, time > known ?? 0 else { return }
+        if known == nil {
+            notice(
+                "Node \(peer) has missed deletions in \(table.qualifiedName) whose tombstones are purged, so it must be replaced"
+            )
+        }
+        absences.purges.byPeer[peer] = time
+        absences.save(self)
+        announcePurges()
+    }
+
+    /// Call it once a second.
+    func announcePurges() {
+        for peer in absences.purges.byPeer.keys {
+            let ticks = gossip.isServing(peer) ? absences.purges.servingTicks[peer, default: 0] + 1 : 0
+            absences.purges.servingTicks[peer] = ticks
+            if ticks > Self.acceptanceTicks || !coordinator.view.replicaPeers.contains(peer) { absences.purges.byPeer[peer] = nil }
+        }
+        let entries = absences.purges.byPeer.map { "\($0.key)=\($0.value)" }.sorted().prefix(Self.stalePeersMax)
+        gossip.say(.missedPurges, entries.joined(separator: ","))
+    }
+
+    /// Reads what the peers say about this node. Call it after each exchange of gossip.
+    func checkMissedPurges() {
+        let states = coordinator.view.replicaPeers.compactMap { gossip.gossiper.state(of: $0) }
+        let entries = states.flatMap { $0[.missedPurges]?.split(separator: ",") ?? [] }.filter { $0.hasPrefix("\(id)=") }
+        if let time = entries.compactMap({ Int64($0.drop { $0 != "=" }.dropFirst()) }).max(), time > absences.purges.own {
+            // The two sides of a partition say the same of each other, and must not both stop.
+            if time >= absences.startedAt, membership.isReady, !absences.purges.isStale {
+                absences.purges.accepted = time
+                LogLevel.error.write(
+                    "While this node was cut off, it missed deletions whose tombstones are purged; replace it",
+                    to: notice
+                )
+            }
+            absences.purges.own = time
+            absences.save(self)
+        }
+        if absences.purges.isStale { return coordinator.refuseAllRequests() }
+        guard absences.purges.awaitsPeers, !states.isEmpty || gossip.hasSettled(self), discovery.supersession == nil else { return }
+        absences.purges.awaitsPeers = false
+        coordinator.acceptRequests()
+    }
+
+    /// Whether this node must stop because it would bring deleted rows back, which is reported once.
+    func isStale() -> Bool {
+        guard absences.purges.isStale else { return false }
+        gossip.stop(self)
+        membership.whenTooOld.take()?(
+            "This node was down for longer than gc_grace_seconds, and its peers have purged tombstones that it missed. It serves nothing,"
+                + " because deleted rows would return (accept_missed_deletions: true allows that). To replace it, start it with an empty"
+                + " data folder and replace_address_first_boot: \(settings.address), or run 'tholos admin removenode \(id)' on another node"
+        )
+        return true
+    }
+
+    // MARK: Earlier releases
+
+    /// Finds the peers for which an earlier release has purged too much. Undelivered hints tell since when a peer is away.
+    func checkEarlierPurges() {
+        guard !absences.hadFile else { return }
+        for peer in coordinator.view.replicaPeers {
+            let kept = hints.oldestHints(for: peer)
+            let samples = stride(from: 0, to: kept.count, by: kept.count / Self.hintSamplesMax + 1).map { kept[$0] }
+            if samples.isEmpty { continue }
+            Task(executorPreference: control) { [self] in
+                // The start itself may have flushed.
+                let files = await node.sstableStatistics(of: node.schema.tables)
+                let ranUntil =
+                    files.map { $0.createdAt / 1_000_000 }.filter { $0 < absences.startedAt / 1_000_000 - 3600 }.max() ?? 0
+                for hint in samples {
+                    guard let table = await tablePurged(since: hint, ranUntil: ranUntil) else { continue }
+                    return note(peer, hasMissed: hint.since * 1_000_000, of: table)
+                }
+            }
+        }
+    }
+
+    /// The hint's table if this node has outlasted the hint's grace period, as opposed to having been switched off too.
+    private func tablePurged(since hint: KeptHint, ranUntil: Int64) async -> TableSchema? {
+        var entry: (storageID: UUID, key: [UInt8], token: Token)?
+        try? MutationReader.forEachEntry(of: hint.mutation) { table, key, _ in
+            if entry == nil, !Key.isMarker(key) { entry = (table, key.array, Key.token(of: key)) }
+        }
+        guard let entry, let table = node.schema.table(storageID: entry.storageID), table.purging.heedsAbsences,
+            table.purging.grace > 0, !table.name.hasPrefix("$"),
+            table.purging.mayHaveForgotten(hint.since, now: wallTime / 1_000_000),
+            coordinator.view.placement(of: table.keyspace)?.map.replicas(of: entry.token).natural.contains(id) == true
+        else { return nil }
+        if hint.since < ranUntil - max(table.purging.grace, Self.day) { return table }
+        // Only a purge leaves no trace of a write. A read as of the hint's time omits no tombstone.
+        let row = try? await readLocally(
+            KeyBounds(lower: entry.key, upper: entry.key + [0]),
+            of: table,
+            rowsMax: 1,
+            now: hint.since
+        )
+        return row?.mutation.isEmpty == true ? table : nil
+    }
+}

@@ -1,0 +1,125 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Bytes
+internal import Cluster
+internal import Environment
+internal import Model
+internal import Storage
+
+/// Awaits a function that takes a completion handler. A node that stops may drop the handler.
+func completion<Value: Sendable>(of start: (@escaping @Sendable (Value) -> Void) -> Void) async -> Value {
+    await withUnsafeContinuation { continuation in start { continuation.resume(returning: $0) } }
+}
+
+/// Reads and sends the rows on this node's disk, whoever owns them.
+extension ClusterMember {
+    private func request(_ bounds: KeyBounds, of table: TableSchema, rowsMax: Int, now: Int64? = nil) -> ReadRequest {
+        ReadRequest(
+            storageID: table.storageID,
+            bounds: bounds,
+            wantsStatic: false,
+            rowsMax: rowsMax,
+            bytesMax: 64 << 10,
+            now: now ?? node.environment.clock.secondsSinceEpoch(),
+            timeout: coordinator.options.rangeTimeout / 1000
+        )
+    }
+
+    func readLocally(_ bounds: KeyBounds, of table: TableSchema, rowsMax: Int, now: Int64? = nil) async throws -> ReadAnswer.Data? {
+        let request = request(bounds, of: table, rowsMax: rowsMax, now: now)
+        return try await completion { coordinator.replica.read(request, .own, done: $0) }.get().data
+    }
+
+    /// The next entries of a range as a mutation, and the key after which to go on, if any; nil if there are no more.
+    func page(
+        of table: TableSchema,
+        in range: TokenRange,
+        after key: [UInt8]? = nil,
+        rowsMax: Int
+    ) async throws -> (mutation: [UInt8], last: [UInt8]?)? {
+        let all = KeyBounds(range)
+        var last = key
+        repeat {
+            let bounds = KeyBounds(lower: last.map { $0 + [0] } ?? all.lower, upper: all.upper)
+            guard let data = try await readLocally(bounds, of: table, rowsMax: rowsMax) else { break }
+            last = data.horizon.flatMap { key in key.withView { Key.token(of: $0) } <= range.last ? key : nil }
+            if !data.mutation.isEmpty { return (data.mutation, last) }
+        } while last != nil
+        return nil
+    }
+
+    /// What cannot be read counts as rows.
+    func hasRows(of table: TableSchema, in ranges: [TokenRange]) async -> Bool {
+        do {
+            for range in ranges where try await page(of: table, in: range, rowsMax: 1) != nil { return true }
+            return false
+        } catch {
+            return true
+        }
+    }
+
+    /// Writes this node's rows of some ranges to all their replicas, with their original timestamps.
+    func sendRows(of table: TableSchema, in ranges: [TokenRange]) async throws {
+        let view = coordinator.view
+        for part in ranges.flatMap({ view.placement(of: table.keyspace)?.map.ranges(in: $0) ?? [] }) {
+            let replicas = (part.replicas.natural + part.replicas.pending).filter { $0 != id }
+            var last: [UInt8]?
+            while !replicas.isEmpty, let page = try await page(of: table, in: part.range, after: last, rowsMax: 500) {
+                let (count, failure): (Int, RequestFailure?) = await completion { done in
+                    coordinator.deliver(page.mutation, to: replicas, owner: node.shards[0]) { done(($0, $1)) }
+                }
+                guard count == replicas.count else { throw failure ?? RequestFailure(.unknown, "a replica does not respond") }
+                guard coordinator.view.placementEpoch == view.placementEpoch else {
+                    throw RequestFailure(.unknown, "the replicas have changed meanwhile")
+                }
+                last = page.last
+                if last == nil { break }
+                let rate = coordinator.options.streamThroughput
+                let pause = rate > 0 ? UInt64(page.mutation.count * count * 1_000_000_000 / rate) : 0
+                await completion { done in control.schedule(after: pause) { done(()) } }
+            }
+        }
+    }
+
+    /// Whether other replicas have no trace of a quarter of a sample of this node's rows.
+    func replicasLackRows(of table: TableSchema, in ranges: [TokenRange]) async throws -> Bool {
+        let view = coordinator.view
+        var sampled = 0
+        var missing = 0
+        for part in ranges.flatMap({ view.placement(of: table.keyspace)?.map.ranges(in: $0) ?? [] }) where sampled < 100 {
+            let replicas = part.replicas.natural.filter { $0 != id }
+            guard !replicas.isEmpty, let page = try await page(of: table, in: part.range, rowsMax: 4) else { continue }
+            var keys: [[UInt8]] = []
+            try MutationReader.forEachEntry(of: page.mutation) { _, key, _ in if !Key.isMarker(key) { keys.append(key.array) } }
+            for key in keys.suffix(4) {
+                let body = request(KeyBounds(lower: key, upper: key + [0]), of: table, rowsMax: 1).bytes
+                let answers: [NodeID: Round.Answer] = await completion {
+                    Round(of: replicas, view, coordinator, owner: node.shards[0], done: $0)
+                        .ask(.read, body, timeout: coordinator.options.rangeTimeout)
+                }
+                let rows = try answers.values.filter { $0.message.kind == .readAnswer }.map {
+                    try ReadAnswer(decoding: $0.message.body)
+                }
+                guard rows.count == replicas.count else { throw RequestFailure(.unknown, "a replica does not respond") }
+                sampled += 1
+                if rows.contains(where: { $0.data?.mutation.isEmpty == true }) { missing += 1 }
+            }
+        }
+        return missing > 0 && missing * 4 >= sampled
+    }
+}
+
+extension Node {
+    func sstableStatistics(of tables: [TableSchema]) async -> [SSTableStatistics] {
+        var all: [SSTableStatistics] = []
+        for shard in shards {
+            let own: [SSTableStatistics] = await completion { done in
+                shard.run { shard in
+                    done(tables.flatMap { shard.store.table(storageID: $0.storageID)?.sstables ?? [] }.map(\.reader.statistics))
+                }
+            }
+            all += own
+        }
+        return all
+    }
+}

@@ -1,0 +1,240 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Bytes
+internal import Cluster
+internal import Environment
+internal import Model
+internal import Storage
+import Synchronization
+
+/// Finds and deletes this node's *leftovers*: its rows in ranges that it does not own.
+///
+/// They get no deletions any more, so they must never count again. But those that may be the last copy stay until an operator
+/// decides: their owners are lost, or an earlier release has changed the replication without copying them.
+///
+///     DATA/cluster/leftovers: a `CheckedFile` of the format byte 1, the unverified tables, and the ranges of the last copies
+final class Leftovers: @unchecked Sendable {  // Owner: the member's control executor; `shared`: its lock.
+    private struct Shared {
+        /// By keyspace. A dropped one stays, for the snapshots that its tables leave behind.
+        var kept: [String: [TokenRange]] = [:]
+        /// By storage id. An entry, even an empty one, means that the leftovers need no verification.
+        var lastCopies: [UUID: [TokenRange]] = [:]
+        /// The tables from an earlier release whose rows may never have reached their replicas.
+        var unverified: Set<UUID> = []
+    }
+
+    /// Between two attempts, and between a change of the ring and the deletion, in microseconds.
+    private static let pause: Int64 = 10_000_000
+
+    private let file: CheckedFile
+    private let shared: Mutex<Shared>
+    private var saved: [UInt8] = []
+    /// By storage id.
+    private var findings: [LeftoverFinding.Kind: Set<UUID>] = [:]
+    private var placementEpoch: UInt64 = 0
+    private var changedAt: Int64 = 0
+    /// `Int64.max` if there is nothing to do until the ring changes.
+    private var nextLook: Int64 = 0
+    private var isLooking: Bool = false
+    private var isReclaiming: Bool = false
+
+    /// - Parameter wasMember: whether the node had a cluster before this start.
+    init(_ node: Node, wasMember: Bool, notice: (String) -> Void) {
+        file = CheckedFile("\(node.options.dataDirectory)/cluster/leftovers", node.environment.fileSystem)
+        var state = Shared(unverified: wasMember ? Set(node.schema.tables.map(\.storageID)) : [])
+        let failure = file.read { (reader: inout ByteReader) throws(MalformedBytes) in
+            guard try reader.readByte() == 1 else { throw MalformedBytes(offset: 0, expected: "format 1") }
+            state.unverified = []
+            for _ in 0..<(try reader.readCount(max: reader.remaining / 16)) { state.unverified.insert(try reader.readUUID()) }
+            while !reader.isAtEnd {
+                let table = try reader.readUUID()
+                state.lastCopies[table] = try reader.readRanges()
+            }
+        }
+        if let failure { notice("\(failure): the rows outside of this node's ranges are examined again") }
+        shared = Mutex(state)
+    }
+
+    /// Returns whether the file is up to date.
+    @discardableResult
+    private func save() -> Bool {
+        let state = shared.withLock { $0 }
+        var contents = ByteWriter(capacity: 64)
+        contents.append(UInt8(1))
+        contents.appendVarint(state.unverified.count)
+        for table in state.unverified.sorted() { contents.appendUUID(table) }
+        for (table, ranges) in state.lastCopies.sorted(by: { $0.key < $1.key }) {
+            contents.appendUUID(table)
+            contents.append(ranges: ranges)
+        }
+        if contents.array != saved, file.write(contents.view) == nil { saved = contents.array }
+        return contents.array == saved
+    }
+
+    // MARK: On any thread
+
+    func keptRanges(of keyspace: String) -> [TokenRange] { shared.withLock { $0.kept[keyspace] } ?? [.all] }
+
+    /// The ranges in which a table's leftovers may be the last copy.
+    func lastCopies(of storageID: UUID) -> [TokenRange] {
+        shared.withLock { $0.lastCopies[storageID] ?? ($0.unverified.contains(storageID) ? [.all] : []) }
+    }
+
+    // MARK: Finding
+
+    /// Call it with each new view.
+    func adopt(_ view: ClusterView, _ member: ClusterMember) {
+        let hasMoved = view.placementEpoch != placementEpoch
+        shared.withLock { state in
+            for (keyspace, placement) in view.replicated { state.kept[keyspace] = placement.map.rangesKept(by: view.local) }
+        }
+        guard hasMoved else { return }
+        placementEpoch = view.placementEpoch
+        changedAt = member.now
+        nextLook = 0
+        let lost = view.nodes.filter(\.isLost).map(\.id) + view.nodes.compactMap(\.replaces)
+        for table in findings[.leftover, default: []].compactMap({ member.node.schema.table(storageID: $0) }) {
+            let orphaned = view.ranges(of: table.keyspace, ownedOnlyBy: lost.contains)
+            if !orphaned.isEmpty { protect(orphaned + lastCopies(of: table.storageID), of: table) }
+        }
+        save()
+    }
+
+    private func protect(_ ranges: [TokenRange], of table: TableSchema) {
+        shared.withLock { $0.lastCopies[table.storageID] = ranges.reduce($0.lastCopies[table.storageID] ?? [], TokenRange.union) }
+    }
+
+    /// Lets a table's leftovers be deleted.
+    func release(_ table: TableSchema) {
+        shared.withLock { $0.lastCopies[table.storageID] = [] }
+        save()
+    }
+
+    func lookAgain() { nextLook = 0 }
+
+    func tick(_ member: ClusterMember) {
+        guard !isLooking, member.now >= nextLook, member.membership.isReady, !member.membership.hasLeft else { return }
+        isLooking = true
+        let retryTime = member.now + Self.pause
+        nextLook = retryTime
+        Task(executorPreference: member.control) { [self] in
+            if await look(member), nextLook == retryTime { nextLook = .max }
+            isLooking = false
+        }
+    }
+
+    /// Returns whether nothing is left to do.
+    private func look(_ member: ClusterMember) async -> Bool {
+        let view = member.coordinator.view
+        let tables = member.node.schema.tables.filter { view.placement(of: $0.keyspace) != nil }
+        let wasSteady = isSteady(view, member)
+        var found: [LeftoverFinding.Kind: Set<UUID>] = [:]
+        for table in tables where !member.isStopped {
+            for kind in await examine(table, in: view, member) { found[kind, default: []].insert(table.storageID) }
+        }
+        guard !member.isStopped else { return false }
+        findings = found
+        member.announce(found)
+        let isVerified = shared.withLock { state in
+            state.unverified.formIntersection(tables.map(\.storageID))
+            state.lastCopies = state.lastCopies.filter { member.node.schema.table(storageID: $0.key) != nil }
+            return state.unverified.isEmpty
+        }
+        guard save(), wasSteady, isSteady(view, member) else { return false }
+        if member.node.environment.planted.contains(.keepLeftovers) { return true }
+        let deletable = found[.leftover, default: []].filter { lastCopies(of: $0).isEmpty }.sorted()
+        guard deletable.isEmpty else {
+            guard member.now - changedAt >= Self.pause else { return false }
+            // Gossip takes longer than the pause to mark a node down.
+            let responsive = await completion { member.coordinator.findResponsive(among: view.replicaPeers, done: $0) }
+            guard responsive.count == view.replicaPeers.count, isSteady(view, member) else { return false }
+            // A cleanup makes this node look again at once, which must not start the next one.
+            changedAt = member.now
+            _ = await completion { member.node.cleanUp(deletable, merges: false, done: $0) }
+            return false
+        }
+        return reclaim(tables, member) && found.isEmpty && isVerified
+    }
+
+    /// While a node is down, leftovers may yet turn out to be the last copy. Releases 0.1.0 change the replication without copying.
+    private func isSteady(_ view: ClusterView, _ member: ClusterMember) -> Bool {
+        view.placementEpoch == placementEpoch && view.featureLevel >= .replicationChanges && view.replicationChanges.isEmpty
+            && !view.nodes.contains { $0.state.isUnderWay || $0.isLost } && member.membership.abandoned.isEmpty
+            && view.replicaPeers.allSatisfy(member.coordinator.isReachable)
+    }
+
+    private func examine(_ table: TableSchema, in view: ClusterView, _ member: ClusterMember) async -> [LeftoverFinding.Kind] {
+        var kinds: [LeftoverFinding.Kind] = []
+        let foreign = view.foreignRanges(of: table.keyspace)
+        if await verify(table, in: view, member) == false { kinds.append(.underCopied) }
+        if await member.hasRows(of: table, in: view.unownedRanges(of: table.keyspace)) { kinds.append(.unowned) }
+        if await member.hasRows(of: table, in: foreign) { kinds.append(.leftover) }
+        guard let marked = shared.withLock({ $0.lastCopies[table.storageID] }), !marked.isEmpty else { return kinds }
+        if await member.hasRows(of: table, in: marked.common(with: foreign)) { return kinds + [.lastCopy] }
+        if isSteady(view, member) { release(table) }
+        return kinds
+    }
+
+    /// Checks a table from an earlier release, which copied nothing after a lone node had changed its data center.
+    ///
+    /// - Returns: whether the other replicas of this node's ranges have its rows; nil if that cannot be told now.
+    @discardableResult
+    func verify(_ table: TableSchema, in view: ClusterView, _ member: ClusterMember) async -> Bool? {
+        guard shared.withLock({ $0.unverified.contains(table.storageID) }) else { return true }
+        let foundedAt = Int64(member.group.metadata.foundingTime + 1) * 1_000_000
+        let predatesCluster = await member.node.sstableStatistics(of: [table]).contains { $0.minTimestamp < foundedAt }
+        // A lone node has this data center by default.
+        if let map = view.placement(of: table.keyspace)?.map, case .networkTopology = map.strategy,
+            predatesCluster || view.localDataCenter != "datacenter1"
+        {
+            do {
+                if shared.withLock({ $0.lastCopies[table.storageID] == nil }) {
+                    let foreign = view.foreignRanges(of: table.keyspace)
+                    protect(try await member.replicasLackRows(of: table, in: foreign) ? foreign : [], of: table)
+                }
+                if try await member.replicasLackRows(of: table, in: map.ranges(of: view.local)) { return false }
+            } catch {
+                return findings[.underCopied]?.contains(table.storageID) == true ? false : nil
+            }
+        }
+        shared.withLock { _ = $0.unverified.remove(table.storageID) }
+        return true
+    }
+
+    /// Starts to free the space of deleted leftovers, one SSTable at a time in the whole node. Returns false if that still runs.
+    private func reclaim(_ tables: [TableSchema], _ member: ClusterMember) -> Bool {
+        guard !isReclaiming else { return false }
+        isReclaiming = true
+        Task(executorPreference: member.control) { [self] in
+            for table in tables {
+                let kept = keptRanges(of: table.keyspace)
+                for shard in member.node.shards where kept != [.all] && !member.isStopped {
+                    let error: StorageError? = await completion { done in
+                        shard.run { shard in
+                            guard let store = shard.store.table(storageID: table.storageID) else { return done(nil) }
+                            shard.store.reclaim(store, outside: kept, done: done)
+                        }
+                    }
+                    if error != nil { nextLook = min(nextLook, member.now + 60 * Self.pause) }
+                }
+            }
+            isReclaiming = false
+        }
+        return true
+    }
+}
+
+extension ClusterView {
+    /// The ranges that other nodes own, and whose writes this node does not get.
+    func foreignRanges(of keyspace: String) -> [TokenRange] { TokenRange.subtract([.all], rangesKept(of: keyspace) ?? [.all]) }
+
+    /// The ranges without replicas, as in a keyspace whose data centers have no nodes.
+    func unownedRanges(of keyspace: String) -> [TokenRange] {
+        placement(of: keyspace)?.map.ranges.filter(\.replicas.natural.isEmpty).map(\.range) ?? []
+    }
+
+    func ranges(of keyspace: String, ownedOnlyBy isMeant: (NodeID) -> Bool) -> [TokenRange] {
+        let parts = placement(of: keyspace)?.map.ranges ?? []
+        return parts.filter { !$0.replicas.natural.isEmpty && $0.replicas.natural.allSatisfy(isMeant) }.map(\.range)
+    }
+}
