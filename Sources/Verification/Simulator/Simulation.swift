@@ -12,6 +12,8 @@ package struct SimulationOptions: Sendable {
     package var nodeCount: Int
     /// Over which the nodes and the replicas are spread: 1 to 3.
     package var dataCenterCount = 1
+    /// Whether it is an `OperatorRun`, which has its own workload and faults.
+    package var takesOperatorSteps: Bool = false
     /// Nanoseconds of virtual time in which there is work and faults happen.
     package var duration = SimulatedTime.minute
     package var faults = Set(FaultKind.allCases)
@@ -176,6 +178,7 @@ package final class Simulation {
         _ options: SimulationOptions,
         trace: ((String) -> Void)? = nil
     ) -> SimulationResult {
+        if options.takesOperatorSteps { return OperatorRun.run(options, trace: trace) }
         let simulation = Simulation(options, trace: trace)
         defer { simulation.world.end() }
         simulation.run()

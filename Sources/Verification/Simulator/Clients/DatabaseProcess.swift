@@ -36,7 +36,7 @@ package final class DatabaseProcess: ClientService, @unchecked Sendable {  // Ow
     ///   - cluster: the identity of the cluster that clients use.
     ///   - location: where it stands.
     ///   - replaces: the lost node whose place it takes.
-    ///   - repairGrace: tables with a shorter grace are repaired by schedule as if it were this, in seconds.
+    ///   - repairGrace: tables with a shorter grace are repaired by schedule as if it were this, in seconds; nil for no schedule.
     ///   - hintWindow: after a node has been away for so many seconds it gets no more hints, and needs a repair.
     ///   - pageWorkMax: what a page may cost; nil: as much as usual.
     ///   - note: told what a node's log says.
@@ -48,7 +48,7 @@ package final class DatabaseProcess: ClientService, @unchecked Sendable {  // Ow
         cluster: UUID? = nil,
         location: NodeLocation = NodeLocation(dataCenter: "dc1", rack: "r1"),
         replaces: NodeAddress? = nil,
-        repairGrace: Int64 = 10,
+        repairGrace: Int64? = 10,
         hintWindow: Int64 = HintOptions().window,
         pageWorkMax: Int? = nil,
         note: @escaping @Sendable (String) -> Void
@@ -79,7 +79,8 @@ package final class DatabaseProcess: ClientService, @unchecked Sendable {  // Ow
         settings.replaces = replaces
         // Within a run deletions are to be purged since repairs have proven them. No table has both those and conditional
         // writes.
-        settings.repairGraceMin = repairGrace
+        settings.repairGraceMin = repairGrace ?? 0
+        settings.repairsBySchedule = repairGrace != nil
         settings.purgeAgeMin = 0
         var hints = HintOptions()
         hints.window = hintWindow

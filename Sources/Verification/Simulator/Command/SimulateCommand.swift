@@ -141,6 +141,9 @@ package struct SimulateCommand: ParsableCommand {
     @Flag(help: "Instead, count the messages of each kind of request and of an idle node. Takes only --nodes and --seed.")
     var traffic: Bool = false
 
+    @Flag(help: "Instead, grow a lone node into a cluster and take an operator's steps, while weeks pass.")
+    var operatorSteps: Bool = false
+
     package init() {}
 
     package func validate() throws {
@@ -157,15 +160,19 @@ package struct SimulateCommand: ParsableCommand {
         guard (1...100).contains(load) else { throw ValidationError("--load must be 1 to 100, not \(load)") }
         guard lastingFault == nil || nodes >= 3 else { throw ValidationError("--lasting-fault needs at least 3 nodes, not \(nodes)") }
         _ = try options(seed: seed)
-        guard traffic else { return }
+        guard !operatorSteps || nodes >= 3 else { throw ValidationError("--operator-steps needs at least 3 nodes, not \(nodes)") }
         let others: KeyValuePairs<String, Bool> = [
             "seeds": seeds != 1, "step": step != 1, "data-centers": dataCenters != nil, "minutes": minutes != 1,
             "faults": faults != "swarm", "workload": workload != "swarm", "schedule": schedule != nil, "only": only != nil,
             "planted": planted != nil, "trace": trace, "print-schedule": printSchedule, "check-determinism": checkDeterminism,
             "no-shrink": !shrink, "failures": failures != 10, "seconds": seconds != nil, "status": status != nil,
-            "load": load != Self.defaultLoad, "lasting-fault": lastingFault != nil,
+            "load": load != Self.defaultLoad, "lasting-fault": lastingFault != nil, "operator-steps": operatorSteps,
         ]
-        if let other = others.first(where: { $0.value }) { throw ValidationError("--traffic cannot be used with --\(other.key)") }
+        let drawn = ["minutes", "faults", "workload", "schedule", "only", "print-schedule", "load", "lasting-fault"]
+        if operatorSteps, let other = others.first(where: { $0.value && drawn.contains($0.key) }) {
+            throw ValidationError("--operator-steps cannot be used with --\(other.key)")
+        }
+        if traffic, let other = others.first(where: { $0.value }) { throw ValidationError("--traffic cannot be used with --\(other.key)") }
     }
 
     package mutating func run() throws {
@@ -182,6 +189,7 @@ package struct SimulateCommand: ParsableCommand {
         let swarm = Swarm(seed: seed, nodeCount: nodes)
         options.dataCenterCount = dataCenters ?? swarm.dataCenterCount
         options.load = load
+        options.takesOperatorSteps = operatorSteps
         if let lastingFault {
             options.lastingFault = lastingFault == "any" ? swarm.lastingFault : LastingFault.Kind(rawValue: lastingFault)
             guard options.lastingFault != nil else {
@@ -228,6 +236,7 @@ package struct SimulateCommand: ParsableCommand {
         let workloads = options.workloads.map(\.rawValue).joined(separator: ",")
         var text = "tholos simulate --seed \(options.seed) --nodes \(nodes)"
         if nodes > 1 { text += " --data-centers \(options.dataCenterCount)" }
+        if operatorSteps { return text + " --operator-steps" + (planted.map { " --planted \($0)" } ?? "") }
         if minutes != 1 { text += " --minutes \(minutes)" }
         text += " --workload \(options.workloads == WorkloadKind.allCases ? "all" : workloads)"
         text += " --faults \(kinds == FaultKind.allCases ? "all" : faults)"

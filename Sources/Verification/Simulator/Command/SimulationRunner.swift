@@ -112,7 +112,7 @@ struct SimulationRunner {
         }
         let replay = command.replay(options)
         SimulateOutput.line("  replay: \(replay)")
-        guard command.shrink, options.schedule == nil else { return }
+        guard command.shrink, options.schedule == nil, !options.takesOperatorSteps else { return }
         let workload = result.violations[0].workload
         let (schedule, runs) = Shrinking.shrink(options.plan, runsMax: 60) { schedule in
             var options = options
