@@ -33,6 +33,10 @@ package enum PlantedBug: String, CaseIterable, Sendable {
     case purgeUnproven = "purge-unproven"
     /// Rows stay in materialized views where they were before a write.
     case forgetViewRows = "forget-view-rows"
+    /// A node that has missed a TRUNCATE discards the writes that it took afterwards.
+    case dropLateWrites = "drop-late-writes"
+    /// A replica adds to its counter without asking the others whether that was deleted.
+    case countWithoutDeletions = "count-without-deletions"
     /// Movements end though a quorum of the old owners hasn't heard that the ranges are handed over.
     case endUnfenced = "end-unfenced"
     /// A node that is its own only seed founds a cluster at once, and ignores the members of an older one.

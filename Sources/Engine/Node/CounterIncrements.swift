@@ -34,10 +34,12 @@ package enum CounterIncrements {
     ///   - increments: a mutation of increments, and deletions beside them, which stay as they are.
     ///   - host: this node.
     ///   - now: microseconds since 1970.
+    ///   - deletions: those of the other replicas, which this one may have missed.
     package static func apply(
         _ increments: [UInt8],
         host: UUID,
         now: Int64,
+        deletions: CounterDeletions = CounterDeletions(),
         on shard: Shard,
         done: @escaping @Sendable (Result<[UInt8], CounterError>) -> Void
     ) {
@@ -46,7 +48,7 @@ package enum CounterIncrements {
             // Where the row had to come from the disk, others may own it since.
             guard movement == shard.store.movementCount else { throw .write(.rowsMoved) }
             guard shard.store.hasRoom else { throw .noRoom }
-            return try counted(increments, host.bytes, now, on: shard)
+            return try counted(increments, host.bytes, now, deletions, on: shard)
         } done: { result in
             // The same turn: nothing comes between what was read and what is written.
             switch result {
@@ -59,6 +61,12 @@ package enum CounterIncrements {
                 }
             }
         }
+    }
+
+    /// The rows that a mutation increments; none if it is malformed, which `apply` reports.
+    static func rows(of increments: [UInt8]) -> [CounterDeletions.Row] {
+        var rest = MutationWriter(capacity: 64)
+        return ((try? takeApart(increments, &rest)) ?? []).map { CounterDeletions.Row(table: $0.table, key: $0.key) }
     }
 
     /// The increments of one row, by column.
@@ -77,6 +85,7 @@ package enum CounterIncrements {
         _ increments: [UInt8],
         _ host: [UInt8],
         _ now: Int64,
+        _ deletions: CounterDeletions,
         on shard: Shard
     ) throws(CounterError) -> [UInt8] {
         var writer = MutationWriter(capacity: increments.count + 64)
@@ -92,7 +101,7 @@ package enum CounterIncrements {
             }
             let value: [UInt8]
             do throws(StorageError) {
-                value = try fragment(row, host, now, store)
+                value = try fragment(row, host, now, deletions, store)
             } catch {
                 throw .storage(error)
             }
@@ -154,6 +163,7 @@ package enum CounterIncrements {
         _ row: Row,
         _ host: [UInt8],
         _ now: Int64,
+        _ deletions: CounterDeletions,
         _ store: TableStore
     ) throws(StorageError) -> [UInt8] {
         return try row.key.withView { (key) throws(StorageError) in
@@ -174,6 +184,11 @@ package enum CounterIncrements {
                         found: "another row"
                     )
                 )
+            }
+            for column in row.sums.keys {
+                let deleted = deletions.timestamp(of: column, in: CounterDeletions.Row(table: row.table, key: row.key))
+                if let own = counts[column], own.timestamp <= deleted { counts[column] = nil }
+                horizon = max(horizon, deleted &+ 1)
             }
             var writer = ByteWriter(capacity: 64)
             RowEncoder.begin(liveness: nil, base: horizon, to: &writer)
