@@ -48,6 +48,15 @@ extension Node {
         let mutation: [UInt8]
     }
 
+    /// Whether an update takes a row out of a view. That goes to all replicas: a node that replaces a lost one never sees the old
+    /// row, and so could not take it out of the replica that the lost one was paired with.
+    private static func removesRow(_ value: [UInt8]) -> Bool {
+        value.withView { view in
+            guard let row = try? RowFragment(view) else { return false }
+            return row.isStrict ? row.liveness?.isTakenBack == true : row.deletion != nil
+        }
+    }
+
     /// An update by partitions, without views that were dropped since.
     private func pieces(of update: ViewUpdate, _ store: ShardStore) -> [Piece] {
         struct Place: Hashable {
@@ -59,7 +68,7 @@ extension Node {
         var rows: [Place: [ViewUpdate.Row]] = [:]
         for row in update.rows {
             let token = row.key.withView { Key.token(of: $0) }
-            let place = Place(view: row.view, token: token, base: row.base)
+            let place = Place(view: row.view, token: token, base: Self.removesRow(row.value) ? nil : row.base)
             if rows[place] == nil { order.append(place) }
             rows[place, default: []].append(row)
         }
