@@ -2,6 +2,7 @@
 
 package import Access
 internal import Bytes
+internal import Cluster
 package import Environment
 package import Model
 package import Storage
@@ -31,6 +32,7 @@ package final class Node: Sendable {
     let transactions: TransactionRegistry = TransactionRegistry()
     let writeTimes: WriteTimes = WriteTimes()
     let removals: RemovalTimes
+    private let predecessors: Predecessors = Predecessors()
     package let intents: WriteIntents = WriteIntents()
     private let recorder: Mutex<(any ChangeRecorder)?> = Mutex(nil)
     /// Set by the document layer at the start.
@@ -196,7 +198,11 @@ package final class Node: Sendable {
         _ plan: @escaping @Sendable (Schema) throws(Failure) -> [SchemaEdit],
         done: @escaping @Sendable (Result<Schema, SchemaChangeError<Failure>>) -> Void
     ) {
-        if let member { return member.changeSchema(plan, done: done) }
+        let hasLineage = proxy.isEnabled(.tableLineage)
+        let completed = { @Sendable [predecessors] (schema: Schema) throws(Failure) -> [SchemaEdit] in
+            predecessors.completing(try plan(schema), of: schema, isEnabled: hasLineage)
+        }
+        if let member { return member.changeSchema(completed, done: done) }
         guard !isSchemaKept else {
             let text = "a cluster manages the schema of the data folder \(options.dataDirectory): the node would undo this"
                 + " change at its next start, and drop new tables with their rows; start it and make the change there"
@@ -204,7 +210,7 @@ package final class Node: Sendable {
         }
         let random = environment.random
         let version = UUID(random: random.next(), random.next())
-        changeHere(plan, version: version, isDecided: false, done: done)
+        changeHere(completed, version: version, isDecided: false, done: done)
     }
 
     /// The keyspaces and tables that aren't the system's, as edits of an empty schema.
@@ -304,6 +310,7 @@ package final class Node: Sendable {
             published.withLock { schema in
                 if new.epoch > schema.epoch {
                     removals.note(from: schema, to: new, at: environment.clock.monotonicNanoseconds())
+                    predecessors.note(from: schema, to: new)
                     schema = new
                 }
                 publishedEpoch.store(schema.epoch, ordering: .releasing)
@@ -390,6 +397,15 @@ package final class Node: Sendable {
         case false?:
             environment.background.schedule(after: 1_000_000_000) { [self] in settleSchema(without: kept, done: {}) }
         }
+    }
+
+    /// Refuses all further writes to tables that are about to go, by storage id.
+    func refuseWrites(to tables: [UUID], done: @escaping @Sendable () -> Void) {
+        let unsettled = state.withLock { $0.unsettled.union(tables) }
+        onEachShard({ shard, finish in
+            shard.store.note(unsettled: unsettled)
+            finish(nil)
+        }, done: { _ in done() })
     }
 
     /// Whether the node takes no more changes.

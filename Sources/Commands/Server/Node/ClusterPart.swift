@@ -387,8 +387,8 @@ extension Endpoint {
 extension TableSchema {
     /// Whether its rows are elsewhere than those of an earlier state, and nothing else has changed.
     fileprivate func wasEmptied(since former: TableSchema) -> Bool {
-        id == former.id && storageID != former.storageID && columns == former.columns && options == former.options
-            && indexes == former.indexes
+        id == former.id && storageID != former.storageID && columns == former.columns && indexes == former.indexes
+            && options.all.elementsEqual(former.options.all, by: ==)
     }
 }
 

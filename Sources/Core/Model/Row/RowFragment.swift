@@ -9,11 +9,14 @@ package struct Liveness: Hashable, Sendable {
     @usableFromInline package let timestamp: Int64
     /// The time to live in seconds; 0 when it doesn't expire.
     @usableFromInline package let ttl: UInt32
+    /// Orders the livenesses of a view's row that have the same timestamp (`ViewProjection`); 0 elsewhere, and without a TTL.
+    @usableFromInline package let rank: UInt32
     /// When it expires, in seconds since 1970; 0 when it doesn't.
     @usableFromInline package let expiry: Int64
 
     @export(implementation)
-    package init(timestamp: Int64, ttl: UInt32 = 0, expiry: Int64 = 0) {
+    package init(timestamp: Int64, ttl: UInt32 = 0, expiry: Int64 = 0, rank: UInt32 = 0) {
+        self.rank = rank
         self.timestamp = timestamp
         self.ttl = ttl
         self.expiry = expiry
@@ -29,9 +32,9 @@ package struct Liveness: Hashable, Sendable {
     /// - Parameters:
     ///   - expiry: until when that was to hold, in seconds since 1970; 0 when it doesn't expire.
     ///   - localTime: when it is taken back, in seconds since 1970: the start of its grace period.
-    package static func takingBack(_ timestamp: Int64, until expiry: Int64 = 0, at localTime: Int64) -> Liveness {
+    package static func takingBack(_ timestamp: Int64, until expiry: Int64 = 0, rank: UInt32 = 0, at localTime: Int64) -> Liveness {
         let end = UInt32(min(max(expiry, 0), endMax))
-        return Liveness(timestamp: timestamp, ttl: takingBackTTL + end, expiry: localTime)
+        return Liveness(timestamp: timestamp, ttl: takingBackTTL + end, expiry: localTime, rank: rank)
     }
 
     /// Whether it only takes back what was.
@@ -42,7 +45,7 @@ package struct Liveness: Hashable, Sendable {
 
     /// The same, taken back at another time.
     package func takenBack(at localTime: Int64) -> Liveness {
-        Liveness(timestamp: timestamp, ttl: ttl, expiry: localTime)
+        Liveness(timestamp: timestamp, ttl: ttl, expiry: localTime, rank: rank)
     }
 
     /// Whether it holds at `now`, in seconds since 1970.
@@ -53,6 +56,7 @@ package struct Liveness: Hashable, Sendable {
     /// with cells; then what takes it back.
     package func supersedes(_ other: Liveness) -> Bool {
         if timestamp != other.timestamp { return timestamp > other.timestamp }
+        if rank != other.rank { return rank > other.rank }
         if end != other.end { return end > other.end }
         if isTakenBack != other.isTakenBack { return isTakenBack }
         if expiry != other.expiry { return expiry > other.expiry }
@@ -184,7 +188,7 @@ package struct Cell {
 ///     header   = bits: 01 liveness, 02 liveness expires, 04 row deletion, 08 base timestamp,
 ///                10 strict: the row is there only as long as its liveness holds, and of two fragments the
 ///                   one with the later liveness counts alone (rows of materialized views)
-///     liveness = timestamp (signed varint) [ttl (varint) expiry (signed varint)]
+///     liveness = timestamp (signed varint) [ttl + rank * 2^32 (varint) expiry (signed varint)]
 ///     deletion = timestamp (signed varint) local-time (signed varint)
 ///     base     = timestamp (signed varint); without it the liveness's is the base
 ///     cell     = column (varint) flags (1 byte)
@@ -254,9 +258,9 @@ package struct RowFragment {
         if header & RowFragment.hasLiveness != 0 {
             base = try reader.readSignedVarint()
             if header & RowFragment.hasExpiry != 0 {
-                let ttl = try reader.readCount(max: Int(UInt32.max))
+                let ttl = try reader.readCount(max: header & RowFragment.strict == 0 ? Int(UInt32.max) : .max)
                 let expiry = try reader.readSignedVarint()
-                liveness = Liveness(timestamp: base, ttl: UInt32(ttl), expiry: expiry)
+                liveness = Liveness(timestamp: base, ttl: UInt32(truncatingIfNeeded: ttl), expiry: expiry, rank: UInt32(ttl >> 32))
             } else {
                 liveness = Liveness(timestamp: base)
             }
@@ -392,7 +396,7 @@ package enum RowEncoder {
         if let liveness {
             writer.appendSignedVarint(liveness.timestamp)
             if liveness.ttl != 0 {
-                writer.appendVarint(UInt64(liveness.ttl))
+                writer.appendVarint(UInt64(liveness.ttl) | UInt64(liveness.rank) << 32)
                 writer.appendSignedVarint(liveness.expiry)
             }
         }

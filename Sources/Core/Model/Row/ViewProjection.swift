@@ -82,6 +82,9 @@ package struct ViewProjection: Sendable {
         self.roles = roles
     }
 
+    /// Whether several columns decide, so that ties need a `Liveness.rank`.
+    package var needsRanks: Bool { deciding.count > 1 }
+
     /// Whether a row is there only as long as its liveness holds.
     private var isStrict: Bool { !deciding.isEmpty }
 
@@ -164,7 +167,7 @@ package struct ViewProjection: Sendable {
 
     private func takingBack(_ place: Place, _ now: Int64) -> Entry {
         var value = ByteWriter(capacity: 24)
-        let liveness = place.liveness.map { Liveness.takingBack($0.timestamp, until: $0.expiry, at: now) }
+        let liveness = place.liveness.map { Liveness.takingBack($0.timestamp, until: $0.expiry, rank: $0.rank, at: now) }
         RowEncoder.begin(liveness: liveness, isStrict: true, to: &value)
         return Entry(key: place.key, value: value.array)
     }
@@ -211,7 +214,7 @@ package struct ViewProjection: Sendable {
                 guard cell.flags.contains(.expiring) else { continue }
                 if first.map({ cell.localTime < $0.localTime }) ?? true { first = cell }
             }
-            liveness = Liveness(timestamp: timestamp, ttl: first?.ttl ?? 0, expiry: first?.localTime ?? 0)
+            liveness = Liveness(timestamp: timestamp, ttl: first?.ttl ?? 0, expiry: first?.localTime ?? 0, rank: rank(of: cells))
         }
         for (place, type, condition) in conditions {
             guard values[place].withView({ condition.isMet(by: $0, of: type) }) else { return nil }
@@ -229,16 +232,29 @@ package struct ViewProjection: Sendable {
         return plain + (timestamp - plain) / (16 * Int64(count))
     }
 
+    /// Grows when a deciding cell gives way to one with the same timestamp that expires later, or at all. The row's own expiry,
+    /// which is the earliest, may then stay or fall.
+    private func rank(of cells: [Cell?]) -> UInt32 {
+        guard view.options.lineage.ranksTies else { return 0 }
+        // Seconds since 2026 leave room for expiries that add up to 68 years.
+        let start: Int64 = 1_767_225_600
+        let limit = Int64(Int32.max)
+        var sum: Int64 = 0
+        for case let cell? in cells where cell.flags.contains(.expiring) { sum += min(max(cell.localTime, start + 1) - start, limit) }
+        return UInt32(min(sum, limit))
+    }
+
     /// The key of a row in the view; nil if it is too large to be one.
     private func key(_ values: [[UInt8]]) -> [UInt8]? {
         let count = view.partitionKey.count
         var partitionKey = ByteWriter(capacity: 64)
-        for place in places[..<count] {
-            guard values[place].count <= Self.keySizeMax else { return nil }
+        for (place, column) in zip(places, view.partitionKey) {
+            let value = view.options.lineage.padsKeys ? column.type.padded(values[place]) : values[place]
+            guard value.count <= Self.keySizeMax else { return nil }
             if count == 1 {
-                partitionKey.append(values[place])
+                partitionKey.append(value)
             } else {
-                values[place].withView { Key.appendCompositePart($0, to: &partitionKey) }
+                value.withView { Key.appendCompositePart($0, to: &partitionKey) }
             }
         }
         let clusteringSize = places[count...].reduce(0) { $0 + values[$1].count }

@@ -11,6 +11,7 @@ internal import Synchronization
 // forms, 4 included. 6 is the folder name and the collection definition, and then the table in one of the other forms; only in
 // it may an index have a definition (docs/formats/schema.md). 7 is the column masks, and then the table in one of the other forms.
 // 8 says that a drop time hides cells of a column that the table has, and then the table comes in one of the other forms.
+// 9 says that the rows of a view have ranks, and then the view comes in one of the other forms.
 
 private let formatVersion: UInt8 = 1
 private let indexedVersion: UInt8 = 2
@@ -20,6 +21,7 @@ private let compactVersion: UInt8 = 5
 private let collectionVersion: UInt8 = 6
 private let masksVersion: UInt8 = 7
 private let dropTimesVersion: UInt8 = 8
+private let ranksVersion: UInt8 = 9
 
 /// The ids of dropped columns by name. They are stored as an option, which earlier releases skip.
 private let droppedIDsOption: String = "dropped_column_ids"
@@ -35,6 +37,7 @@ private struct TableHead {
     /// The user-defined types that the table's columns are made of.
     var types: [String: UserType] = [:]
     var isCompact = false
+    var ranksTies = false
     var folderName: String?
     var collection: [UInt8]?
     var masks: ColumnMasks = ColumnMasks()
@@ -89,10 +92,10 @@ extension ByteReader {
 
     fileprivate mutating func readVersion() throws(MalformedBytes) -> UInt8 {
         let version = try readByte()
-        guard (formatVersion...dropTimesVersion).contains(version) else {
+        guard (formatVersion...ranksVersion).contains(version) else {
             throw MalformedBytes(
                 offset: offset - 1,
-                expected: "schema format \(dropTimesVersion), not \(version) of a newer Tholos"
+                expected: "schema format \(ranksVersion), not \(version) of a newer Tholos"
             )
         }
         return version
@@ -108,6 +111,10 @@ extension ByteReader {
 
     fileprivate mutating func readTableHead() throws(MalformedBytes) -> TableHead {
         var head = TableHead(version: try readVersion())
+        if head.version == ranksVersion {
+            head.ranksTies = true
+            head.version = try readVersion()
+        }
         if head.version == dropTimesVersion { head.version = try readVersion() }
         if head.version == masksVersion {
             head.masks = try ColumnMasks(from: &self)
@@ -182,6 +189,7 @@ extension TableSchema {
     package func encode(to writer: inout ByteWriter) { writer.append(encoded) }
 
     private func encodeParts(to writer: inout ByteWriter) {
+        if options.lineage.ranksTies { writer.append(ranksVersion) }
         if dropTimes.affectsReads { writer.append(dropTimesVersion) }
         if !masks.isEmpty {
             writer.append(masksVersion)
@@ -268,7 +276,8 @@ extension TableSchema {
             throw MalformedBytes(offset: reader.offset, expected: "the columns of a table")
         }
         var droppedIDs: [String: String] = [:]
-        let options = try TableOptions(from: &reader, droppedIDs: &droppedIDs)
+        var options = try TableOptions(from: &reader, droppedIDs: &droppedIDs)
+        options.lineage.ranksTies = head.ranksTies
         for index in dropped.indices { dropped[index].id = droppedIDs[dropped[index].name].flatMap { UInt32($0) } }
         var nextIndexID: UInt32 = 1
         var indexes: [IndexSchema] = []
@@ -386,7 +395,7 @@ extension IndexSchema {
 extension TableOptions {
     /// Appends name, kind and value of each option.
     fileprivate func encode(droppedIDs: [String: String], to writer: inout ByteWriter) {
-        var all = all
+        var all = all + lineage.options
         if !droppedIDs.isEmpty { all.append((droppedIDsOption, .map(droppedIDs))) }
         writer.appendVarint(all.count)
         for (name, value) in all {
@@ -426,7 +435,7 @@ extension TableOptions {
             default: throw MalformedBytes(offset: reader.offset - 1, expected: "an option's kind")
             }
             if name == droppedIDsOption, case .map(let ids) = value { droppedIDs = ids }
-            _ = set(name, value)
+            if !set(name, value) { lineage.read(name, value) }
         }
     }
 }

@@ -41,6 +41,9 @@ package struct TableOptions: Hashable, Sendable {
     /// Shown only where it is set, too.
     package var partitionRateLimit: PartitionRateLimit = PartitionRateLimit()
 
+    /// Stored with the options, but not among `all`.
+    package var lineage: TableLineage = TableLineage()
+
     package static let defaultTombstoneGC: Map = [:]
 
     package init() {}

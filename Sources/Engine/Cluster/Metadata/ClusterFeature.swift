@@ -39,6 +39,7 @@ package enum ClusterFeature: String, Sendable {
     case documentRoles = "SCRAM-SHA-1, custom roles and the roles clusterMonitor, clusterAdmin, backup and restore"
     case columnMasks = "column masks"
     case readdedColumns = "adding a dropped column again"
+    case tableLineage = "records of a table's predecessors"
     case partitionRateLimits = "partition rate limits"
     case vectorIndexes = "vector indexes"
     case replicationChanges = "changing the replication of a keyspace"
@@ -70,6 +71,7 @@ package enum ClusterFeature: String, Sendable {
         case .firstReplicas: .safeguards
         case .clockOffsets, .restoreEvents: .majorities
         case .writeMarks: .safeguards
+        case .tableLineage: .safeguards
         case .documentRoles: .replicationChanges
         case .pendingIndexes, .writeIntents: .majorities
         case .collections, .roles, .columnMasks, .readdedColumns, .partitionRateLimits, .vectorIndexes: .documents

@@ -359,7 +359,8 @@ package final class QueryProcessor: Sendable {
                 readerCount: readerCount ?? node.shards.count,
                 answerMax: limits.answerBytesMax,
                 memory: memory,
-                explained: explained
+                explained: explained,
+                retypedColumns: schema.retypedColumns(boundBy: planned.bind, names: parsed.markers.map(\.name), in: text)
             )
         }
         guard case .explain(let statement, let analyzes) = parsed.statement else {

@@ -50,7 +50,8 @@ package final class PreparedStatement: Sendable {
         readerCount: Int,
         answerMax: Int,
         memory: StatementMemory? = nil,
-        explained: PreparedStatement? = nil
+        explained: PreparedStatement? = nil,
+        retypedColumns: [ColumnSchema] = []
     ) {
         self.explained = explained
         self.text = text
@@ -80,16 +81,17 @@ package final class PreparedStatement: Sendable {
             pointReaders = ShardReaders(count: 0)
             slice = short.flatMap { PreparedSlice($0, readerCount: readerCount) }
         }
-        id = PreparedStatement.id(text, parsed.statement.isQualified ? nil : keyspace)
+        id = PreparedStatement.id(text, parsed.statement.isQualified ? nil : keyspace, retypedColumns)
     }
 
-    /// The id follows nothing but what clients send: they take no other one when they prepare again, after
-    /// a restart, a `USE` or a `DROP` and `CREATE` of the table.
-    private static func id(_ text: String, _ keyspace: String?) -> StatementID {
+    /// The id follows what clients send: they take no other one when they prepare again, after a restart, a `USE` or a `DROP`
+    /// and `CREATE` of the table. They also keep serializing for the old types, so a new type must give a new id.
+    private static func id(_ text: String, _ keyspace: String?, _ retypedColumns: [ColumnSchema]) -> StatementID {
         var writer = ByteWriter(capacity: text.utf8.count + 64)
         writer.append(utf8: keyspace ?? "")
         writer.append(0)
         writer.append(utf8: text)
+        for column in retypedColumns { writer.append(utf8: "\0\(column.name) \(column.type)") }
         return StatementID(Checksum.xxh3Wide(writer.view))
     }
 
@@ -143,7 +145,7 @@ package final class PreparedStatement: Sendable {
 
     /// Whether its markers stand for the same as those of another plan, which clients may know.
     func binds(as other: PreparedStatement) -> Bool {
-        bind.columns.identifier == other.bind.columns.identifier
+        id == other.id && bind.columns.identifier == other.bind.columns.identifier
     }
 
     /// Whether clients may know other columns than `result`: those from before a change of the table.

@@ -19,6 +19,8 @@ struct ListContents {
     private static let chunkSize: Int = 512
 
     private(set) var count: Int
+    /// Values are kept and compared in their padded form.
+    private let elementType: CQLType
     private let original: Original
     /// The elements in the order of their paths.
     ///
@@ -29,7 +31,12 @@ struct ListContents {
     /// The values whose original paths are removed.
     private var removed: Set<[UInt8]> = []
 
-    init(_ elements: [RowImage.Element]) {
+    /// - Parameter type: the list's.
+    init(_ stored: [RowImage.Element], of type: CQLType) {
+        let element: CQLType = if case .list(let element, _) = type { element } else { .blob }
+        let elements =
+            element.hasUserType ? stored.map { RowImage.Element(path: $0.path, value: element.padded($0.value)) } : stored
+        elementType = element
         count = elements.count
         original = Original(elements)
         chunks = stride(from: 0, to: count, by: Self.chunkSize).map { Array(elements[$0...].prefix(Self.chunkSize)) }
@@ -51,7 +58,7 @@ struct ListContents {
     mutating func pathsToRemove(_ values: [ByteView]) throws(CQLError) -> [[UInt8]] {
         var found: Set<[UInt8]> = []
         for view in values {
-            let value: [UInt8] = view.array
+            let value: [UInt8] = elementType.padded(view.array)
             let first: [[UInt8]] = removed.insert(value).inserted ? original.paths[value] ?? [] : []
             let paths: [[UInt8]] = first + (written.removeValue(forKey: value) ?? [])
             try charge(16 + value.count / 8 + 32 * paths.count)
@@ -67,7 +74,7 @@ struct ListContents {
         for cell in cells {
             try charge(32 + chunks.count / 16)
             if cell.flags.contains(.collectionDeletion) {
-                self = ListContents([])
+                self = ListContents([], of: .list(elementType, frozen: false))
                 continue
             }
             let path: [UInt8] = cell.path.array
@@ -76,7 +83,7 @@ struct ListContents {
                 if chunks[chunk].isEmpty { chunks.remove(at: chunk) }
                 count -= 1
             }
-            if cell.flags.hasValue { insert(RowImage.Element(path: path, value: cell.value.array)) }
+            if cell.flags.hasValue { insert(RowImage.Element(path: path, value: elementType.padded(cell.value.array))) }
         }
     }
 

@@ -396,7 +396,7 @@ final class WriteBuilder: @unchecked Sendable {  // Owner: a shard's executor, o
     /// The list that changes of one column read in the row whose key is in `key`; nil if they read none.
     private func list(for changes: ArraySlice<CellChange>, in row: RowImage?) -> ListContents? {
         guard let row, let column = changes.first?.column, column.type.isMultiCell, changes.contains(where: \.needsRead) else { return nil }
-        let list = lists[key.array]?[column.id] ?? ListContents(row.elements(of: column))
+        let list = lists[key.array]?[column.id] ?? ListContents(row.elements(of: column), of: column.type)
         lists[key.array, default: [:]][column.id] = list
         return list
     }

@@ -1,0 +1,71 @@
+# SPDX-License-Identifier: Apache-2.0
+"""A change of a type garbles neither the values of prepared statements nor those that are stored."""
+
+import pytest
+from cassandra import DriverException
+
+from test_decimal_keys import run, texts, wait_for_texts
+
+TABLE = "CREATE TABLE t (k int PRIMARY KEY, price {}, other int)"
+READD = ["ALTER TABLE t DROP price", "ALTER TABLE t ADD price float"]
+CHANGES = {
+    "added": READD,
+    "twice": READD * 2,
+    "recreated": ["DROP TABLE t", TABLE.format("float")],
+    "migrated": ["DROP TABLE t", "CREATE TABLE t (k int PRIMARY KEY, other int)", READD[1], "TRUNCATE t"],
+}
+
+
+@pytest.mark.parametrize("change", CHANGES)
+def test_old_markers_fail(session, change):
+    run(session, TABLE.format("int"))
+    writes = ["INSERT INTO t (price, k) VALUES (?, ?)", "UPDATE t SET price = :amount WHERE k = :id"]
+    prepared = [session.prepare(text) for text in writes]
+    unaffected = session.prepare("UPDATE t SET other = ?, price = 1 WHERE k = ?")
+    run(session, *CHANGES[change])
+    for text, old in zip(writes, prepared, strict=True):
+        session.execute(session.prepare(text), (2.5, 0))
+        for _ in range(2):
+            with pytest.raises(DriverException, match="ID mismatch"):
+                session.execute(old, (1999, 0))
+        assert texts(session, "SELECT price FROM t") == ["2.5"]
+    session.execute(unaffected, (7, 0))
+    assert texts(session, "SELECT other FROM t") == ["7"]
+
+
+def test_statements_outlive_changes_that_keep_their_types(session):
+    run(session, "CREATE TYPE money (cents int)", TABLE.format("frozen<money>"))
+    insert = session.prepare("INSERT INTO t (k, price) VALUES (0, ?)")
+    changes = [
+        ["ALTER TABLE t DROP price", "ALTER TABLE t ADD price frozen<money>"],
+        ["ALTER TYPE money ADD currency text"],
+        ["DROP TABLE t", TABLE.format("frozen<money>")],
+    ]
+    for cents, change in enumerate(changes):
+        run(session, *change)
+        session.execute(insert, [(cents,)])
+        assert texts(session, "SELECT price.cents FROM t") == [str(cents)]
+    run(session, "DROP TABLE t", "DROP TYPE money", "CREATE TYPE money (cents float)", TABLE.format("frozen<money>"))
+    with pytest.raises(DriverException, match="ID mismatch"):
+        session.execute(insert, [(1999,)])
+
+
+@pytest.mark.parametrize(
+    ("kind", "shape"),
+    [("place", "%s"), ("list<place>", "[%s]"), ("map<int, place>", "{1: %s}"), ("tuple<place, int>", "(%s, 1)")],
+)
+def test_old_values_equal_their_literals(session, kind, shape):
+    oslo, rome = shape % "{city: 'Oslo'}", shape % "{city: 'Rome'}"
+    run(
+        session,
+        "CREATE TYPE place (city text)",
+        f"CREATE TABLE t (k int PRIMARY KEY, home frozen<{kind}>, visits list<frozen<{kind}>>)",
+        f"INSERT INTO t (k, home, visits) VALUES (1, {oslo}, [{rome}, {oslo}, {rome}])",
+        "ALTER TYPE place ADD country text",
+        "CREATE MATERIALIZED VIEW v AS SELECT k, home FROM t WHERE k IS NOT NULL AND home IS NOT NULL PRIMARY KEY (home, k)",
+    )
+    wait_for_texts(session, f"SELECT k FROM v WHERE home = {oslo}", ["1"])
+    run(session, f"UPDATE t SET home = {rome}, visits = visits - [{rome}] WHERE k = 1")
+    assert len(session.execute("SELECT visits FROM t").one().visits) == 1
+    wait_for_texts(session, f"SELECT k FROM v WHERE home = {rome}", ["1"])
+    wait_for_texts(session, "SELECT k FROM v", ["1"])
