@@ -78,7 +78,7 @@ extension ClusterMember {
         let hasMoved = view.placementEpoch > adoption.epoch
         // To make snapshots of many tables that are gone takes long, and what others ask for meanwhile is of none of them.
         if !hasMoved, node.onlyLosesTables(to: metadata.schema) { serve(upTo: metadata.epoch) }
-        node.follow(metadata.schema) { [self] result in
+        LateWrites(node: node, coordinator: coordinator).follow(metadata.schema, isFirst: adoption.epoch == 0) { [self] result in
             // Each shard has had a turn since requests go by the new view. What it had given to another before that, as a node
             // on its own does without asking for an epoch, is in the other's queue: it is done now, or refused.
             node.onEachShard({ shard, finish in
@@ -280,11 +280,7 @@ extension ClusterMember {
         let version = UUID(random: random.next(), random.next())
         adoption.own.insert(version)
         let epoch = group.metadata.epoch
-        let change = MetadataChange.schema(
-            edits,
-            base: group.metadata.schema.epoch,
-            version: version
-        )
+        let base = group.metadata.schema.epoch
         let answer = { @Sendable [self, edits] (result: Result<UInt64, MetadataFailure>) in
             // It may still happen: then no statement tells clients of it.
             if case .failure = result { adoption.own.remove(version) }
@@ -294,7 +290,9 @@ extension ClusterMember {
                 whenAdopted { [self] in
                     adoption.own.remove(version)
                     awaitReplicationBriefly(after: edits) { [self] in
-                        whenOthersHaveAdopted(decided) { [self] in done(.success(node.schema)) }
+                        whenOthersHaveAdopted(decided) { [self] in
+                            nameLaggingNodes(behind: decided, after: edits, of: schema) { [self] in done(.success(node.schema)) }
+                        }
                     }
                 }
             case .failure(.refused(.schemaChanged)): whenAdopted { [self] in attempt(plan, until: end, done) }
@@ -307,8 +305,15 @@ extension ClusterMember {
                 done(.failure(.cluster(Self.sentence(failure))))
             }
         }
-        flushEverywhere(node.tablesToKeep(before: edits, of: schema).map(\.table.storageID)) { [self] in
-            propose(change, done: answer)
+        flushEverywhere(node.tablesToKeep(before: edits, of: schema).map(\.table.storageID)) { [self, edits] in
+            findAbsentNodes(before: edits, of: schema) { [self] absent in
+                guard let reason = refusal(of: edits, of: schema, without: absent) else {
+                    return propose(.schema(naming(absent, in: edits, of: schema), base: base, version: version), done: answer)
+                }
+                adoption.own.remove(version)
+                endTurn()
+                done(.failure(.untimely(reason)))
+            }
         }
     }
 

@@ -431,7 +431,7 @@ package struct SnapshotFacts: Sendable, Equatable {
 /// A snapshot's table as it was, and the paths of its SSTables with the tokens for which each is live.
 package struct SnapshotContents: Sendable {
     package let table: TableSchema
-    package let files: [(path: String, ranges: [TokenRange])]
+    package var files: [(path: String, ranges: [TokenRange])]
 }
 
 /// A snapshot could not be made, listed, read or taken away.

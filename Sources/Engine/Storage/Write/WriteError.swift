@@ -35,9 +35,8 @@ package enum WriteError: Error, Sendable, CustomStringConvertible {
         switch self {
         case .unknownTable(let id): "the table with storage id \(id) no longer exists"
         case .unsettled(let table):
-            "\(table) refuses writes because a DROP, TRUNCATE or ALTER failed but may still take effect after"
-                + " a crash; writes resume when DATA/metadata can be written,"
-                + " so check its disk"
+            "\(table) refuses writes because a DROP, TRUNCATE or ALTER is not stored yet and may still take effect;"
+                + " writes resume when DATA/metadata can be written, so check its disk if this lasts"
         case .tooLarge(let size, let limit):
             "a mutation of \(size) bytes is above the limit of \(limit) bytes; write less at once"
         case .commitLog(let error): error.description

@@ -1,0 +1,115 @@
+# SPDX-License-Identifier: Apache-2.0
+"""A node that has missed a change of the catalog, or a deletion, loses and revives nothing.
+
+Nodes 1 to 3 are the data center east, and node 4 is west. They take turns in running, as if the link between them were down.
+"""
+
+import pymongo
+import pytest
+from cassandra import ConsistencyLevel
+from cassandra.protocol import ConfigurationException
+
+from processes import wait_for, wait_for_value
+from test_cluster import Nodes, admin
+from test_decimal_keys import run
+
+KEYSPACE = "CREATE KEYSPACE {} WITH replication = {{'class': 'NetworkTopologyStrategy', {}}}"
+TABLE = "CREATE TABLE k.{} (k int, c int, v text, PRIMARY KEY (k, c))"
+
+
+def wait_until_all_are_up(nodes):
+    wait_for(lambda: all(admin(nodes, number, "status").count("UN ") == 4 for number in (1, 2, 3, 4)))
+
+
+def rows(session, query):
+    return sorted(map(tuple, session.execute(query)))
+
+
+@pytest.fixture(scope="module")
+def nodes(tmp_path_factory):
+    running = Nodes(tmp_path_factory.mktemp("cluster"), "127.0.173")
+    settings = tmp_path_factory.mktemp("settings")
+    for center in ("east", "west"):
+        (settings / center).write_text(f"data_center: {center}\n")
+    try:
+        running.run("up", 3, "--shards", "1", "--config", settings / "east")
+        running.run("add", "--config", settings / "west")
+        wait_until_all_are_up(running)
+        keyspaces = {"k": "'east': 3, 'west': 1", "east": "'east': 3", "west": "'west': 1", "pairs": "'east': 2"}
+        run(running.connect(1), *(KEYSPACE.format(*item) for item in keyspaces.items()))
+        yield running
+    finally:
+        running.close()
+
+
+def test_writes_after_a_missed_change_are_kept(nodes):
+    changes = {
+        "truncated": ["TRUNCATE k.truncated"],
+        "recreated": ["DROP TABLE k.recreated", TABLE.format("recreated").replace("v text", "added int, v text")],
+    }
+    east = nodes.connect(1, level=ConsistencyLevel.ALL)
+    for name in changes:
+        run(east, TABLE.format(name), f"INSERT INTO k.{name} (k, c, v) VALUES (0, 0, 'old')")
+        run(east, f"INSERT INTO k.{name} (k, c, v) VALUES (9, 0, 'old') USING TIMESTAMP {2**62}")
+    run(
+        east,
+        "CREATE MATERIALIZED VIEW k.by_c AS SELECT * FROM k.truncated WHERE k IS NOT NULL AND c IS NOT NULL PRIMARY KEY (c, k)",
+        "CREATE TABLE k.counts (k int PRIMARY KEY, n counter)",
+    )
+    with pymongo.MongoClient(f"{nodes.net}.1", 27017, directConnection=True) as client:
+        for database in (client.k, client.west):
+            database.orders.insert_one({})
+        nodes.run("kill", 4)
+        client.k.orders.drop()
+        with pytest.raises(pymongo.errors.OperationFailure, match="west.orders while a quorum"):
+            client.west.orders.drop()
+    with pytest.raises(ConfigurationException, match="k.counts while a quorum"):
+        east.execute("TRUNCATE k.counts")
+    east = nodes.connect(1)
+    for name, statements in changes.items():
+        run(east, *statements, *(f"INSERT INTO k.{name} (k, c, v) VALUES ({key}, 0, 'east')" for key in (2, 3, 4)))
+    for number in (1, 2, 3):
+        nodes.run("kill", number)
+
+    nodes.run("start", 4)
+    west = nodes.connect(4, level=ConsistencyLevel.LOCAL_QUORUM)
+    for name in changes:
+        run(west, f"INSERT INTO k.{name} (k, c) VALUES (0, 0)", f"INSERT INTO k.{name} (k, c, v) VALUES (1, 0, 'west')")
+        run(west, f"DELETE FROM k.{name} WHERE k = 3", f"DELETE FROM k.{name} WHERE k = 4 AND c >= 0")
+    for number in (1, 2, 3):
+        nodes.run("start", number)
+    wait_until_all_are_up(nodes)
+
+    east = nodes.connect(1, level=ConsistencyLevel.ALL)
+    for name in [*changes, "by_c"]:
+        wait_for_value(lambda name=name: rows(east, f"SELECT k, v FROM k.{name}"), [(0, None), (1, "west"), (2, "east")])
+    wait_for(lambda: "late-writes" not in admin(nodes, 4, "listsnapshots"))
+
+
+def test_missed_deletions_of_counters_and_of_view_rows(nodes):
+    third = nodes.connect(3, level=ConsistencyLevel.ALL)
+    deletions = ["FROM {}", "FROM {} AND c >= 0", "FROM {} AND c = 0", "n FROM {} AND c = 0", "FROM {} AND c > 0"]
+    increment = "UPDATE east.counts SET n = n + {0}, s = s + {0} WHERE k = {1} AND c = 0"
+    run(
+        third,
+        "CREATE TABLE east.counts (k int, c int, n counter, s counter static, PRIMARY KEY (k, c))",
+        "CREATE TABLE pairs.t (k int PRIMARY KEY, v int)",
+        "CREATE MATERIALIZED VIEW pairs.v AS SELECT * FROM pairs.t WHERE k IS NOT NULL AND v IS NOT NULL PRIMARY KEY (v, k)",
+        *(increment.format(1000, key) for key in range(10)),
+        *(f"INSERT INTO pairs.t (k, v) VALUES ({key}, {key + 100})" for key in range(30)),
+    )
+    wait_for_value(lambda: len(rows(third, "SELECT k FROM pairs.v")), 30)
+    nodes.run("kill", 3)
+    sessions = [nodes.connect(number, level=ConsistencyLevel.ONE) for number in (1, 2)]
+    run(sessions[0], *(f"DELETE FROM pairs.t WHERE k = {key}" for key in range(30)))
+    wait_for(lambda: not any(rows(one, f"SELECT k FROM pairs.v WHERE v = {key + 100}") for one in sessions for key in range(30)))
+
+    admin(nodes, 1, "pausehandoff")
+    first = nodes.connect(1)
+    run(first, *("DELETE " + deletions[key % 5].format(f"east.counts WHERE k = {key}") for key in range(10)))
+    nodes.run("start", 3)
+    wait_until_all_are_up(nodes)
+    for level, keys in ((ConsistencyLevel.QUORUM, range(5)), (ConsistencyLevel.ONE, range(5, 10))):
+        run(nodes.connect(3, level=level), *(increment.format(1, key) for key in keys))
+    expected = [(key, 1001 if key % 5 == 4 else 1, 1001 if key % 5 else 1) for key in range(10)]
+    assert rows(nodes.connect(1, level=ConsistencyLevel.ALL), "SELECT k, n, s FROM east.counts") == expected
