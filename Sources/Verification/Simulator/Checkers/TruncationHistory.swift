@@ -29,6 +29,9 @@ struct TruncationHistory {
         rows[row] = Row(storageID: storageID, time: time)
     }
 
+    /// A row of earlier data may show in this data too.
+    mutating func allow(_ row: Int64, in storageID: UUID) { if rows[row]?.storageID != storageID { rows[row]?.storageID = nil } }
+
     /// What is wrong with the rows that the table, or a view of it, has shown while all nodes went by one storage id.
     ///
     /// - Parameter time: until when what was acknowledged has to be there; nil if something may be missing.

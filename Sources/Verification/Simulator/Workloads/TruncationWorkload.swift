@@ -2,6 +2,7 @@
 
 internal import Environment
 internal import Model
+internal import Node
 
 /// Rows of a table that is truncated now and then, while a view of it comes and goes: what was acknowledged since the last
 /// TRUNCATE is there, nothing from before is, and in the end the view shows the same rows.
@@ -14,6 +15,7 @@ final class TruncationWorkload: Workload {
     private var random: SplitMix64
     private var history = TruncationHistory()
     private var lastRow: Int64 = 0
+    private var timestamps: [Int64: Int64] = [:]
 
     private static let table = "truncated"
     private static let view = "truncated_by_value"
@@ -52,9 +54,10 @@ final class TruncationWorkload: Workload {
         lastRow += 1
         let row = lastRow
         history.begin(row)
+        timestamps[row] = context.timestamp()
         let statement: ClientStatement =
             "INSERT INTO simulation.truncated (k, v) VALUES (\(row), \(row % Self.valueCount))"
-        context.send(ClientRequest(statement, timestamp: context.timestamp())) { [self, before = storageID] outcome in
+        context.send(ClientRequest(statement, timestamp: timestamps[row])) { [self, before = storageID] outcome in
             switch outcome {
             case .answer: history.acknowledge(row, in: storageID == before ? before : nil, at: context.now)
             case .refused: history.refuse(row)
@@ -81,6 +84,11 @@ final class TruncationWorkload: Workload {
     private func rows(_ answer: Answer) -> [Int64] { answer.rows.indices.compactMap { answer.integer($0, "k") } }
 
     private func check(_ rows: [Int64], of source: String, _ storageID: UUID, withAllUntil time: UInt64?) {
+        // A node that was absent hands on the writes that overlapped the TRUNCATE.
+        let table = context.members.lazy.compactMap { ($0.process as? DatabaseProcess)?.node.schema.table(storageID: storageID) }.first
+        if let begun = table?.options.lineage.absentNodes.values.min() {
+            for (row, timestamp) in timestamps where timestamp > begun { history.allow(row, in: storageID) }
+        }
         for fault in history.faults(reading: rows, of: storageID, withAllUntil: time) {
             violations.append(violation("\(source) at \(SimulatedTime.text(context.now)): \(fault)"))
         }

@@ -62,6 +62,7 @@ final class WorkloadContext {
     let mayDecideLocally: Bool
     /// Whether every node can read what it has at any time.
     let isAlwaysReadable: Bool
+    let hasPartitions: Bool
     /// The machines that belong to the cluster, or have yet to join or to leave it.
     var members: [Machine] { operations.members }
     /// What changes them.
@@ -84,6 +85,7 @@ final class WorkloadContext {
         let mayLoseNode = operations.expectsLastingFault || schedule.faults.contains { [.replace, .emptyDisk].contains($0.kind) }
         mayDecideLocally = operations.dataCenterCount == 1 || !mayLoseNode
         isAlwaysReadable = !schedule.faults.contains { $0.kind == .readErrors || $0.kind == .bitFlips }
+        hasPartitions = schedule.faults.contains { $0.kind == .partition }
         self.operations = operations
         self.nodeCount = nodeCount
         self.world = world
@@ -116,6 +118,9 @@ final class WorkloadContext {
 
     /// Whether no clock jumps so far that the outcome of a commit expires while it is retried.
     var keepsOutcomes: Bool { clockError < 9_000_000 }
+
+    /// Whether timestamps follow the order of requests.
+    var hasExactClocks: Bool { clockError == 0 }
 
     /// Whether there are several nodes, and so replicas.
     var isCluster: Bool { nodeCount > 1 }

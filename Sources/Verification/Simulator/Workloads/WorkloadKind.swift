@@ -13,6 +13,8 @@ package enum WorkloadKind: String, Sendable, CaseIterable {
     case counter
     case view
     case truncate
+    case missedChange = "missed-change"
+    case counterReset = "counter-reset"
     case document
     case unique
     case retry
@@ -41,6 +43,8 @@ package enum WorkloadKind: String, Sendable, CaseIterable {
         case .conditional, .list, .register, .set, .counter, .view, .document, .unique, .query, .capped, .cdc: [.read, .write]
         case .schema, .indexBuild, .catalog: [.write, .schemaChange]
         case .truncate: [.read, .write, .schemaChange]
+        case .missedChange: [.write]
+        case .counterReset: [.read, .write]
         case .commitRetry: [.transaction]
         case .writeOrder: [.read, .write]
         case .append: [.write, .transaction]
@@ -63,6 +67,8 @@ package enum WorkloadKind: String, Sendable, CaseIterable {
         case .counter: CounterWorkload(context)
         case .view: ViewWorkload(context)
         case .truncate: TruncationWorkload(context)
+        case .missedChange: MissedChangeWorkload(context)
+        case .counterReset: CounterResetWorkload(context)
         case .document: DocumentWorkload(context)
         case .unique: UniqueIndexWorkload(context)
         case .retry: RetryWorkload(context)

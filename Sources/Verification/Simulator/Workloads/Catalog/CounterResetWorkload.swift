@@ -1,0 +1,83 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Environment
+internal import Model
+
+/// Counters that are incremented, deleted and incremented again: each then shows the last increment alone.
+///
+/// The node that takes both increments is cut off during some of the deletions.
+final class CounterResetWorkload: Workload {
+    static let name: String = "counter-reset"
+
+    let sessionCount: Int = 1
+    let pauseFactor: Int = 4
+    let preparation: [String] = ["CREATE TABLE IF NOT EXISTS simulation.resets (k int, c int, n counter, PRIMARY KEY (k, c))"]
+    private(set) var violations: [Violation] = []
+    private let context: WorkloadContext
+    private var lastKey: Int = 0
+    private var isolationsLeft: Int = 3
+    /// The counters whose three writes were all acknowledged.
+    private var restarted: [Int] = []
+
+    init(_ context: WorkloadContext) { self.context = context }
+
+    func step(_ session: Int, _ done: @escaping () -> Void) {
+        lastKey += 1
+        let key = lastKey
+        let machine = context.coordinator()
+        context.send(increment(key, by: 1000), to: machine) { [self] first in
+            guard first.answer != nil else { return done() }
+            delete(key, without: machine) { [self] isDeleted in
+                guard isDeleted else { return done() }
+                context.send(increment(key, by: 1), to: machine) { [self] second in
+                    guard second.answer != nil else { return done() }
+                    restarted.append(key)
+                    context.send(read(key)) { [self] outcome in
+                        if let answer = outcome.answer { check(answer, key) }
+                        done()
+                    }
+                }
+            }
+        }
+    }
+
+    func finish(_ done: @escaping () -> Void) {
+        inSequence(min(restarted.count, 20)) { [self] index, next in
+            context.insist(read(restarted[index])) { [self] answer in
+                check(answer, restarted[index])
+                next()
+            }
+        } done: {
+            done()
+        }
+    }
+
+    private func delete(_ key: Int, without machine: Machine, _ done: @escaping (Bool) -> Void) {
+        let statements: [ClientStatement] = [
+            "DELETE FROM simulation.resets WHERE k = \(key)",
+            "DELETE FROM simulation.resets WHERE k = \(key) AND c >= 0",
+            "DELETE FROM simulation.resets WHERE k = \(key) AND c = 0",
+            "DELETE n FROM simulation.resets WHERE k = \(key) AND c = 0",
+        ]
+        let request = ClientRequest(statements[context.random.pick(0...3)])
+        let isolation = isolationsLeft > 0 && context.random.chance(0.5) ? Isolation(of: machine, context) : nil
+        if isolation != nil { isolationsLeft -= 1 }
+        context.send(request, to: isolation?.other ?? context.coordinator()) { outcome in
+            isolation?.end()
+            done(outcome.answer != nil)
+        }
+    }
+
+    private func increment(_ key: Int, by number: Int) -> ClientRequest {
+        ClientRequest("UPDATE simulation.resets SET n = n + \(number) WHERE k = \(key) AND c = 0")
+    }
+
+    private func read(_ key: Int) -> ClientRequest { ClientRequest("SELECT n FROM simulation.resets WHERE k = \(key) AND c = 0") }
+
+    private func check(_ answer: Answer, _ key: Int) {
+        let value = answer.rows.isEmpty ? 0 : answer.integer(0, "n") ?? 0
+        // A deletion from a clock that is behind deletes nothing.
+        guard value != 1, value != 1001 || context.hasExactClocks else { return }
+        violations.append(violation("counter \(key) was deleted and then incremented by 1, but is \(value)"))
+    }
+}
