@@ -3,7 +3,6 @@
 
 import pytest
 from cassandra import DriverException
-
 from test_decimal_keys import run, texts, wait_for_texts
 
 TABLE = "CREATE TABLE t (k int PRIMARY KEY, price {}, other int)"

@@ -8,7 +8,6 @@ import pymongo
 import pytest
 from cassandra import ConsistencyLevel
 from cassandra.protocol import ConfigurationException
-
 from processes import wait_for, wait_for_value
 from test_cluster import Nodes, admin
 from test_decimal_keys import run
