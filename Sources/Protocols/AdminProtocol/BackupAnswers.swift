@@ -1,5 +1,20 @@
 // SPDX-License-Identifier: Apache-2.0
 
+/// Tells one cluster from another.
+package struct ClusterIdentity: Codable, Sendable, Equatable {
+    /// It tells a copy of a data folder, which has the same ids, from its original.
+    package let name: String
+    /// The cluster's id, which outlasts its nodes, and their host ids, which stay when a lone node becomes a cluster.
+    package let ids: [String]
+
+    package init(name: String, ids: [String]) {
+        self.name = name
+        self.ids = ids
+    }
+
+    package func isSame(as other: ClusterIdentity) -> Bool { name == other.name && ids.contains(where: other.ids.contains) }
+}
+
 /// The answer to `backupschema`.
 package struct BackupSchema: Codable, Sendable, Equatable {
     /// Encoded schema edits, in base64.
@@ -14,6 +29,8 @@ package struct BackupSchema: Codable, Sendable, Equatable {
     package var warnings: [String]?
     /// The databases that have a history; nil from a node that does not know `backuptime`.
     package var histories: [String]?
+    /// Nil before release 0.4.0.
+    package var cluster: ClusterIdentity?
 
     package init(schema: String, statements: String) {
         self.schema = schema
@@ -42,6 +59,12 @@ package struct RestoreStep: Codable, Sendable, Equatable {
     package var warnings: [String]
     /// The roles that `restoreroles` creates.
     package var roles: [String]?
+    /// The restored tables whose names are in use.
+    package var existing: [String]?
+    /// The restored collections that come with a TTL index.
+    package var expiring: [String]?
+    /// The materialized views that are still being built.
+    package var unbuilt: [String]?
 
     package init(warnings: [String] = []) { self.warnings = warnings }
 }
@@ -54,6 +77,10 @@ package struct BackupTime: Codable, Sendable, Equatable {
     package var databases: [String]
     /// The time from which each of these histories is complete; nil from a node that does not know `backuprecords`.
     package var horizons: [Int64]?
+    /// Nil before release 0.4.0.
+    package var cluster: ClusterIdentity?
+    /// Whether the histories record earlier definitions.
+    package var hasDefinitions: Bool?
 
     package init(time: Int64, databases: [String]) { (self.time, self.databases) = (time, databases) }
 }
@@ -86,6 +113,8 @@ package struct BackupChanges: Codable, Sendable, Equatable {
 package struct BackupRecords: Codable, Sendable, Equatable {
     /// `BackupRecord`s in the order of their times, in base64.
     package var records: String = ""
+    /// The same for those that are `isDefinition`, which tools of release 0.3.0 cannot read.
+    package var definitions: String?
     /// The argument `from` of the next request; nil at the end.
     package var next: String?
     /// Whether the history no longer reaches back to `after`.

@@ -22,6 +22,10 @@ package struct BackupRecord: Sendable, Equatable {
         case copy
         /// The records that follow continue the table's rows in the backup.
         case follow
+        /// A definition has changed. `key` is its `definitionKey`, and `value` the edit that put the old one; empty if there was none.
+        case definition
+        /// A view of a collection was created, changed or dropped.
+        case view
     }
 
     package let kind: Kind
@@ -45,6 +49,7 @@ package struct BackupRecord: Sendable, Equatable {
     }
 
     package var isWrite: Bool { kind == .document || kind == .row }
+    package var isDefinition: Bool { kind == .definition || kind == .view }
     package var name: String { String(decoding: key, as: UTF8.self) }
     package var newName: String { String(decoding: value, as: UTF8.self) }
 
@@ -74,6 +79,17 @@ package struct BackupRecord: Sendable, Equatable {
                 records.append(BackupRecord(kind, time: time, table: table, key: key, value: try reader.readLengthPrefixed().array))
             }
             return records
+        }
+    }
+}
+
+extension SchemaEdit {
+    /// Identifies the table or type that it puts, also across renames.
+    package var definitionKey: String? {
+        switch self {
+        case .putTable(let table): table.id.description
+        case .putType(let type): "\(type.keyspace).\(type.name)"
+        default: nil
         }
     }
 }

@@ -6,7 +6,7 @@ import shutil
 import types
 
 import pytest
-from nodes import BINARY, wait_for
+from nodes import BINARY
 from object_storage import fill
 from pymongo.errors import DuplicateKeyError, OperationFailure
 from recovery import admin, contents, covered_until, following, intercepting, kill_after, now
@@ -54,7 +54,7 @@ def test_replace_gives_a_table_its_columns_indexes_and_views_again(node, db, rem
     remote_tools.query("ALTER TABLE u ADD late int; DROP INDEX by_v; DELETE FROM u WHERE k = 1; INSERT INTO u (k, v) VALUES (5, 6)")
     admin(node, "restore", tmp_path / "b", f"{db.name}.u", "--replace")
     assert remote_tools.query("SELECT k, w FROM u WHERE v = 2") == [{"k": 1, "w": 3}]
-    wait_for(lambda: remote_tools.query("SELECT k, v FROM m") == [{"k": 1, "v": 2}], "the view")
+    assert remote_tools.query("SELECT k, v FROM m") == [{"k": 1, "v": 2}]
     assert remote_tools.shell("-e", f"DESCRIBE KEYSPACE {db.name}").stdout == described
     remote_tools.query("DROP MATERIALIZED VIEW m; DROP TABLE u")
 
@@ -231,7 +231,7 @@ def test_times_between_a_backup_and_the_start_of_its_history_are_refused(node, d
     assert db.a.distinct("_id") == [1, 2, 3]
 
 
-def test_definitions_that_changed_while_the_follower_paused_come_back_or_are_named(node, db, remote_tools, tmp_path):
+def test_definitions_that_changed_while_the_follower_paused_come_back(node, db, remote_tools, tmp_path):
     folder = tmp_path / "b"
     command = [BINARY, "admin", "--port", node.admin_port, "backup", "--follow", folder, db.name]
     db.a.insert_one({"mail": 1})
@@ -246,7 +246,7 @@ def test_definitions_that_changed_while_the_follower_paused_come_back_or_are_nam
     with following(command, folder) as wait_until_saved:
         wait_until_saved(now(db))
     warnings = admin(node, "restore", "--at", time, folder, "--replace")["warnings"]
-    assert [warning.split()[0] for warning in warnings if "was altered" in warning] == [f"{db.name}.u"]
+    assert warnings == [] and remote_tools.query("SELECT v, w FROM u") == []
     assert db.a.index_information()["mail_1"]["unique"]
     assert remote_tools.query("SELECT k, w FROM t; DROP TABLE t; DROP TABLE u") == [{"k": 1, "w": 2}]
 
@@ -264,7 +264,7 @@ def test_keep_spares_a_backup_whose_follower_is_only_seconds_behind(node, db, tm
 
 def test_backups_of_format_4_are_restored(node, client, remote_tools, tmp_path):
     folder = shutil.copytree(pathlib.Path(__file__).parent / "backup-4", tmp_path / "copy") / "incremental"
-    for arguments, balances, value in ([], [90, 10], 1), (["--at", admin(None, "verifybackup", folder)["latest"]], [70, 30], 2):
+    for arguments, balances, value in (["--allow-older"], [90, 10], 1), (["--at", "latest"], [70, 30], 2):
         admin(node, "restore", folder, *arguments)
         assert [each["balance"] for each in client.bank4.accounts.find().sort("_id")] == balances
         assert client.bank4.t.find_one()["v"] == value

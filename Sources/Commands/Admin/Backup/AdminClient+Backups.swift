@@ -60,7 +60,7 @@ extension AdminClient {
         repeat {
             let page: BackupRecords = try await call("backuprecords", arguments)
             if page.isLost { return false }
-            try body(BackupRecord.decoded(Self.bytes(page.records)))
+            try body(BackupRecord.decoded(Self.bytes(page.records) + Self.bytes(page.definitions ?? "")))
             arguments["from"] = page.next.map { .text($0) }
         } while arguments["from"] != nil
         return true

@@ -29,8 +29,8 @@ struct BackupCommand: ConnectedCommand {
             For s3://BUCKET/PREFIX, it reads AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY, AWS_REGION and AWS_ENDPOINT_URL, or the \
             files in ~/.aws. Run the same command again to resume an interrupted upload.
 
-            With --incremental and --keep, the backups in the folder above that were taken of the same keyspaces form a series. Give \
-            each cluster a folder of its own.
+            With --incremental and --keep, the backups in the folder above that were taken of the same keyspaces of this cluster \
+            form a series.
 
             With --follow, it starts the histories of the databases, and after the backup keeps adding them to it, so that restore --at \
             can bring back any second. Run the same command again to resume.
@@ -91,7 +91,7 @@ struct BackupCommand: ConnectedCommand {
         try report?.print("Backed up", "to", asJSON: isJSON)
         guard follow else { return }
         do {
-            let follower = try BackupFollower(Backup(BackupFolder(store: BackupLocation.open(folder))), client)
+            let follower = try await BackupFollower(Backup(BackupFolder(store: BackupLocation.open(folder))), client)
             try await follower.run { Terminal.write(TerminalText.escaped($0) + "\n", toError: true) }
         } catch {
             throw self.report(AdminError(error, state: nil))
@@ -105,8 +105,11 @@ struct BackupCommand: ConnectedCommand {
         let output: BackupFolder = BackupFolder(store: try BackupLocation.open(folder))
         let selection = Set(keyspaces).sorted()
         if follow, try await prepareToFollow(output, selection, client) { return nil }
-        var notes: [String] = []
-        let series = incremental ? try BackupSeries(beside: output.store, of: selection) : nil
+        let present = incremental ? try await client.schema(of: keyspaces) : nil
+        let series = try present.map {
+            try BackupSeries(beside: output.store, of: selection, in: BackupOrigin($0.answer.cluster, $0.schema))
+        }
+        var notes = series?.warnings ?? []
         let base = series?.base(chainLength: fullEvery ?? 7, warnings: &notes)
         var scan = try await BackupScan(keyspaces, at: consistency?.rawValue, base: base, from: client, to: output)
         let checkpoint: BackupCheckpoint? = try output.prepare()
@@ -125,7 +128,9 @@ struct BackupCommand: ConnectedCommand {
         if let keep {
             var deleted: [String] = []
             do {
-                try BackupSeries(beside: output.store, of: selection).prune(keeping: keep, deleted: &deleted)
+                let complete = try BackupSeries(beside: output.store, of: selection, in: BackupOrigin(manifest.cluster, schema))
+                if !incremental { report.warnings += complete.warnings }
+                try complete.prune(keeping: keep, deleted: &deleted)
             } catch {
                 report.warnings.append("the backup is complete, but older ones cannot be deleted: \(AdminError(error, state: nil))")
             }
@@ -135,7 +140,7 @@ struct BackupCommand: ConnectedCommand {
         return report
     }
 
-    /// Starts the histories, and returns whether the folder has a complete backup already.
+    /// Returns whether the folder has a complete backup already, and otherwise starts the histories.
     private func prepareToFollow(_ output: BackupFolder, _ selection: [String], _ client: AdminClient) async throws -> Bool {
         let names = try output.list() ?? []
         let isComplete = BackupFolder.isBackup(names) && !names.contains(BackupFolder.incomplete)
@@ -144,7 +149,7 @@ struct BackupCommand: ConnectedCommand {
             throw BackupError.wrongFolder("the backup in \(folder) was taken of \(text); name the same ones, or a new folder")
         }
         try await client.closedTime(of: keyspaces).requireRecords()
-        _ = try await client.closedTime(of: keyspaces, startingHistories: true)
+        if !isComplete { _ = try await client.closedTime(of: keyspaces, startingHistories: true) }
         return isComplete
     }
 

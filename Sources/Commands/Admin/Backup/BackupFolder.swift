@@ -13,6 +13,8 @@ enum BackupError: Error {
     case wrongFolder(String)
     /// Another run now writes the backup at this path.
     case takenOver(String)
+    /// The backup at this path was taken of another cluster than the node's.
+    case otherCluster(String)
 }
 
 /// `manifest.json`.
@@ -62,6 +64,8 @@ struct BackupManifest: Codable {
     var keyspaces: [String]?
     /// Nil if `--follow` cannot add a history.
     var times: Times?
+    /// Nil before release 0.4.0.
+    var cluster: ClusterIdentity?
 }
 
 /// The folder of a backup (docs/formats/backup.md).
@@ -104,7 +108,7 @@ struct BackupFolder {
     }
 
     /// Deletes the backup with its history. It is marked as incomplete first, and files of others stay.
-    func delete() throws {
+    func delete(_ manifest: BackupManifest) throws {
         let history = store.child(HistoryLog.folderName)
         let stores = try history.list()?.isEmpty == false ? [history, store] : [store]
         for store in stores {
@@ -115,7 +119,9 @@ struct BackupFolder {
             _ = try store.begin()
         }
         for store in stores {
-            for name in try store.list() ?? [] where Self.isOwn(name) && name != Self.incomplete { try store.remove(name) }
+            for name in try store.list() ?? [] where Self.isOwn(name) && name != Self.incomplete {
+                if !name.hasSuffix(".rows") || manifest.tables[name] != nil { try store.remove(name) }
+            }
             try store.commit()
             store.removeIfEmpty()
         }
@@ -295,6 +301,8 @@ extension AdminError {
             case BackupError.wrongFolder(let text): .refused(AdminFailure(.badRequest, text))
             case BackupError.damaged(let path, let text):
                 .refused(AdminFailure(.failed, "\(path) is damaged: \(text); copy the backup again"))
+            case BackupError.otherCluster(let path):
+                .refused(AdminFailure(.failed, "the backup in \(path) is of another cluster; check --host, or name a new folder"))
             case let failure as AdminFailure: .refused(failure)
             default: .refused(AdminFailure(.failed, "\(error)"))
             }

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import AdminProtocol
 internal import Bytes
 import Foundation
 import Model
@@ -30,6 +31,7 @@ struct BackupReport: Encodable {
     var hidden: Int?
     /// What a dry run would change.
     var changes: [RowComparison]?
+    var plan: [PlannedRestore]?
 
     init(_ schema: Schema, folder: String, created: String) {
         self.folder = folder
@@ -50,7 +52,7 @@ struct BackupReport: Encodable {
     }
 
     /// Prints the warnings, and one line of the form "VERB shop PREPOSITION FOLDER in 5 ms: …".
-    func print(_ verb: String, _ preposition: String, asJSON: Bool, subject: String? = nil) throws {
+    func print(_ verb: String, _ preposition: String, asJSON: Bool, subject: String? = nil, showsPlan: Bool = false) throws {
         guard !asJSON else { return try Terminal.write(json: self) }
         var counts: [String] = [
             AnswerText.count(tables.count, "table"), AnswerText.count(views.count, "view"),
@@ -62,6 +64,7 @@ struct BackupReport: Encodable {
         var subject: String = subject ?? (keyspaces.isEmpty ? "no keyspaces" : AnswerText.list(keyspaces))
         if let time { subject += " as of \(time)" }
         var lines = warnings.map { "Warning: \($0)" } + (deleted ?? []).map { "Deleted \($0)" }
+        if showsPlan { lines += (plan ?? []).map(\.text) }
         lines += (changes ?? []).map {
             "\($0.table): would insert \(AnswerText.count($0.inserts, "row")), change \($0.updates) and delete \($0.deletes)"
         }

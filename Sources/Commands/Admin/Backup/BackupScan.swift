@@ -206,6 +206,7 @@ struct BackupScan {
         manifest.warnings = warnings + atomicityWarnings
         manifest.changes = try history?.finish()
         if manifest.changes != nil { manifest.format = history?.hasRows == true ? 4 : 3 }
+        manifest.cluster = latest.answer.cluster
         manifest.keyspaces = Set(keyspaces).sorted()
         if let startTime, let end = history?.last.time { manifest.times = BackupManifest.Times(start: startTime, end: end) }
         for table in schema.baseTables {

@@ -4,11 +4,15 @@ import Environment
 import Model
 internal import S3
 
-/// The complete backups in one folder that were taken of the same keyspaces: the bases of incremental backups, and what `--keep` counts.
+/// The complete backups in one folder that were taken of the same keyspaces of one cluster.
+///
+/// They are the bases of incremental backups, and what `--keep` counts.
 struct BackupSeries {
     private struct Member {
         let folder: BackupFolder
         let manifest: BackupManifest
+        let origin: BackupOrigin
+        let hasRoles: Bool
 
         /// When it began, in microseconds if that is known.
         var order: (String, Int64, String) { (manifest.created, manifest.times?.start ?? 0, folder.store.name) }
@@ -16,20 +20,24 @@ struct BackupSeries {
 
     /// The newest first.
     private let members: [Member]
-    /// The complete backups of other keyspaces, and those of releases that did not record the keyspaces.
+    /// The complete backups of other keyspaces or clusters, those behind links, and those of releases that did not record the keyspaces.
     private let others: [Member]
     /// Why some backups cannot be read.
     private let problems: [String]
+    /// Names the backups of other clusters.
+    let warnings: [String]
 
     /// Reads the manifests of the backups beside one.
-    init(beside store: any BackupStore, of keyspaces: [String]) throws {
+    init(beside store: any BackupStore, of keyspaces: [String], in cluster: BackupOrigin) throws {
         var all: [Member] = []
         var problems: [String] = []
         for folder in try (store.parent.list() == nil ? [] : store.parent.folders()).map(BackupFolder.init) {
             do {
                 let names = try folder.names()
                 guard BackupFolder.isBackup(names), !names.contains(BackupFolder.incomplete) else { continue }
-                all.append(Member(folder: folder, manifest: try folder.open().manifest))
+                let (manifest, schema) = try folder.open()
+                let origin = BackupOrigin(manifest.cluster, schema)
+                all.append(Member(folder: folder, manifest: manifest, origin: origin, hasRoles: !schema.roles.isEmpty))
             } catch let error as FileError where error.operation == .list {
                 // A folder such as lost+found is not ours to read.
                 continue
@@ -40,8 +48,19 @@ struct BackupSeries {
             }
         }
         all.sort { $0.order > $1.order }
-        members = all.filter { $0.manifest.keyspaces == keyspaces }
-        others = all.filter { $0.manifest.keyspaces != keyspaces }
+        var own: [Member] = []
+        var foreign: [String] = []
+        for member in all where member.manifest.keyspaces == keyspaces && !member.folder.store.isLink {
+            if ([cluster] + own.map(\.origin)).contains(where: member.origin.matches) {
+                own.append(member)
+            } else {
+                foreign.append(member.folder.store.path)
+            }
+        }
+        members = own
+        others = all.filter { member in !own.contains { $0.folder.store === member.folder.store } }
+        warnings =
+            foreign.isEmpty ? [] : ["backups of another cluster are neither built on nor deleted: \(AnswerText.list(foreign))"]
         self.problems = problems
     }
 
@@ -57,6 +76,7 @@ struct BackupSeries {
     }
 
     /// Deletes all but the newest `count`, except those that a remaining backup needs or whose history reaches into their time.
+    /// The newest one with users and roles stays too.
     ///
     /// `deleted` gets the paths, also if a later deletion fails.
     func prune(keeping count: Int, deleted: inout [String]) throws {
@@ -66,6 +86,8 @@ struct BackupSeries {
         // A running follower is always some seconds behind the newest backup, and in S3 no lock protects it.
         let followerLag: Int64 = 120_000_000
         var kept = Array(members.prefix(count)) + others
+        kept += members.filter(\.hasRoles).prefix(1)
+        kept += members.filter { $0.folder.store.child(HistoryLog.folderName).isLink }
         for member in members.dropFirst(count) {
             let end = try HistoryLog(member.folder, member.manifest)?.segments.last?.end
             if let end, end > max(oldestKept, 0) - followerLag { kept.append(member) }
@@ -80,7 +102,7 @@ struct BackupSeries {
         }
         // The newest first, so that an interruption leaves no backup without its base.
         for member in members where !needed.contains(member.manifest.id) {
-            try member.folder.delete()
+            try member.folder.delete(member.manifest)
             deleted.append(member.folder.store.path)
         }
     }

@@ -14,6 +14,8 @@ protocol BackupStore: AnyObject {
     /// The last part of the path, and the folder that has it.
     var name: String { get }
     var parent: any BackupStore { get }
+    /// Whether the last part of the path is a symbolic link.
+    var isLink: Bool { get }
 
     func child(_ name: String) -> any BackupStore
 
@@ -43,6 +45,8 @@ protocol BackupStore: AnyObject {
 }
 
 extension BackupStore {
+    var isLink: Bool { false }
+
     func path(of name: String) -> String { path.hasSuffix("/") ? path + name : "\(path)/\(name)" }
 }
 

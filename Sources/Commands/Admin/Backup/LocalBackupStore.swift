@@ -43,6 +43,12 @@ final class LocalBackupStore: BackupStore {
     var name: String { url.lastPathComponent }
     var parent: any BackupStore { LocalBackupStore(path: url.deletingLastPathComponent().path, fileSystem: fileSystem) }
 
+    var isLink: Bool {
+        let named = URL(fileURLWithPath: path).absoluteURL
+        return named.deletingLastPathComponent().resolvingSymlinksInPath().appendingPathComponent(named.lastPathComponent).path
+            != url.path
+    }
+
     func child(_ name: String) -> any BackupStore { LocalBackupStore(path: path(of: name), fileSystem: fileSystem) }
 
     func list() throws -> [String]? { try fileSystem.kind(path) == .directory ? fileSystem.list(path) : nil }

@@ -28,7 +28,8 @@ struct RestoreCommand: ConnectedCommand {
               tholos admin restore --dry-run s3://backups/friday shop
               tholos admin restore /backups/friday shop.orders --as shop.old_orders
               tholos admin restore --at 2026-03-06T14:01:00Z shop.orders --replace
-              tholos admin restore --at 2026-03-06T14:01:00Z s3://backups/march
+              tholos admin restore --at '10 minutes ago' shop.orders --as shop.old_orders
+              tholos admin restore --at latest s3://backups/march
             """
     )
 
@@ -59,16 +60,26 @@ struct RestoreCommand: ConnectedCommand {
     var replace: Bool = false
 
     @Option(
-        help: ArgumentHelp("Restore the data of this time, such as 2026-03-06T14:01:00Z.", valueName: "time"),
-        transform: ClusterTime.parse
+        help: ArgumentHelp(
+            "Restore the data of this time: 2026-03-06T14:01:00Z, '2026-03-06 15:01 Europe/Oslo', the output of date, "
+                + "'10 minutes ago', or latest for the end of a followed backup.",
+            valueName: "time"
+        ),
+        transform: { $0 == "latest" ? Self.latest : try ClusterTime.parse($0) }
     )
     var at: Int64?
 
-    @Flag(help: "Only check the backup and the cluster. With --replace or --at, also count what would change.")
+    @Flag(help: "Go on although some data is older than the wanted time, than the backup's history, or than its TTL index.")
+    var allowOlder: Bool = false
+
+    @Flag(help: "Only check the backup and the cluster, and print the plan. With --replace or --at, also count what would change.")
     var dryRun: Bool = false
 
     @OptionGroup var connection: AdminCommand.Connection
     @ParentCommand var parent: AdminCommand
+
+    /// The value of `--at latest`.
+    private static let latest: Int64 = .max
 
     /// Nil if the history in the cluster is read.
     private var folder: String? { first.flatMap { at == nil || BackupLocation.isLocation($0) ? $0 : nil } }
@@ -81,6 +92,7 @@ struct RestoreCommand: ConnectedCommand {
                 throw ValidationError("The value '\(folder)' is invalid for '<folder>': \(error)")
             }
         }
+        if at == Self.latest, folder == nil { throw ValidationError("--at latest needs the folder of a followed backup") }
         if merge, replace { throw ValidationError("--merge and --replace exclude each other") }
         if merge, at != nil {
             throw ValidationError("--merge would let the later writes win over those of --at; pass --replace or --as")
@@ -102,7 +114,7 @@ struct RestoreCommand: ConnectedCommand {
             do { return try await restore(client, progress, state: &state) } catch { throw AdminError(error, state: state) }
         }
         let subject: String? = names.isEmpty ? nil : AnswerText.list(Set(names).sorted()) + (newName.map { " as \($0)" } ?? "")
-        try report.print(dryRun ? "Checked" : "Restored", "from", asJSON: isJSON, subject: subject)
+        try report.print(dryRun ? "Checked" : "Restored", "from", asJSON: isJSON, subject: subject, showsPlan: dryRun)
         if !isWhole { throw ExitCode.failure }
     }
 
@@ -115,16 +127,20 @@ struct RestoreCommand: ConnectedCommand {
         let start: UInt64 = clock.monotonicNanoseconds()
         let backup = try folder.map { try Backup(BackupFolder(store: BackupLocation.open($0))) }
         progress.value = "Reading the history"
-        let source = try await open(backup, client)
-        var warnings = try check(source.problems)
+        let time = at == Self.latest ? try Self.end(of: backup) : at
+        let source = try await open(backup, at: time, client)
+        let again = time.map { "Run the command again with --at \(ClusterTime.text($0))" } ?? "Run the command again"
+        let outline = try RestoreOutline(names, at: time, problems: source.problems)
+        if let backup, !allowOlder { try outline.requireNoLaterChanges(in: backup) }
+        var warnings = outline.warnings
         var selection = try RestoreSelection(names, from: source.schema, source: backup == nil ? "the history" : "the backup")
         if let newName { selection.rename(to: newName) { UUID(random: SystemRandom().next(), SystemRandom().next()) } }
         let tables = selection.saved.baseTables
         var report =
             backup.map { BackupReport($0.manifest, selection.saved, restoredAs: selection.restored, folder: folder ?? "") }
-            ?? BackupReport(selection.restored, folder: "the history", created: ClusterTime.text(at ?? 0))
-        report.time = at.map(ClusterTime.text)
-        var common: [String: AdminRequest.Value] = ["id": .text(mark(of: backup))]
+            ?? BackupReport(selection.restored, folder: "the history", created: ClusterTime.text(time ?? 0))
+        report.time = time.map(ClusterTime.text)
+        var common: [String: AdminRequest.Value] = ["id": .text(mark(of: backup, at: time))]
         if replace { common["replace"] = .flag(true) }
         let identity = common.merging(["schema": .encoded { $0.append(selection.restored.encoded) }]) { $1 }
         func begin(isDryRun: Bool) async throws -> RestoreStep {
@@ -136,24 +152,36 @@ struct RestoreCommand: ConnectedCommand {
         var step = try await begin(isDryRun: true)
         var roles: RestoreStep = try await restoreRoles(of: source.schema, client, isDryRun: true)
         try await source.prepare(tables)
+        let origin = "\(backup == nil ? "the history" : "the backup") as of \(report.time ?? report.created)"
+        report.plan = outline.lines(for: selection, from: origin, existing: step.existing ?? [], replaces: replace)
+        if !allowOlder {
+            try outline.requireNoLaterExpiry(in: report.plan ?? [], expiring: step.expiring ?? [])
+            try await outline.requireNoLoss(in: selection, replaces: replace) { table in
+                // A copy beside the table destroys nothing, so it needs no permission to read the table.
+                guard replace else { return try? await compare([table], as: { $0 }, source, client).first }
+                return try await compare([table], as: selection.source, source, client).first
+            }
+        }
         if backup != nil { try await source.forEachBlock(of: tables, progress: { progress.value = "Verifying \($0)" }) { _, _ in } }
         var violations: [String] = []
         if !dryRun {
             step = try await begin(isDryRun: false)
-            state = "The restore is incomplete\(replace ? ", and has replaced nothing" : ""). Run the command again to complete it."
+            state = "The restore is incomplete\(replace ? ", and has replaced nothing" : ""). \(again) to complete it."
             let loaded = try await load(selection, from: source, common, client, progress)
             step.warnings += loaded.warnings
             if at != nil { (report.rows, report.bytes) = (loaded.rows, loaded.bytes) }
             // Before the last step, after which a second run would find tables with data.
             roles = try await restoreRoles(of: source.schema, client, isDryRun: false)
             progress.value = "Building unique indexes"
-            state = "The restore may be incomplete. Run the command again to complete it."
-            violations = (try await client.call("restorefinish", identity) as RestoreStep).warnings
+            state = "The restore may be incomplete. \(again) to complete it."
+            let finished: RestoreStep = try await client.call("restorefinish", identity)
+            violations = finished.warnings
+            warnings += (finished.unbuilt ?? []).map { "the materialized view \($0) is still being built; see viewbuildstatus" }
             state = nil
         }
         progress.value = "Comparing the rows"
         if dryRun, replace || at != nil {
-            report.changes = try await compare(tables, selection, source, client)
+            report.changes = try await compare(tables, as: selection.source, source, client)
             report.rows = report.changes?.reduce(0) { $0 + $1.savedCount } ?? 0
         }
         warnings += selection.warnings + step.warnings + roles.warnings
@@ -164,33 +192,22 @@ struct RestoreCommand: ConnectedCommand {
         return (report, violations.isEmpty)
     }
 
-    private func open(_ backup: Backup?, _ client: AdminClient) async throws -> any RestoreSource {
-        if let backup { return try at.map { try ReplayedBackup(backup, at: $0) as any RestoreSource } ?? backup }
-        return try await PastCluster(at: at ?? 0, of: Set(names.map { RestoreSelection.split($0).keyspace }).sorted(), client)
+    /// The last time that a followed backup has. Without one, `ReplayedBackup` says why.
+    private static func end(of backup: Backup?) throws -> Int64 {
+        let log = try backup?.history()
+        return log?.hole == nil ? log?.range?.upperBound ?? latest : latest
     }
 
-    /// Throws if a chosen table cannot be restored, and returns the warnings about the others.
-    private func check(_ problems: [RestoreProblem]) throws(AdminFailure) -> [String] {
-        var warnings: [String] = []
-        var refusals: [String] = []
-        for problem in problems.sorted(by: { $0.title < $1.title }) {
-            let isNamed = names.contains(problem.title)
-            guard isNamed || names.isEmpty || names.contains(RestoreSelection.split(problem.title).keyspace) else { continue }
-            switch problem.effect {
-            case .warning: warnings.append("\(problem.title) \(problem.text)")
-            case .omission where !isNamed: warnings.append("\(problem.title) is not restored: it \(problem.text)")
-            case .omission, .refusal: refusals.append("\(problem.title) \(problem.text)")
-            }
-        }
-        guard refusals.isEmpty else { throw AdminFailure(.failed, "nothing was restored: " + refusals.joined(separator: "\n")) }
-        return warnings
+    private func open(_ backup: Backup?, at time: Int64?, _ client: AdminClient) async throws -> any RestoreSource {
+        if let backup { return try time.map { try ReplayedBackup(backup, at: $0) as any RestoreSource } ?? backup }
+        return try await PastCluster(at: time ?? 0, of: Set(names.map { RestoreSelection.split($0).keyspace }).sorted(), client)
     }
 
     /// The id that marks the tables of an unfinished restore. Another source must not continue it.
-    private func mark(of backup: Backup?) -> String {
+    private func mark(of backup: Backup?, at time: Int64?) -> String {
         let source: UInt64 = newName == nil ? 0 : Array(names[0].utf8).withView { Checksum.xxh3($0) }
         guard let id = backup.map({ UUID($0.manifest.id) }) ?? UUID(high: 0, low: 0) else { return backup?.manifest.id ?? "" }
-        return UUID(high: id.high ^ UInt64(at ?? 0), low: id.low ^ source).description
+        return UUID(high: id.high ^ UInt64(time ?? 0), low: id.low ^ source).description
     }
 
     /// Sends all rows. They are counted only with `--at`, for which no manifest has their number.
@@ -223,14 +240,15 @@ struct RestoreCommand: ConnectedCommand {
 
     private func compare(
         _ tables: [TableSchema],
-        _ selection: RestoreSelection,
+        as named: (TableSchema) -> TableSchema,
         _ source: any RestoreSource,
         _ client: AdminClient
     ) async throws -> [RowComparison] {
-        let present = try await client.existingSchema(of: selection.restored.keyspaceNames).schema
+        guard !tables.isEmpty else { return [] }
+        let present = try await client.existingSchema(of: tables.map { named($0).keyspace }).schema
         var comparisons: [RowComparison] = []
         for table in tables where !table.isDocumentView {
-            let target = selection.source(of: table)
+            let target = named(table)
             let existing = present.table(target.keyspace, target.name).map { ($0, client.rows(of: $0)) }
             comparisons.append(try await RowComparison(target.title, saved: (table, source.rows(of: table)), present: existing))
         }
@@ -245,7 +263,12 @@ struct RestoreCommand: ConnectedCommand {
         into report: inout BackupReport
     ) async -> [String] {
         do {
-            let comparisons = try await compare(selection.saved.baseTables.filter { !$0.isCounter }, selection, source, client)
+            let comparisons = try await compare(
+                selection.saved.baseTables.filter { !$0.isCounter },
+                as: selection.source,
+                source,
+                client
+            )
             report.hidden = comparisons.reduce(0) { $0 + $1.hidden }
             return comparisons.filter { $0.hidden > 0 }.map {
                 "newer writes or deletions hide \(AnswerText.count($0.hidden, "restored row")) of \($0.table); to get them back, "

@@ -36,12 +36,15 @@ extension RestoreSource {
 
 /// Why a table does not come back as it was at the wanted time.
 struct RestoreProblem {
-    enum Effect {
+    enum Effect: Equatable {
         /// The restore is refused.
         case refusal
         /// The table is left out, unless it is named, which is refused.
         case omission
-        case warning
+        /// The table comes back as it was at this earlier time.
+        case olderRows(String)
+        /// Its definition may be of another time than its rows.
+        case otherDefinition
     }
 
     let effect: Effect
@@ -56,12 +59,11 @@ extension Schema {
     func replacingTables(by tables: [TableSchema]) -> Schema {
         var keyspaces = keyspaces
         for name in keyspaceNames { keyspaces[name]?.tables = [:] }
-        for table in tables {
-            keyspaces[table.keyspace]?.tables[table.name] = table
-            // They may have been dropped after the table.
-            for type in table.userTypes where keyspaces[table.keyspace]?.types[type.name] == nil {
-                keyspaces[table.keyspace]?.types[type.name] = type
-            }
+        for table in tables { keyspaces[table.keyspace]?.tables[table.name] = table }
+        // A type may have been dropped after its table, and created again. Tables with a history have the later definitions.
+        for type in (tables.filter { !$0.hasHistory } + tables.filter(\.hasHistory)).flatMap(\.userTypes)
+        where keyspaces[type.keyspace]?.types[type.name]?.fields.starts(with: type.fields) != true {
+            keyspaces[type.keyspace]?.types[type.name] = type
         }
         return Schema(keyspaceNames.flatMap { keyspaces[$0]?.edits ?? [] })
     }

@@ -20,6 +20,13 @@ struct MachineLimits {
         memory = min(physical, ControlGroup().memoryLimit ?? .max, (addressSpace ?? .max) / 4)
     }
 
+    /// The bytes in use on the file system of `path`, as `df` counts them: without the blocks that are reserved for root.
+    static func diskUsed(at path: String) -> Int? {
+        var status = statvfs()
+        guard statvfs(path, &status) == 0, status.f_blocks > status.f_bfree else { return nil }
+        return Int(clamping: (status.f_blocks - status.f_bfree) &* status.f_frsize)
+    }
+
     /// The size of the file system on which `path` is or will be created; nil if it reports none, as ramfs does.
     static func diskSize(at path: String) -> Int? {
         var status: statvfs = statvfs()

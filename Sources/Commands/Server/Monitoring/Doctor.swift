@@ -44,6 +44,7 @@ struct Doctor {
         doctor.checkInternodeEncryption(state, context)
         doctor.checkCertificates(context.certificateExpiries, now: context.node.environment.clock.secondsSinceEpoch())
         await doctor.checkFutureRows(context.node, for: privileges)
+        doctor.checkRestores(in: context.node.schema)
         await doctor.checkSchema(state, context)
         let featureLevel = await FeatureLevelFacts(context.node)
         return ProblemList(
@@ -107,6 +108,18 @@ struct Doctor {
                 .critical,
                 "Writes fail because of the commit log: \(failure).",
                 "Check the disk, then restart the node."
+            )
+        }
+    }
+
+    private mutating func checkRestores(in schema: Schema) {
+        for table in schema.tables where table.options.extensions[TableSchema.restoreMark] != nil && !table.name.hasPrefix("$") {
+            add(
+                "restore_incomplete",
+                .warning,
+                "Table \(table.qualifiedName) belongs to a restore that is running or was interrupted.",
+                "If it was interrupted, run the same 'tholos admin restore' again"
+                    + (TableSchema.isStaging(name: table.name) ? ", or drop this table." : ".")
             )
         }
     }

@@ -55,6 +55,7 @@ package enum ClusterFeature: String, Sendable {
     case cappedCollections = "capped collections"
     case collationRebuilds = "rebuilding indexes after an ICU change"
     case restoreEvents = "restore --replace"
+    case exactRestores = "definitions and write times in histories, and snapshots of a whole cluster"
     case pendingIndexes = "rolling back a unique index whose claims are complete"
     case guessedInserts = "unique inserts without a prior read"
     case deletionsOnFullDisks = "conditional deletes on a full disk"
@@ -74,6 +75,7 @@ package enum ClusterFeature: String, Sendable {
         case .tableLineage: .safeguards
         case .documentRoles: .replicationChanges
         case .pendingIndexes, .writeIntents: .majorities
+        case .exactRestores: .safeguards
         case .collections, .roles, .columnMasks, .readdedColumns, .partitionRateLimits, .vectorIndexes: .documents
         case .clusterSettings, .nodeReports: .replicationChanges
         case .replicationChanges, .deletionsOnFullDisks, .transactions: .replicationChanges

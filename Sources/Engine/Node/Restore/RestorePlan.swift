@@ -17,6 +17,8 @@ package struct RestorePlan {
     /// Each says what to do.
     package private(set) var conflicts: [String] = []
     package private(set) var warnings: [String] = []
+    /// One for each existing type that can hold the saved values, but has other fields.
+    package private(set) var typeWarnings: [String] = []
     private let newID: () -> UUID
     private let reusesIDs: Bool
 
@@ -53,6 +55,8 @@ package struct RestorePlan {
         add(types: saved.types.values.sorted { $0.name < $1.name })
         let tables: [TableSchema] = saved.tables.values.sorted { $0.name < $1.name }
         for table in tables where table.view == nil {
+            // A table that is older than the others may have another type of the same name.
+            add(types: table.userTypes)
             guard let translation = add(table, named: table.name, isSnapshot: false) else { continue }
             warnings += translation.dropWarnings
             for view in saved.views(of: table) { add(view: view, translation) }
@@ -73,7 +77,7 @@ package struct RestorePlan {
     /// Whether the SSTables of `translation.source` can become the target's unchanged.
     package func canLink(_ translation: RowTranslation) -> Bool {
         translation.source.id == translation.target.id && translation.target.agrees(with: translation.source)
-            && !schema.hasViews(of: translation.target)
+            && !schema.hasViews(of: translation.target) && translation.columnIDs.allSatisfy { $0.key == $0.value }
     }
 
     package mutating func apply(_ edit: SchemaEdit) {
@@ -98,9 +102,12 @@ package struct RestorePlan {
             let isReordered: Bool = type.fields.enumerated().contains { index, field in
                 existing.fields.firstIndex { $0.name == field.name }.map { $0 != index } ?? false
             }
+            let fields = type.fields.map { "\($0.name) \($0.type)" }.joined(separator: ", ")
+            let warning = "the type \(type.keyspace).\(type.name) keeps its present fields, not the saved ones (\(fields))"
             if isReordered || !existing.agrees(with: type) {
-                let fields: String = type.fields.map { "\($0.name) \($0.type)" }.joined(separator: ", ")
                 conflicts.append("the type \(type.keyspace).\(type.name) lacks the saved fields (\(fields)); drop it")
+            } else if existing != type, !typeWarnings.contains(warning) {
+                typeWarnings.append(warning)
             }
         }
     }
@@ -110,7 +117,12 @@ package struct RestorePlan {
             var table: TableSchema
             var isLater: Bool = false
             if let existing = schema.table(saved.keyspace, name) {
-                isLater = isSnapshot && existing.id == saved.id && existing.agrees(with: saved)
+                // A table that an older snapshot has created may have got a saved column again, under another id.
+                let isRenumbered = (saved.statics + saved.regulars).contains { column in
+                    existing.column(column.name)?.id ?? column.id != column.id
+                        && !existing.droppedColumns.contains { $0.name == column.name }
+                }
+                isLater = isSnapshot && existing.id == saved.id && existing.agrees(with: saved) && !isRenumbered
                 let translation: RowTranslation = try RowTranslation(from: saved, to: existing, byID: isLater)
                 // Ids that the snapshot's files use must not be given to later columns and indexes.
                 table =

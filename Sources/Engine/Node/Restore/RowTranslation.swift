@@ -50,8 +50,11 @@ package struct RowTranslation: Sendable {
         }
     }
 
+    /// The saved columns whose values the target does not take.
+    package var omittedColumns: [ColumnSchema] { source.columns.filter { columnIDs[$0.id] == nil } }
+
     /// A warning for each saved column that the target dropped after the save: that drop deletes restored values too.
-    var dropWarnings: [String] {
+    package var dropWarnings: [String] {
         target.droppedColumns.compactMap { dropped in
             let savedTime: Int64 = source.droppedColumns.last { $0.name == dropped.name }?.droppedTime ?? .min
             guard let saved = source.column(dropped.name), let id = dropped.id, columnIDs[saved.id] == id,

@@ -140,7 +140,8 @@ struct ChangeCapture {
             now: now,
             timestamp: timestamp,
             wallTime: node.wallTime,
-            group: group
+            group: group,
+            recordsWriteTimes: node.proxy.isEnabled(.exactRestores)
         )
         let sizeMax = node.options.store.mutationSizeMax
         guard let rows = try recorder.historyRows(of: change, in: tracked.history, sizeMax: sizeMax) else {

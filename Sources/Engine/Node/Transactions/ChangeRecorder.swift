@@ -22,6 +22,8 @@ package struct PartitionChange {
     package let wallTime: Int64
     /// The id of the group that the write is a part of.
     package let group: [UInt8]?
+    /// Whether a write that changes only timestamps gets a record.
+    package let recordsWriteTimes: Bool
 }
 
 /// Puts the changes of tables with `cdc` into their keyspace's history. The document layer, which owns its format, provides it.

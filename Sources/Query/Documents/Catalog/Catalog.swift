@@ -156,7 +156,7 @@ final class Catalog: Sendable {
         while true {
             let (unprepared, listed): (Collected<String?>, Collected<[String]>) = (Collected(nil), Collected([]))
             let schema: Schema = try await commit { [self, prepared] (schema) throws(DocumentError) in
-                let edits: [SchemaEdit] = CatalogEvents.adding(to: try plan(schema), in: schema, newID: newID)
+                let edits: [SchemaEdit] = CatalogEvents.adding(to: try plan(schema), in: schema, self)
                 let tables: [TableSchema] = edits.compactMap { if case .putTable(let table) = $0 { table } else { nil } }
                 let new: String? = tables.filter(\.isVisibleCollection).map(\.keyspace).first {
                     guard !Self.needsTrackingFromCreation($0, in: schema) else {

@@ -2,6 +2,7 @@
 
 internal import BSON
 internal import Bytes
+internal import Cluster
 internal import Environment
 internal import Model
 internal import Node
@@ -54,7 +55,7 @@ struct CatalogEvents: Sendable {
         to edits: [SchemaEdit],
         events others: [String: [Value]] = [:],
         in schema: Schema,
-        newID: () -> UUID
+        _ catalog: Catalog
     ) -> [SchemaEdit] {
         var edits: [SchemaEdit] = edits
         var databases: Set<String> = Set(others.keys)
@@ -68,33 +69,36 @@ struct CatalogEvents: Sendable {
             let isDropped: Bool = edits.contains { if case .dropKeyspace(database) = $0 { true } else { false } }
             if isDropped { edits = emptying(database, in: schema) }
             let definitions: [Value] =
-                DefinitionEvents.of(edits, in: database, schema) + TableEvents.of(&edits, in: database, schema)
+                FormerDefinitions.events(of: edits, in: database, schema, catalog.node)
+                + DefinitionEvents.of(edits, in: database, schema) + TableEvents.of(&edits, in: database, schema)
             var (events, tables): ([Value], [Value]) = hideDropped(of: database, in: &edits, schema)
-            tables += DroppedCollections.keepingTables(of: database, in: &edits, schema)
-            events += definitions + (others[database] ?? [])
+            tables += DroppedCollections.keepingTables(of: database, in: &edits, schema, catalog.node)
+            // A stream must fail on a restore before the rename or drop of its swap ends it in order.
+            events = (others[database] ?? []) + events + definitions
             if isDropped, schema.keyspaces[database]?.tables.values.allSatisfy(CollectionTables.isHidden) == false {
                 events.append(["operationType": "dropDatabase", "ns": ["db": .string(database)]])
             }
             guard !events.isEmpty || !tables.isEmpty else { continue }
-            let new: Document = ["id": .string(newID().digits), "events": .array(events), "tables": .array(tables)]
+            let new: Document = ["id": .string(catalog.newID().digits), "events": .array(events), "tables": .array(tables)]
             edits.append(listing(pending(in: database, schema) + [CatalogEvents(stored: new)], in: locks))
         }
         return edits
     }
 
     /// The same for a statement of CQL, whose `DROP KEYSPACE` deletes the history.
-    static func addingTableEvents(to edits: [SchemaEdit], at time: Int64, in schema: Schema, newID: () -> UUID) -> [SchemaEdit] {
+    static func addingTableEvents(to edits: [SchemaEdit], in schema: Schema, _ catalog: Catalog) -> [SchemaEdit] {
         var edits: [SchemaEdit] = edits
         guard let database = edits.compactMap(\.tableKeyspace).last, let locks = TrackedKeyspace(database, in: schema)?.locks
         else { return edits }
-        let marked = HistoryAccessMark.marking(locks, for: edits, at: time, in: schema)
-        let events = TableEvents.of(&edits, in: database, schema)
+        let marked = HistoryAccessMark.marking(locks, for: edits, at: catalog.node.clock.now(), in: schema)
+        let events =
+            FormerDefinitions.events(of: edits, in: database, schema, catalog.node) + TableEvents.of(&edits, in: database, schema)
         guard !events.isEmpty else { return marked.map { edits + [.putTable($0)] } ?? edits }
         if schema.table(database, CollectionTables.receiptsName) == nil {
-            edits.append(.putTable(CollectionTables.receipts(of: database, id: newID())))
+            edits.append(.putTable(CollectionTables.receipts(of: database, id: catalog.newID())))
         }
-        let tables = DroppedCollections.keepingTables(of: database, in: &edits, schema)
-        let new: Document = ["id": .string(newID().digits), "events": .array(events), "tables": .array(tables)]
+        let tables = DroppedCollections.keepingTables(of: database, in: &edits, schema, catalog.node)
+        let new: Document = ["id": .string(catalog.newID().digits), "events": .array(events), "tables": .array(tables)]
         return edits + [listing(pending(in: database, schema) + [CatalogEvents(stored: new)], in: marked ?? locks)]
     }
 
@@ -184,7 +188,8 @@ struct CatalogEvents: Sendable {
         if let failure, failure.code != .outOfDiskSpace { throw failure }
         let written: Set<String> = failure == nil ? Set(pending.map(\.id)) : []
         let isDiskFull = catalog.node.tasks.admissions.contains(where: \.isDiskFull)
-        let end: Int64? = failure == nil && !isDiskFull ? catalog.node.clock.now() : nil
+        let keepsRows = DroppedCollections.areKept(in: database, schema, catalog.node)
+        let end: Int64? = failure == nil && !isDiskFull && keepsRows ? catalog.node.clock.now() : nil
         try await catalog.commit { schema in
             let dropped: [TableSchema] = pending.flatMap(\.tables).compactMap { schema.table(database, $0) }
             let drops: [SchemaEdit] = DroppedCollections.retiring(dropped, at: end, in: schema)
@@ -235,11 +240,12 @@ struct CatalogEvents: Sendable {
 }
 
 extension SchemaEdit {
-    /// The keyspace of the table that it puts or drops.
+    /// The keyspace of the table or type that it puts or drops.
     fileprivate var tableKeyspace: String? {
         switch self {
         case .putTable(let table): table.keyspace
-        case .dropTable(let keyspace, _): keyspace
+        case .putType(let type): type.keyspace
+        case .dropTable(let keyspace, _), .dropType(let keyspace, _): keyspace
         default: nil
         }
     }

@@ -25,6 +25,7 @@ struct ChangeLog: Sendable {
 
         /// Whether a stream on a collection, or on all if that is nil, shows it.
         func concerns(_ collection: String?) -> Bool {
+            guard record.details?[HistoryRecord.silentMark] == nil else { return false }
             guard record.kind != .other else { return collection.map { CatalogEvents.names(record.details, $0) } ?? true }
             return collection?.utf8.elementsEqual(record.collection.utf8) ?? !record.collection.hasPrefix("system.")
         }

@@ -14,7 +14,8 @@ enum TableEvents {
             switch edit {
             case .dropTable(keyspace, let name):
                 guard let table = schema.table(keyspace, name), table.options.cdc, !table.isDroppedCollection else { continue }
-                events.append(event("drop", table))
+                let isRenamed = edits.contains { if case .putTable(let other) = $0 { other.id == table.id } else { false } }
+                if !isRenamed { events.append(event("drop", table)) }
             case .putTable(let table) where table.keyspace == keyspace && table.collection == nil:
                 guard let event = event(from: schema.liveTable(id: table.id), to: table) else { continue }
                 events.append(event)

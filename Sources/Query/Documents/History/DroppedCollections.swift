@@ -12,28 +12,37 @@ enum DroppedCollections {
     static let prefix: String = "$dropped."
     /// The key in a table's `extensions` of a time after its drop, in microseconds.
     private static let mark: String = "dropped"
-    /// Each table takes memory on every node, so a database keeps only its latest ones.
-    private static let countMax: Int = 100
+    /// An open table takes memory even without rows, so a node keeps one for so many bytes of its `memory`.
+    private static let memoryPerTable: Int = 1 << 20
+
+    /// They are kept as soon as all nodes can, although a history changes over to differences up to a minute later.
+    static func areKept(in database: String, _ schema: Schema, _ node: Node) -> Bool {
+        TrackedKeyspace(database, in: schema).map { $0.history.keepsDeltas || node.proxy.isEnabled(.historyDeltas) } == true
+    }
+
+    /// Those that a node's memory has no room for: first the results of `$out`, which can be computed again, and then the oldest.
+    static func surplus(among kept: [TableSchema], memory: Int?) -> [TableSchema] {
+        let output = FolderName.safe("tmp.\(TemporaryCollections.Purpose.out.rawValue).")
+        func rank(_ table: TableSchema) -> (Int, Int64) { (table.folderName.hasPrefix(output) ? 0 : 1, table.retirementTime ?? 0) }
+        return kept.sorted { rank($0) < rank($1) }.dropLast((memory ?? .max) / memoryPerTable)
+    }
 
     /// The edits that end the drops of some tables, whose writes are all before `time`.
     ///
     /// - Parameter time: nil deletes their rows at once.
     static func retiring(_ tables: [TableSchema], at time: Int64?, in schema: Schema) -> [SchemaEdit] {
         let tables = tables.filter { $0.retirementTime == nil }
-        guard let time, let database = tables.first?.keyspace, TrackedKeyspace(database, in: schema)?.history.keepsDeltas == true
-        else { return tables.flatMap { Catalog.dropping($0, in: schema) } }
-        let surplus = kept(in: database, schema).dropLast(max(countMax - tables.count, 0))
-        return removing(surplus)
-            + tables.flatMap { table in
-                var options = table.options
-                options.extensions[mark] = String(time)
-                return Catalog.dropping(table, in: schema).dropLast() + [SchemaEdit.putTable(table.changing(options: options))]
-            }
+        guard let time else { return tables.flatMap { Catalog.dropping($0, in: schema) } }
+        return tables.flatMap { table in
+            var options = table.options
+            options.extensions[mark] = String(time)
+            return Catalog.dropping(table, in: schema).dropLast() + [SchemaEdit.putTable(table.changing(options: options))]
+        }
     }
 
     /// Adds the edits that keep the tables with `cdc` which some edits drop, and returns their hidden names.
-    static func keepingTables(of database: String, in edits: inout [SchemaEdit], _ schema: Schema) -> [Value] {
-        guard TrackedKeyspace(database, in: schema)?.history.keepsDeltas == true else { return [] }
+    static func keepingTables(of database: String, in edits: inout [SchemaEdit], _ schema: Schema, _ node: Node) -> [Value] {
+        guard areKept(in: database, schema, node) else { return [] }
         let renamed: [UUID] = edits.compactMap { if case .putTable(let table) = $0 { table.id } else { nil } }
         var names: [Value] = []
         for case .dropTable(database, let name) in edits {

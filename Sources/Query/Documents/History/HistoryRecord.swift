@@ -11,6 +11,8 @@ struct HistoryRecord: Sendable {
     typealias Kind = HistoryHeader.Kind
 
     static let orderSize: Int = HistoryHeader.orderSize
+    /// The field in `details` of a record that only restores read.
+    static let silentMark: String = "silent"
 
     /// Orders the records of a database: `orderSize` bytes, then `id`.
     let position: [UInt8]

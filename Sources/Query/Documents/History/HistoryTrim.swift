@@ -143,15 +143,17 @@ final class HistoryTrim: Sendable {
         guard !kept.isEmpty else { return }
         let usage = await DiskUsage(of: service.node, only: kept)
         var room = service.node.tasks.admissions.contains(where: \.isDiskFull) ? -1 : room
-        let due = kept.sorted { usage.size(of: $0) < usage.size(of: $1) }.filter { table in
+        var due = kept.sorted { usage.size(of: $0) < usage.size(of: $1) }.filter { table in
             guard let history = History(table.keyspace, in: schema), history.horizon < table.retirementTime ?? 0 else {
                 return true
             }
             room -= usage.size(of: table)
             return room < 0
         }
+        let leaving = Set(due.map(\.id))
+        due += DroppedCollections.surplus(among: kept.filter { !leaving.contains($0.id) }, memory: service.node.options.memory)
         guard !due.isEmpty else { return }
-        try await service.catalog.commit { schema in DroppedCollections.removing(due.compactMap { schema.table(id: $0.id) }) }
+        try await service.catalog.commit { [due] schema in DroppedCollections.removing(due.compactMap { schema.table(id: $0.id) }) }
     }
 
     /// The horizon for the largest history with which all fit into three quarters of the limit; nil if they do already.

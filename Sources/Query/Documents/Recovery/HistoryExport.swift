@@ -4,6 +4,7 @@ package import Access
 package import AdminProtocol
 package import BSON
 internal import Bytes
+internal import Cluster
 package import Model
 internal import Node
 internal import Storage
@@ -30,11 +31,14 @@ extension DocumentService {
         let operation: Operation = Operation(self)
         while true {
             let histories: [History] = histories(among: keyspaces)
+            // Whoever has read the schema must find the events of all changes that it shows.
+            for history in histories { try? await CatalogEvents.finish(in: history.database, catalog) }
             var time: Int64 = node.clock.now()
             for history in histories { time = max(time, history.horizon, try await history.currentTime(operation)) }
             for history in histories { try await history.close(time, operation) }
             var closed = BackupTime(time: time, databases: histories.map(\.database))
             closed.horizons = histories.map(\.horizon)
+            closed.hasDefinitions = node.proxy.isEnabled(.exactRestores)
             // A transaction before that time may have written to a database whose history has just started.
             if closed.databases == databasesWithHistory(among: keyspaces) { return closed }
         }
@@ -149,7 +153,7 @@ extension DocumentService {
         }
     }
 
-    /// Views and `dropDatabase` have none: they name no table with rows.
+    /// `dropDatabase` has none: it names no table.
     private static func catalogChanges(of record: HistoryRecord) -> [BackupRecord] {
         func id(_ value: Value?) -> UUID? {
             if case .binary(_, let bytes)? = value { bytes.withView { UUID($0) } } else { nil }
@@ -157,7 +161,11 @@ extension DocumentService {
         func name(_ value: Value?) -> String {
             ["db", "coll"].compactMap { value?.asDocument?[$0]?.asString }.joined(separator: ".")
         }
-        guard let event = record.details, let table = id(event["collectionUUID"]) else { return [] }
+        if let definition = FormerDefinitions.exported(record) { return [definition] }
+        guard let event = record.details, event["operationType"] != "dropDatabase" else { return [] }
+        guard let table = id(event["collectionUUID"]) else {
+            return [BackupRecord(.view, time: record.time, table: record.table, name: name(event["ns"]))]
+        }
         let change = event["tableChange"]?.asDocument
         let kind: BackupRecord.Kind =
             switch event["operationType"]?.asString ?? "" {

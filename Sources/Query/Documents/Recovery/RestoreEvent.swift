@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 package import BSON
+internal import DocumentQuery
 package import Model
 internal import Node
 
@@ -19,7 +20,7 @@ package struct RestoreEvent: Sendable {
     }
 
     private let table: TableSchema
-    private let kind: Kind
+    package let kind: Kind
 
     /// Nil for a table whose writes are in no history.
     package init?(_ table: TableSchema, _ kind: Kind) {
@@ -35,10 +36,10 @@ package struct RestoreEvent: Sendable {
         _ events: [RestoreEvent],
         to edits: [SchemaEdit],
         in schema: Schema,
-        newID: () -> UUID
+        of service: DocumentService
     ) -> [SchemaEdit] {
         let byDatabase = Dictionary(grouping: events, by: \.keyspace).mapValues { $0.map(\.fields) }
-        return CatalogEvents.adding(to: edits, events: byDatabase, in: schema, newID: newID)
+        return CatalogEvents.adding(to: edits, events: byDatabase, in: schema, service.catalog)
     }
 
     private var fields: Value {
@@ -78,6 +79,12 @@ extension DocumentService {
 }
 
 extension CollectionTables {
+    /// The names of a collection's indexes that have an option, such as `unique`.
+    package static func indexes(of table: TableSchema, with option: String) -> [String] {
+        table.indexes.compactMap { $0.definition.flatMap(IndexDefinition.init(stored:)) }
+            .filter { !$0.isID && $0.specification[option] != nil }.map(\.name)
+    }
+
     /// The edits that drop a table with the hidden tables of its indexes.
     package static func dropping(_ table: TableSchema, in schema: Schema) -> [SchemaEdit] { Catalog.dropping(table, in: schema) }
 }

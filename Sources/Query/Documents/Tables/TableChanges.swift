@@ -37,13 +37,15 @@ final class TableChanges: ChangeRecorder {
         }
         // The write and its events come first. Without the cells, only a restore across this write is refused.
         let hasRoom = size + 2 * changed.bytes.count + events.count * (256 + change.partition.count) <= sizeMax / 8 * 7
+        let isSilent = events.isEmpty && change.recordsWriteTimes && changed.bytes.count > 0
+        if isSilent { events = [(nil, nil)] }
         var mutation = RowMutation(timestamp: change.timestamp)
         for (index, (old, new)) in events.enumerated() {
             mutation.record(
                 old == nil ? .insert : new == nil ? .delete : .update,
                 before: old?.document,
                 after: new?.document,
-                details: new?.expiry.map { ["expiry": .document($0)] },
+                details: isSilent ? [HistoryRecord.silentMark: true] : new?.expiry.map { ["expiry": .document($0)] },
                 cells: index > 0 ? [] : hasRoom ? changed.bytes.array : nil,
                 group: (change.group ?? change.table.id.bytes, index),
                 wallTime: change.wallTime,
@@ -97,7 +99,7 @@ final class TableChanges: ChangeRecorder {
         if case .dropKeyspace(let name)? = edits.first, let keyspace = schema.keyspaces[name] {
             return Catalog(node: node).dropping(keyspace: keyspace, in: schema) + edits.dropFirst()
         }
-        return CatalogEvents.addingTableEvents(to: edits, at: node.clock.now(), in: schema, newID: Catalog(node: node).newID)
+        return CatalogEvents.addingTableEvents(to: edits, in: schema, Catalog(node: node))
     }
 
     func writeEvents(in keyspace: String, of node: Node) async {

@@ -2,6 +2,7 @@
 
 import AdminProtocol
 import Environment
+import Foundation
 import Model
 import NIOCore
 import NIOPosix
@@ -22,6 +23,7 @@ final class BackupFollower {
     private let backup: Backup
     private let log: HistoryLog
     private let keyspaces: [String]
+    private var origin: BackupOrigin
     /// Up to when the history is saved.
     private var reached: Int64
     /// Nil before the first round of a backup.
@@ -33,12 +35,16 @@ final class BackupFollower {
     private var mayRemove: Bool = true
 
     /// Takes the history over, and finds where it ends.
-    init(_ backup: Backup, _ client: AdminClient) throws {
+    init(_ backup: Backup, _ client: AdminClient) async throws {
         let unfit = BackupError.wrongFolder(
             "the backup in \(backup.folder.store.path) cannot be followed: it was taken by an older release, or from one replica; "
                 + "name a new folder"
         )
         guard let listed = try backup.history() else { throw unfit }
+        let saved = BackupOrigin(backup.manifest.cluster, backup.schema)
+        let expected = try saved.cluster == nil ? listed.origin() ?? saved : saved
+        // Before it takes the history from the right cluster's follower.
+        origin = try await Self.check(client, against: expected, of: backup)
         _ = try listed.store.begin()
         // Another follower may have written until now.
         guard let current = try backup.history() else { throw unfit }
@@ -55,13 +61,23 @@ final class BackupFollower {
         }
     }
 
-    /// Runs until the process is stopped, or another follower takes over. Other failures are reported, and tried again.
+    /// Returns the node's cluster, unless it is another one.
+    private static func check(_ client: AdminClient, against origin: BackupOrigin, of backup: Backup) async throws -> BackupOrigin {
+        let keyspaces = backup.manifest.keyspaces ?? []
+        let schema = try await client.existingSchema(of: keyspaces, hidden: true).schema
+        let present = BackupOrigin(try await client.closedTime(of: keyspaces).cluster, schema)
+        guard origin.matches(present) else { throw BackupError.otherCluster(backup.folder.store.path) }
+        return present
+    }
+
+    /// Runs until the process is stopped, another follower takes over, or another cluster answers. It retries after other failures.
     func run(report: (String) -> Void) async throws {
         let clock = SystemClock()
         var lastProblem: String? = ""
         while true {
             let start = clock.monotonicNanoseconds()
             do {
+                if lastProblem?.isEmpty == false { origin = try await Self.check(client, against: origin, of: backup) }
                 try await addRound(report)
                 if lastProblem != nil { report("Following: the history is saved up to \(ClusterTime.text(reached))") }
                 lastProblem = nil
@@ -73,6 +89,8 @@ final class BackupFollower {
                 try joinSegments()
             } catch BackupError.takenOver(let path) {
                 throw BackupError.takenOver(path)
+            } catch BackupError.otherCluster(let path) {
+                throw BackupError.otherCluster(path)
             } catch {
                 let problem = AdminError(error, state: nil).description
                 if problem != lastProblem { report("Warning: cannot save the history yet, and will retry: \(problem)") }
@@ -85,9 +103,13 @@ final class BackupFollower {
 
     private func addRound(_ report: (String) -> Void) async throws {
         let closed = try await client.closedTime(of: keyspaces, startingHistories: true)
+        if let known = origin.cluster, closed.cluster?.isSame(as: known) == false {
+            throw BackupError.otherCluster(backup.folder.store.path)
+        }
         guard closed.time > reached else { return }
         var schema = try await client.existingSchema(of: keyspaces, hidden: true).schema
-        schema = schema.replacingTables(by: schema.tables)
+        schema = Schema(schema.keyspaceNames.flatMap { schema.keyspaces[$0]?.edits ?? [] })
+        let schemaTime = schema.encoded == savedSchema ? closed.time : try await client.closedTime(of: keyspaces).time
         let segment = HistoryLog.Segment(start: reached, end: closed.time)
         var writer = BlockFile.Writer(try log.store.createAtomically(segment.name))
         func append(_ block: HistoryLog.Block) throws {
@@ -97,9 +119,11 @@ final class BackupFollower {
         }
         if schema.encoded != savedSchema { try append(.schema(schema)) }
         var known = tables ?? [:]
+        var definitions: [BackupRecord] = []
         func save(_ records: [BackupRecord]) throws {
+            definitions += records.filter(\.isDefinition)
             for record in records where !record.isWrite { Self.note(record, in: &known) }
-            try append(.records(records))
+            try append(.records(records.filter { !$0.isDefinition }))
         }
         var continued = Set(closed.databases.filter { closed.horizon(of: $0) ?? .max <= reached })
         if tables == nil {
@@ -128,11 +152,28 @@ final class BackupFollower {
                 && TableSchema.isFinished($0.title) && $0.options.extensions[TableSchema.restoreMark] == nil
         }
         if !uncovered.isEmpty { try await copy(uncovered, at: closed.time, save) }
-        try append(.seal(HistoryLog.Seal(backup: log.backupID, start: segment.start, end: segment.end, tables: known)))
+        var seal = HistoryLog.Seal(backup: log.backupID, start: segment.start, end: segment.end, tables: known)
+        definitions += try await laterDefinitions(of: continued, after: closed.time, until: schemaTime)
+        if !definitions.isEmpty { seal.definitions = Data(BackupRecord.encoded(definitions)) }
+        if closed.hasDefinitions == true { seal.defined = continued.sorted() }
+        seal.cluster = closed.cluster ?? origin.cluster
+        try append(.seal(seal))
         recent.append((segment, try writer.finish().bytes))
         reached = segment.end
         tables = known
         savedSchema = schema.encoded
+        origin = BackupOrigin(seal.cluster, schema)
+    }
+
+    /// The schema is read after a round's end, so it may show these changes already.
+    private func laterDefinitions(of databases: Set<String>, after time: Int64, until end: Int64) async throws -> [BackupRecord] {
+        var found: [BackupRecord] = []
+        for database in databases.sorted() where end > time {
+            _ = try await client.readRecords(of: database, (time, end), image: "after", tables: []) {
+                found += $0.filter(\.isDefinition)
+            }
+        }
+        return found
     }
 
     private static func note(_ event: BackupRecord, in tables: inout Tables) {
@@ -142,7 +183,7 @@ final class BackupFollower {
         case .create, .copy, .follow: tables[id] = HistoryLog.Seal.Table(title: event.newName, isCovered: true)
         case .gap, .load: tables[id] = HistoryLog.Seal.Table(title: event.newName, isCovered: false)
         case .rename: tables[id] = HistoryLog.Seal.Table(title: event.newName, isCovered: tables[id]?.isCovered == true)
-        case .document, .row, .truncate, .alter, .redefine: break
+        case .document, .row, .truncate, .alter, .redefine, .definition, .view: break
         }
     }
 
@@ -188,6 +229,7 @@ final class BackupFollower {
             // A follower resumes only from the last round.
             if case .seal(var seal) = block, seal.end < last.end {
                 seal.tables = [:]
+                seal.cluster = nil
                 block = .seal(seal)
             }
             try writer.append(block.encoded())

@@ -1,20 +1,95 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import ArgumentParser
+import Environment
+import Foundation
 import Model
 
 /// A time of the histories, in microseconds since 1970, as users write and read it.
 enum ClusterTime {
+    private static let months: [String] = ["jan", "feb", "mar", "apr", "may", "jun", "jul", "aug", "sep", "oct", "nov", "dec"]
+    private static let weekdays: [String] = ["mon", "tue", "wed", "thu", "fri", "sat", "sun"]
+    private static let units: [(names: [String], seconds: Int64)] = [
+        (["s", "sec", "secs", "second", "seconds"], 1), (["m", "min", "mins", "minute", "minutes"], 60),
+        (["h", "hr", "hrs", "hour", "hours"], 3600), (["d", "day", "days"], 86_400), (["w", "week", "weeks"], 604_800),
+    ]
+    /// `date` prints each of these in several zones.
+    private static let ambiguousZones: [String] = ["CST", "CDT", "AST", "IST", "BST"]
+
     /// A time without a zone is refused: taken for UTC, it would silently restore the data of another hour.
     @Sendable static func parse(_ text: String) throws -> Int64 {
-        let clock = text.dropFirst(10)
-        guard clock.contains(":"), clock.dropFirst().contains(where: { $0.isLetter || "+-".contains($0) }),
-            let milliseconds = TimestampText.parse(Array(text.utf8)[...]), (0..<253_402_300_800_000).contains(milliseconds)
-        else {
-            throw ValidationError("expected a date, a time and a zone, such as 2026-03-06T14:01:00Z or 2026-03-06T15:01:00+01:00")
+        let words = text.split { $0.isWhitespace }.map(String.init)
+        let relative = seconds(ago: text.lowercased()).map { SystemClock().microsecondsSinceEpoch() - $0 * 1_000_000 }
+        guard let time = relative ?? absolute(reordering(words) ?? words), time >= 0 else {
+            throw ValidationError(
+                "expected a date, a time and a zone that has one meaning, such as 2026-03-06T14:01:00Z, 2026-03-06T15:01:00+01:00 or "
+                    + "'2026-03-06 15:01 Europe/Oslo'; or the output of date; or '10 minutes ago'"
+            )
         }
+        return time
+    }
+
+    /// Reads `10 minutes ago`, `an hour ago` and `1h30m ago`.
+    private static func seconds(ago text: String) -> Int64? {
+        guard text.count < 100, var rest = text.wholeMatch(of: /\s*(\S.*?)\s+ago\s*/)?.1 else { return nil }
+        var total: Int64 = 0
+        while let part = rest.prefixMatch(of: /\s*([0-9]{1,6}|an? )\s*([a-z]+)/) {
+            guard let unit = units.first(where: { $0.names.contains(String(part.2)) }) else { return nil }
+            total += (Int64(part.1) ?? 1) * unit.seconds
+            rest = rest[part.range.upperBound...]
+        }
+        return rest.isEmpty ? total : nil
+    }
+
+    /// The date, time and zone of `Fri Mar  6 14:01:00 UTC 2026` or `Fri, 06 Mar 2026 02:01:00 PM +0100`, in the order of ISO 8601.
+    private static func reordering(_ words: [String]) -> [String]? {
+        var rest = words.map { $0.hasSuffix(",") ? String($0.dropLast()) : $0 }
+        func take<Value>(_ read: (String) -> Value?) -> Value? {
+            rest.firstIndex { read($0.lowercased()) != nil }.flatMap { read(rest.remove(at: $0).lowercased()) }
+        }
+        _ = take { weekdays.firstIndex(of: $0) }
+        guard let month = take({ months.firstIndex(of: $0) }),
+            let day = take({ $0.wholeMatch(of: /[0-9]{1,2}/).flatMap { Int($0.0) } }),
+            let year = take({ $0.wholeMatch(of: /[0-9]{4}/)?.0 }), let clock = take({ $0.wholeMatch(of: /([0-9]{1,2})(:.*)/) }),
+            var hour = Int(clock.1)
+        else { return nil }
+        if let half = take({ ["am", "pm"].firstIndex(of: $0) }) {
+            guard (1...12).contains(hour) else { return nil }
+            hour = hour % 12 + 12 * half
+        }
+        return [year + String(format: "-%02d-%02d", month + 1, day), String(format: "%02d", hour) + clock.2] + rest
+    }
+
+    private static func absolute(_ words: [String]) -> Int64? {
+        func milliseconds(_ words: [String]) -> Int64? {
+            let time = TimestampText.parse(Array(words.joined(separator: " ").utf8)[...], zones: .shared)
+            return time.flatMap { (0..<253_402_300_800_000).contains($0) ? $0 : nil }
+        }
+        let words = words.map { $0.replacing(",", with: ".") }
+        let clock = words.joined(separator: " ").dropFirst(10)
+        guard let zone = words.last, clock.contains(":"), clock.dropFirst().contains(where: { $0.isLetter || "+-".contains($0) })
+        else {
+            return nil
+        }
+        let local =
+            words.dropLast().joined().dropFirst(11).allSatisfy { $0.isNumber || ":.".contains($0) }
+            ? milliseconds(words.dropLast()) : nil
+        let here = local.flatMap { time in localOffset(named: zone, near: time / 1000).map { time - $0 * 1000 } }
+        guard let time = here ?? (ambiguousZones.contains(zone) ? nil : milliseconds(words)) else { return nil }
         let fraction = clock.drop { $0 != "." }.dropFirst().prefix(while: \.isNumber)
-        return milliseconds * 1000 + (Int64((fraction + "000000").dropFirst(3).prefix(3)) ?? 0)
+        return time * 1000 + (Int64((fraction + "000000").dropFirst(3).prefix(3)) ?? 0)
+    }
+
+    /// The seconds east of UTC that an abbreviation stands for on this machine; nil if its zone has another.
+    private static func localOffset(named name: String, near second: Int64) -> Int64? {
+        tzset()
+        for var instant in [Int(second) - 86_400, Int(second) + 86_400] {
+            var parts = tm()
+            if localtime_r(&instant, &parts) != nil, let zone = parts.tm_zone, String(cString: zone) == name {
+                return Int64(parts.tm_gmtoff)
+            }
+        }
+        return nil
     }
 
     /// In ISO 8601, with a fraction only if there is one.

@@ -32,6 +32,12 @@ struct HistoryLog {
         let end: Int64
         /// By id, for the follower that resumes here.
         var tables: [String: Table]
+        /// For that follower too; nil before release 0.4.0.
+        var cluster: ClusterIdentity?
+        /// The encoded records that are `isDefinition`, from `start` until after the schema was read.
+        var definitions: Data?
+        /// The databases for which these have the earlier definitions.
+        var defined: [String]?
     }
 
     enum Block {
@@ -96,6 +102,38 @@ struct HistoryLog {
 
     /// The times that can be restored; nil if there are none.
     var range: ClosedRange<Int64>? { segments.last.flatMap { $0.end >= times.end ? times.end...$0.end : nil } }
+
+    /// The cluster that the last round was read from; nil if there is no round.
+    func origin() throws -> BackupOrigin? {
+        var cluster: ClusterIdentity?
+        var schema: Schema?
+        for segment in segments.reversed() where cluster == nil && schema == nil {
+            try read([segment]) { block in
+                if case .seal(let seal) = block { cluster = seal.cluster }
+                if case .schema(let later) = block { schema = later }
+                return true
+            }
+        }
+        return segments.isEmpty ? nil : BackupOrigin(cluster, schema ?? Schema())
+    }
+
+    /// The names of the tables that have changed since the backup, and of those that are newer.
+    func changedTables(since saved: Schema) throws -> Set<String> {
+        var titles: Set<String> = []
+        try read(segments) { block in
+            switch block {
+            case .records(let records):
+                for record in records where record.time > times.end {
+                    if let title = saved.table(id: record.table)?.title { titles.insert(title) }
+                    if !record.isWrite { titles.insert(record.newName) }
+                }
+            case .schema(let schema): titles.formUnion(schema.tables.filter { saved.table(id: $0.id) == nil }.map(\.title))
+            case .seal: break
+            }
+            return true
+        }
+        return titles.filter(TableSchema.isFinished)
+    }
 
     /// Reads and verifies the blocks of some segments in their order, until `body` returns false.
     func read(_ segments: [Segment], _ body: (Block) throws -> Bool) throws {

@@ -102,6 +102,23 @@ struct ListChangesCommand: ConnectedCommand {
             }
             arguments["from"] = page.next.map { .text($0) }
         } while arguments["from"] != nil
+        if lines.isEmpty, collection != nil { try await requireKnown(in: database, (horizon, max(horizon, closed.time)), client) }
         return (lines, horizon...max(horizon, closed.time))
+    }
+
+    /// Otherwise a mistyped name, or a table whose writes are not recorded, would seem to have no changes.
+    private func requireKnown(in database: String, _ times: (after: Int64, until: Int64), _ client: AdminClient) async throws {
+        let tables = try await client.schema(of: [database]).schema.tables
+        var isKnown = tables.contains { $0.title == name && ($0.collection != nil || $0.hasHistory) }
+        guard !isKnown else { return }
+        _ = try await client.readRecords(of: database, times, image: "before", tables: []) { events in
+            isKnown = isKnown || events.contains { $0.kind != .definition && $0.name == name }
+        }
+        guard !isKnown else { return }
+        let known = AnswerText.list(tables.filter(\.hasHistory).map(\.name))
+        throw AdminFailure(
+            .badRequest,
+            "\(name) is no collection or table with cdc, now or in the history; \(database) has: \(known)"
+        )
     }
 }

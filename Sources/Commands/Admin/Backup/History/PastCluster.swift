@@ -12,6 +12,7 @@ final class PastCluster: RestoreSource {
 
     private let client: AdminClient
     private let time: Int64
+    private let present: Schema
     private let overlay: RowOverlay = RowOverlay(.backward)
     /// The chosen tables, by id.
     private var tables: [Model.UUID: TableSchema] = [:]
@@ -25,10 +26,11 @@ final class PastCluster: RestoreSource {
         self.client = client
         self.time = time
         try await client.closedTime(of: keyspaces).requireRecords()
-        let present = try await client.schema(of: keyspaces, hidden: true).schema
+        present = try await client.schema(of: keyspaces, hidden: true).schema
         let closed = try await client.closedTime(of: keyspaces)
         schema = present
         var found: [TableSchema] = []
+        var uncovered: AdminFailure?
         for database in present.keyspaceNames {
             let own = present.baseTables.filter { $0.keyspace == database }
             guard let horizon = closed.horizon(of: database) else {
@@ -41,13 +43,29 @@ final class PastCluster: RestoreSource {
             if own.isEmpty, keyspaces.isEmpty { continue }
             guard horizon <= time, time <= closed.time else {
                 let range = ClusterTime.text(horizon...max(horizon, closed.time))
-                throw AdminFailure(.failed, "the history of \(database) covers \(range), and not \(ClusterTime.text(time))")
+                let text = "covers \(range), and not \(ClusterTime.text(time))"
+                let failure = AdminFailure(.failed, "the history of \(database) \(text)")
+                guard keyspaces.isEmpty else { throw failure }
+                uncovered = uncovered ?? failure
+                problems += own.map(\.title).filter(TableSchema.isFinished).map {
+                    RestoreProblem(effect: .omission, title: $0, text: "has a history that \(text)")
+                }
+                continue
             }
             var events: [BackupRecord] = []
             try await read(database, (time, closed.time), of: []) { events += $0 }
-            found += pastTables(own, events, now: closed.time, includesCapped: includesCapped)
+            let definitions = try PastDefinitions(present, undoing: events)
+            definitions.restoreTypes(of: database, in: &schema)
+            problems += definitions.unrecorded.filter { $0.kind == .view }.map(RestoreProblem.changedView)
+            let tables = pastTables(own, events.filter { !$0.isDefinition }, now: closed.time, includesCapped: includesCapped)
+            // Views come first, so that a collection which had the name of one counts.
+            found += definitions.views(in: database).filter { view in
+                view.isDocumentView || tables.contains { $0.id == view.view?.base }
+            }
+            found += tables.map { redefining($0, by: definitions) }
         }
-        schema = present.replacingTables(by: found + found.flatMap(present.views))
+        if found.isEmpty, let uncovered { throw uncovered }
+        schema = schema.replacingTables(by: found)
         let unused = schema.keyspaceNames.filter { keyspaces.isEmpty && schema.keyspaces[$0]?.tables.isEmpty == true }
         for name in unused { schema.apply(.dropKeyspace(name: name), version: schema.version) }
     }
@@ -59,15 +77,30 @@ final class PastCluster: RestoreSource {
 
     func rows(of table: TableSchema) -> Blocks {
         // A page may have writes from after the overlay was last completed.
-        let present = client.rows(of: table) { [self] in try await catchUp(table.keyspace) }
-        return Entry.blocks(of: overlay.applied(to: Entry.entries(of: present), of: table), table: table)
+        let stored = client.rows(of: present.table(id: table.id) ?? table) { [self] in try await catchUp(table.keyspace) }
+        return Entry.blocks(of: overlay.applied(to: Entry.entries(of: stored), of: table), table: table)
+    }
+
+    /// A table with its definition of that time. Its present masks stay, so that a copy does not show what was masked since.
+    private func redefining(_ table: TableSchema, by definitions: PastDefinitions) -> TableSchema {
+        if let change = definitions.unrecorded.last(where: { $0.table == table.id }) {
+            let text =
+                "has the indexes, options and columns of \(ClusterTime.text(change.time)), when they changed below feature level 5"
+            problems.append(RestoreProblem(effect: .otherDefinition, title: table.title, text: text))
+        }
+        guard let past = definitions.table(id: table.id)?.named(table.title) else { return table }
+        var masks = past.masks
+        for (column, mask) in table.masks.byColumn where past.column(id: column) != nil {
+            masks.byColumn[column] = mask
+            masks.secret = table.masks.secret
+        }
+        return past.changing(masks: masks)
     }
 
     /// The tables that a database had, under their names of that time. `events` are the later changes of its catalog.
     private func pastTables(_ present: [TableSchema], _ events: [BackupRecord], now: Int64, includesCapped: Bool) -> [TableSchema] {
         let eventsByTable = Dictionary(grouping: events, by: \.table)
-        // Views come first, so that a collection which had the name of one counts.
-        var found = present.filter { $0.isDocumentView && TableSchema.isFinished($0.title) }
+        var found: [TableSchema] = []
         for id in Set(present.filter { !$0.isDocumentView }.map(\.id)).union(eventsByTable.keys).sorted() {
             let own = eventsByTable[id] ?? []
             let table = present.first { $0.id == id }
@@ -83,10 +116,7 @@ final class PastCluster: RestoreSource {
                     "\(cause) at \(ClusterTime.text(last.time)), so its history covers \(ClusterTime.text(last.time...now))"
                 )
             } else if table == nil {
-                note(
-                    .refusal,
-                    "was dropped, and its rows are no longer kept; restore a backup, or a snapshot that listsnapshots shows"
-                )
+                note(.omission, "was dropped, and its rows are no longer kept; restore it from a backup")
             } else if table?.hasHistory == false {
                 note(.omission, "has no history, since it lacks cdc = true; restore it from a backup")
             } else if table?.isCapped == true, !includesCapped {

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import AdminProtocol
+import Foundation
 import Model
 
 /// The tables of a followed backup as they were at a time: its rows, under the rows from after each write up to that time.
@@ -33,6 +34,8 @@ final class ReplayedBackup: RestoreSource {
     private let overlay: RowOverlay = RowOverlay(.forward)
     /// By id.
     private var tables: [Model.UUID: Table] = [:]
+    /// The views of collections, by database.
+    private var views: [String: [TableSchema]] = [:]
 
     init(_ backup: Backup, at time: Int64) throws {
         let path = backup.folder.store.path
@@ -90,12 +93,21 @@ final class ReplayedBackup: RestoreSource {
         var unsealed: Schema?
         // These may have changes from after the time, which the events up to the next round's end reveal.
         var doubtful: [Schema] = []
+        var newest = backup.schema
+        var laterEvents: [BackupRecord] = []
+        var round: (seal: HistoryLog.Seal, schema: Schema)?
         try log.read(log.segments) { block in
             switch block {
-            case .records(let records): for record in records where !record.isWrite { apply(record) }
+            case .records(let records):
+                for record in records where !record.isWrite {
+                    apply(record)
+                    if round == nil, record.time > time { laterEvents.append(record) }
+                }
             case .schema(let schema): unsealed = schema
             case .seal(let seal):
                 defer { unsealed = nil }
+                newest = unsealed ?? newest
+                if round == nil, seal.end >= time { round = (seal, newest) }
                 if seal.end + Self.schemaDelay <= time {
                     if let unsealed { adopt(unsealed) }
                     for id in tables.filter(\.value.isOutdated).keys { tables[id]?.isOutdated = false }
@@ -109,7 +121,27 @@ final class ReplayedBackup: RestoreSource {
             return true
         }
         for schema in doubtful { adopt(schema) }
+        views = Dictionary(grouping: latest.tables.filter { $0.isDocumentView && TableSchema.isFinished($0.title) }, by: \.keyspace)
+        if let round { try adoptDefinitions(of: round.seal, round.schema, laterEvents) }
         return latest
+    }
+
+    /// Takes the exact definitions from the round that has the time, as far as it has recorded them.
+    private func adoptDefinitions(of seal: HistoryLog.Seal, _ later: Schema, _ laterEvents: [BackupRecord]) throws {
+        let changes = try BackupRecord.decoded(Array(seal.definitions ?? Data()))
+        let definitions = try PastDefinitions(later, undoing: laterEvents + changes.filter { $0.time > time })
+        let doubtful = seal.defined == nil ? changes.filter { $0.time <= time } : definitions.unrecorded
+        problems += doubtful.filter { $0.kind == .view }.map(RestoreProblem.changedView)
+        for database in seal.defined ?? [] {
+            let all = definitions.views(in: database)
+            views[database] = all.filter(\.isDocumentView)
+            definitions.restoreTypes(of: database, in: &schema)
+            for (id, known) in tables where known.isFollowed && !definitions.unrecorded.contains(where: { $0.table == id }) {
+                guard let table = definitions.table(id: id), table.keyspace == database, table.hasHistory else { continue }
+                tables[id]?.definition = [table] + all.filter { $0.view?.base == id }
+                tables[id]?.isOutdated = false
+            }
+        }
     }
 
     private func apply(_ event: BackupRecord) {
@@ -132,7 +164,7 @@ final class ReplayedBackup: RestoreSource {
             table.start = event.time
             table.gap = event.kind == .load ? (event.time, nil) : nil
         case .alter, .redefine: table.isOutdated = true
-        case .document, .row: break
+        case .document, .row, .definition, .view: break
         }
     }
 
@@ -151,7 +183,7 @@ final class ReplayedBackup: RestoreSource {
     }
 
     private func assemble(latest: Schema) {
-        var found = latest.tables.filter { $0.isDocumentView && TableSchema.isFinished($0.title) }
+        var found = Array(views.values.joined())
         func note(_ effect: RestoreProblem.Effect, _ title: String, _ text: String) {
             problems.append(RestoreProblem(effect: effect, title: title, text: text))
         }
@@ -174,12 +206,24 @@ final class ReplayedBackup: RestoreSource {
                 continue
             }
             if let gap = table.gap {
-                note(.warning, title, "comes back as of \(ClusterTime.text(gap.start)), when its history ended")
+                note(
+                    .olderRows(ClusterTime.text(gap.start)),
+                    title,
+                    "comes back as of \(ClusterTime.text(gap.start)), when its history ended"
+                )
             } else if !table.isFollowed {
-                note(.warning, title, "has no history, so it comes back as of the backup of \(backup.manifest.created)")
+                note(
+                    .olderRows(backup.manifest.created),
+                    title,
+                    "has no history, so it comes back as of the backup of \(backup.manifest.created)"
+                )
             }
             if table.isOutdated {
-                note(.warning, title, "was altered around that time, so it may lack columns, indexes or options that it had then")
+                note(
+                    .otherDefinition,
+                    title,
+                    "was altered around that time, so it may lack columns, indexes or options that it had then"
+                )
             }
             found += [definition.named(title)] + table.definition.dropFirst()
         }

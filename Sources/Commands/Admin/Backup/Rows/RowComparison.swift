@@ -24,6 +24,8 @@ struct RowComparison: Encodable {
     /// The saved rows of which the table lacks some value, or all.
     private(set) var hidden: Int = 0
     private(set) var savedCount: Int = 0
+    /// The earliest timestamp of the table's writes that the saved rows lack.
+    private(set) var firstUnsavedWrite: Int64 = .max
 
     /// `present` is nil if there is no such table.
     init(_ name: String, saved: (table: TableSchema, rows: Blocks), present: (table: TableSchema, rows: Blocks)?) async throws {
@@ -36,6 +38,7 @@ struct RowComparison: Encodable {
         while let row = try await savedRows.nextRow(liveAt: now) {
             if !row.isStatic { savedCount += 1 }
             while let extra = other, Entry.order(extra.key, row.key) < 0 {
+                try noteUnsaved(extra, after: nil)
                 deletes += 1
                 other = try await presentRows?.nextRow(liveAt: now)
             }
@@ -48,12 +51,30 @@ struct RowComparison: Encodable {
             if hasSameColumns, same == row { continue }
             let wanted = try Self.values(of: row, saved.table, at: now)
             let found = try Self.values(of: same, present.table, at: now)
-            if wanted != found { updates += 1 }
+            if wanted != found {
+                try noteUnsaved(same, after: row)
+                updates += 1
+            }
             if !wanted.isSubset(of: found) { hidden += 1 }
         }
-        while other != nil {
+        while let extra = other {
+            try noteUnsaved(extra, after: nil)
             deletes += 1
             other = try await presentRows?.nextRow(liveAt: now)
+        }
+    }
+
+    private mutating func noteUnsaved(_ row: Entry, after saved: Entry?) throws {
+        let known = try saved.flatMap { try Self.timestamps(in: $0).max() } ?? .min
+        for time in try Self.timestamps(in: row) where time > known { firstUnsavedWrite = min(firstUnsavedWrite, time) }
+    }
+
+    private static func timestamps(in row: Entry) throws -> [Int64] {
+        try row.value.withView { view in
+            var fragment = try RowFragment(view)
+            var times = fragment.liveness == nil ? [] : [fragment.base]
+            while let cell = try fragment.nextCell() { times.append(cell.timestamp) }
+            return times
         }
     }
 

@@ -33,7 +33,7 @@ enum BackupCommands {
             ],
             needs: NodeCommand.onKeyspaces(.select)
         ) {
-            (arguments, context) throws(AdminFailure) in try schema(arguments, context)
+            (arguments, context) throws(AdminFailure) in try await schema(arguments, context)
         },
         NodeCommand(
             "backuprows",
@@ -106,7 +106,7 @@ enum BackupCommands {
     /// An answer ends after this many pages, even if they were empty.
     private static let pagesMax: Int = 256
 
-    private static func schema(_ arguments: AdminArguments, _ context: AdminContext) throws(AdminFailure) -> BackupSchema {
+    private static func schema(_ arguments: AdminArguments, _ context: AdminContext) async throws(AdminFailure) -> BackupSchema {
         let (names, schema): ([String], Schema) = (arguments.texts("keyspaces"), context.node.schema)
         for name in names {
             _ = try context.tables(keyspace: name)
@@ -136,6 +136,7 @@ enum BackupCommands {
             schema: Data(encoded.array).base64EncodedString(),
             statements: statements.map { $0 + "\n\n" }.joined()
         )
+        answer.cluster = await context.clusterIdentity()
         answer.histories = context.documents.databasesWithHistory(among: names)
         // Whoever has a password's verifier can guess the password offline.
         if names.isEmpty, context.node.privileges(of: arguments.principal).isSuperuser {
@@ -227,6 +228,12 @@ enum BackupCommands {
         }
         try context.lastBackup.record(age: Int64(age))
         return true
+    }
+}
+
+extension AdminContext {
+    func clusterIdentity() async -> ClusterIdentity {
+        ClusterIdentity(name: system.clusterName, ids: await node.clusterIDs().map(\.description))
     }
 }
 

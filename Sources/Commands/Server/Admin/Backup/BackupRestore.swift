@@ -37,7 +37,7 @@ struct BackupRestore: Sendable {
         guard replacement == nil || context.node.proxy.isEnabled(.restoreEvents) else {
             throw AdminFailure(
                 .failed,
-                "--replace needs all nodes at the feature level of 0.3.0; upgrade them, or restore with --as"
+                "--replace needs feature level 4; run 'tholos admin raisefeaturelevel' once all nodes are upgraded, or pass --as"
             )
         }
         if let name = saved.keyspaceNames.first(where: SchemaText.systemKeyspaces.contains) {
@@ -85,19 +85,32 @@ struct BackupRestore: Sendable {
                 if try await RowExport(table, at: .all, on: node).isEmpty() { continue }
                 conflicts.append(
                     "\(table.qualifiedName) already contains data or deletions; pass --replace to restore in its place, or --as to "
-                        + "restore beside it (with --merge, its newer writes and deletions win)"
+                        + "restore beside it (without --at, --merge lets its newer writes and deletions win)"
                 )
             } catch {
                 conflicts.append("cannot read \(table.qualifiedName): \(error)")
             }
         }
+        for table in existing where !merges && conflicts.isEmpty && target.endsHistory(table) {
+            conflicts.append(
+                "\(table.qualifiedName) exists, and below feature level 4 a restore into it deletes the history of its database; "
+                    + "pass --as with a new name, or --merge"
+            )
+        }
         guard conflicts.isEmpty else { throw AdminFailure(.conflicts(conflicts)) }
-        guard !isDryRun else { return RestoreStep(warnings: plan.warnings) }
+        let merged = plan.translations.filter { each in existing.contains { $0.id == each.target.id } }
+        var step = RestoreStep(warnings: plan.warnings + target.warnings(aboutMerging: merged, isDryRun: isDryRun && merges))
+        if replacement?.revertedTypes(in: schema).isEmpty != false { step.warnings += plan.typeWarnings }
+        step.existing = saved.tables.filter { schema.table($0.keyspace, $0.name).map(isMarked) == false }.map(\.qualifiedName)
+        step.expiring = saved.tables.filter { !CollectionTables.indexes(of: $0, with: "expireAfterSeconds").isEmpty }.map(
+            \.qualifiedName
+        )
+        guard !isDryRun else { return step }
         try await trackNewDatabases(of: plan)
         // Also before the rows, since the restore may stop halfway.
         try await target.noteMerge(into: existing)
         try await target.changeSchema { (schema) throws(RestoreError) in try self.plan(into: schema).checkedEdits() }
-        return RestoreStep(warnings: plan.warnings)
+        return step
     }
 
     /// A stream over all databases would fail on one that has collections and no history.
@@ -124,8 +137,8 @@ struct BackupRestore: Sendable {
         return target.plan(into: schema, reusesIDs: replacement == nil) { plan in
             // Another restore has left these.
             for table in filled.tables.compactMap({ schema.table($0.keyspace, $0.name) })
-            where replacement != nil && !isMarked(table) {
-                for edit in CollectionTables.dropping(table, in: schema) { plan.apply(edit) }
+            where replacement != nil && table.view == nil && !isMarked(table) {
+                for edit in Replacement.dropping(table, in: schema) { plan.apply(edit) }
             }
             for keyspace in filled.keyspaceNames.compactMap({ filled.keyspaces[$0] }) { plan.add(keyspace, cluster: target.fit) }
             for table in plan.translations.map(\.target) {
@@ -195,6 +208,9 @@ struct BackupRestore: Sendable {
             let events = tables.compactMap { RestoreEvent($0, $0.options.extensions[Self.createdMark] == nil ? .merged : .created) }
             return (tables.map { .putTable(Self.marking($0, with: nil)) }, events)
         })
-        return RestoreStep(warnings: violations)
+        var step = RestoreStep(warnings: violations)
+        let views = saved.tables.filter { $0.view != nil }.compactMap { node.schema.table($0.keyspace, $0.name) }
+        step.unbuilt = await target.awaitBuilds(of: views).map(\.qualifiedName)
+        return step
     }
 }

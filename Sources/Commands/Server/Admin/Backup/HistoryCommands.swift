@@ -98,10 +98,12 @@ enum HistoryCommands {
 
     private static func time(_ arguments: AdminArguments, _ context: AdminContext) async throws(AdminFailure) -> BackupTime {
         let keyspaces = arguments.texts("keyspaces")
-        return try await retrying(context) { () async throws(DocumentError) in
+        var closed = try await retrying(context) { () async throws(DocumentError) in
             if arguments.flag("start", default: false) { try await context.documents.startHistories(of: keyspaces) }
             return try await context.documents.closeHistories(among: keyspaces)
         }
+        closed.cluster = await context.clusterIdentity()
+        return closed
     }
 
     private static func changes(_ span: Span, _ context: AdminContext) async throws(AdminFailure) -> BackupChanges {
@@ -138,7 +140,9 @@ enum HistoryCommands {
         var answer = BackupRecords()
         answer.isLost = page == nil
         answer.next = page?.next.map { Data($0).base64EncodedString() }
-        answer.records = Data(BackupRecord.encoded(page?.records ?? [])).base64EncodedString()
+        let records = page?.records ?? []
+        answer.records = Data(BackupRecord.encoded(records.filter { !$0.isDefinition })).base64EncodedString()
+        answer.definitions = Data(BackupRecord.encoded(records.filter(\.isDefinition))).base64EncodedString()
         return answer
     }
 

@@ -19,6 +19,8 @@ final class LastBackup: Sendable {
 
     /// In seconds since 1970; 0 if there was none, or the file is unreadable.
     var time: Int64 { seconds.withLock { $0 } }
+    /// In seconds; nil if there was none.
+    var age: Int64? { time > 0 ? max(node.environment.clock.secondsSinceEpoch() - time, 0) : nil }
 
     init(_ node: Node, fileName: String) {
         self.node = node

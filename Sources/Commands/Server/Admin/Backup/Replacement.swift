@@ -14,17 +14,31 @@ struct Replacement: Sendable {
 
     private var tables: [TableSchema] { saved.tables.filter { $0.view == nil } }
 
-    /// The saved schema under the staging names. Materialized views are created by the swap.
+    /// The saved schema under the staging names. The rows fill the materialized views too.
     var staged: Schema {
         var schema = saved
         for table in saved.tables { schema.apply(.dropTable(keyspace: table.keyspace, name: table.name), version: saved.version) }
-        for table in tables {
+        for table in saved.tables {
             let name = TableSchema.stagingName(for: table.name)
             let indexes = table.indexes.map { $0.definition == nil ? $0.renamed("\(name)_\($0.id)") : $0 }
             let copy = table.changing(name: name, indexes: indexes, masks: masks(of: table))
             schema.apply(.putTable(copy), version: saved.version)
         }
         return schema
+    }
+
+    /// The saved types that were altered since; none if anything that stays uses one of them.
+    func revertedTypes(in schema: Schema) -> [UserType] {
+        let all = saved.keyspaceNames.flatMap { saved.keyspaces[$0]?.typesInOrder ?? [] }
+        let altered = all.filter { schema.keyspaces[$0.keyspace]?.types[$0.name] ?? $0 != $0 }
+        let isNeeded = altered.contains { type in
+            guard let keyspace = schema.keyspaces[type.keyspace], let own = saved.keyspaces[type.keyspace] else { return false }
+            let replaced = Set(own.tables.keys.flatMap { [$0, TableSchema.stagingName(for: $0)] })
+            let tables = keyspace.tables.values.filter { !replaced.contains($0.name) && !CollectionTables.isHidden($0) }
+            let fields = keyspace.types.values.filter { own.types[$0.name] == nil }.flatMap(\.fields)
+            return tables.flatMap(\.columns).contains { $0.type.mentions(type) } || fields.contains { $0.type.mentions(type) }
+        }
+        return isNeeded ? [] : altered
     }
 
     /// What would make the swap fail, or lose a materialized view.
@@ -59,32 +73,38 @@ struct Replacement: Sendable {
         // A drop takes the grants on its table with it.
         let replaced = tables.map { Resource.table(keyspace: $0.keyspace, name: $0.name) }
         edits += schema.roles.all.filter { role in replaced.contains { role.grants[$0] != nil } }.map { .putRole($0) }
+        let types = revertedTypes(in: schema)
+        edits += types.map(SchemaEdit.putType)
         var events: [RestoreEvent?] = []
         for table in tables {
             let filled = try staging(table)
             let indexes = filled.indexes.map { index in
                 index.definition == nil ? index.renamed(table.indexes.first { $0.id == index.id }?.name ?? index.name) : index
             }
-            let new = filled.changing(name: table.name, indexes: indexes)
+            let new = filled.changing(name: table.name, indexes: indexes).replacing(types)
             edits += [.dropTable(keyspace: filled.keyspace, name: filled.name), .putTable(new)]
             events.append(RestoreEvent(new, schema.table(table.keyspace, table.name) == nil ? .created : .replaced))
-        }
-        let plan = target.plan(into: schema, reusesIDs: false) { plan in
-            for edit in edits { plan.apply(edit) }
-            for name in saved.keyspaceNames {
-                // Only the materialized views are missing by now, and a unique index that was dropped must stay so.
-                guard var keyspace = saved.keyspaces[name] else { continue }
-                keyspace.tables = keyspace.tables.filter { $0.value.collection == nil }
-                plan.add(keyspace, cluster: target.fit)
+            for view in saved.keyspaces[table.keyspace]?.views(of: table) ?? [] {
+                let name = TableSchema.stagingName(for: view.name)
+                guard let built = schema.table(view.keyspace, name) else { throw .refused("\(view.keyspace).\(name) was dropped") }
+                edits += [
+                    .dropTable(keyspace: view.keyspace, name: name), .putTable(built.changing(name: view.name).replacing(types)),
+                ]
             }
         }
-        return (try plan.checkedEdits(), events.compactMap { $0 })
+        let plan = target.plan(into: schema) { plan in
+            for edit in edits { plan.apply(edit) }
+        }
+        return (plan.edits, events.compactMap { $0 })
+    }
+
+    /// The edits that drop a table with its materialized views.
+    static func dropping(_ table: TableSchema, in schema: Schema) -> [SchemaEdit] {
+        ((schema.keyspaces[table.keyspace]?.views(of: table) ?? []) + [table]).flatMap { CollectionTables.dropping($0, in: schema) }
     }
 
     private func droppingOldTables(in schema: Schema) -> [SchemaEdit] {
-        tables.compactMap { schema.table($0.keyspace, $0.name) }.flatMap { old in
-            ((schema.keyspaces[old.keyspace]?.views(of: old) ?? []) + [old]).flatMap { CollectionTables.dropping($0, in: schema) }
-        }
+        tables.compactMap { schema.table($0.keyspace, $0.name) }.flatMap { Self.dropping($0, in: schema) }
     }
 
     /// The saved masks and those of the table that is replaced: a restore must not show what was masked since.

@@ -99,9 +99,11 @@ struct RestoreTarget: Sendable {
         let hasEvents = node.proxy.isEnabled(.restoreEvents)
         try await changeSchema { (schema) throws(RestoreError) in
             let (edits, events) = try plan(schema)
-            // Nodes of release 0.2.0 would let their streams pass the event, so there the whole history starts anew.
-            guard hasEvents else { return edits + schema.restartingHistories(of: Set(events.map(\.keyspace)).sorted()) }
-            return RestoreEvent.adding(events, to: edits, in: schema, newID: newID)
+            // Nodes of release 0.2.0 would let their streams pass the event, which is right only for a new table.
+            guard hasEvents || events.allSatisfy({ $0.kind == .created }) else {
+                return edits + schema.restartingHistories(of: Set(events.map(\.keyspace)).sorted())
+            }
+            return RestoreEvent.adding(events, to: edits, in: schema, of: context.documents)
         }
         await context.documents.writeCatalogEvents()
     }
@@ -110,6 +112,43 @@ struct RestoreTarget: Sendable {
     func noteMerge(into tables: [TableSchema]) async throws(AdminFailure) {
         let events = tables.filter { TrackedKeyspace($0.keyspace, in: node.schema) != nil }.compactMap { RestoreEvent($0, .merged) }
         if !events.isEmpty { try await changeSchema(notingRestores: { _ in ([], events) }) }
+    }
+
+    /// What writing into existing tables costs, beyond their rows.
+    func warnings(aboutMerging translations: [RowTranslation], isDryRun: Bool) -> [String] {
+        var warnings: [String] = []
+        for translation in translations {
+            guard let table = node.schema.table(id: translation.target.id) else { continue }
+            if endsHistory(table) { warnings.append("below feature level 4, this restarts the history of \(table.keyspace)") }
+            let saved = CollectionTables.indexes(of: translation.source, with: "expireAfterSeconds")
+            for name in CollectionTables.indexes(of: table, with: "expireAfterSeconds") where !saved.contains(name) {
+                warnings.append("\(table.qualifiedName) keeps its TTL index \(name), which may delete the restored documents")
+            }
+            for name in CollectionTables.indexes(of: translation.target, with: "unique") where isDryRun {
+                warnings.append(
+                    "the unique index \(name) of \(table.qualifiedName) will be dropped if the merged documents violate it"
+                )
+            }
+        }
+        return Set(warnings).sorted()
+    }
+
+    /// Whether a restore into this existing table makes its database's history start anew.
+    func endsHistory(_ table: TableSchema) -> Bool {
+        !node.proxy.isEnabled(.restoreEvents) && TrackedKeyspace(table.keyspace, in: node.schema) != nil
+            && RestoreEvent(table, .merged) != nil
+    }
+
+    /// Waits up to half a minute for the builds of some materialized views, and returns those that go on.
+    func awaitBuilds(of views: [TableSchema]) async -> [TableSchema] {
+        func isBuilt(_ view: TableSchema) -> Bool {
+            guard node.viewBuilder.progress(of: view).isBuilt else { return false }
+            guard let coordinator = node.coordinator else { return true }
+            return members.filter { $0.id != coordinator.view.local && coordinator.isReachable($0.id) }
+                .allSatisfy { coordinator.hasBuilt(view, on: $0.id) == true }
+        }
+        for _ in 0..<600 where !views.allSatisfy(isBuilt) { await context.wait(milliseconds: 50) }
+        return views.filter { !isBuilt($0) }
     }
 
     /// Rebuilds the unique indexes of restored collections, and returns those that had to be dropped.

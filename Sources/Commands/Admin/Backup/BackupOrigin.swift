@@ -1,0 +1,25 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import AdminProtocol
+import Model
+
+/// What a backup, or a running cluster, tells of the cluster that it belongs to.
+struct BackupOrigin {
+    /// Nil for a backup or node of a release before 0.4.0.
+    let cluster: ClusterIdentity?
+    /// A restore gives each table a new storage id, so two clusters share none.
+    private let storageIDs: Set<UUID>
+
+    init(_ cluster: ClusterIdentity?, _ schema: Schema) {
+        self.cluster = cluster
+        storageIDs = Set(schema.tables.map(\.storageID))
+    }
+
+    /// Whether this earlier origin is the same cluster as a later one.
+    func matches(_ later: BackupOrigin) -> Bool {
+        guard let cluster, let other = later.cluster else {
+            return storageIDs.isEmpty || !storageIDs.isDisjoint(with: later.storageIDs)
+        }
+        return cluster.isSame(as: other)
+    }
+}

@@ -1,0 +1,114 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import AdminProtocol
+import Model
+
+/// The tool's half of a restore's plan: where each table comes from, and whether that is what the user has asked for.
+///
+/// It is complete before the first write. The node's `RestorePlan` has the other half, the schema edits and their conflicts.
+struct RestoreOutline {
+    private static let otherTime: String = "another time"
+
+    private(set) var warnings: [String] = []
+
+    private let names: [String]
+    /// The wanted time; nil for that of the backup.
+    private let time: Int64?
+    /// Those of the chosen tables.
+    private var problems: [RestoreProblem] = []
+
+    /// Throws if a chosen table cannot be restored.
+    init(_ names: [String], at time: Int64?, problems all: [RestoreProblem]) throws(AdminFailure) {
+        self.names = names
+        self.time = time
+        problems = all.filter { isChosen($0.title) }.sorted { $0.title < $1.title }
+        var refusals: [String] = []
+        for problem in problems {
+            switch problem.effect {
+            case .olderRows, .otherDefinition: warnings.append("\(problem.title) \(problem.text)")
+            case .omission where !names.contains(problem.title):
+                warnings.append("\(problem.title) is not restored: it \(problem.text)")
+            case .omission, .refusal: refusals.append("\(problem.title) \(problem.text)")
+            }
+        }
+        try refuse(refusals)
+    }
+
+    /// - Parameters:
+    ///   - source: where rows come from unless they have a problem, with its time.
+    ///   - existing: the restored names that are in use.
+    func lines(for selection: RestoreSelection, from source: String, existing: [String], replaces: Bool) -> [PlannedRestore] {
+        selection.saved.baseTables.flatMap { saved -> [PlannedRestore] in
+            let effects = problems.filter { $0.title == saved.title }.map(\.effect)
+            var data = source
+            for case .olderRows(let time) in effects { data = "the backup as of \(time)" }
+            let name = selection.source(of: saved)
+            guard let table = selection.restored.table(name.keyspace, name.name) else { return [] }
+            return ([table] + selection.restored.views(of: table)).map {
+                PlannedRestore(
+                    table: $0.title,
+                    action: !existing.contains($0.title) ? .create : replaces ? .replace : .merge,
+                    data: $0.view != nil || $0.isDocumentView ? nil : data,
+                    definition: effects.contains(.otherDefinition) ? Self.otherTime : data
+                )
+            }
+        }
+    }
+
+    /// Refuses to leave out the later changes that a followed backup has of the chosen tables.
+    func requireNoLaterChanges(in backup: Backup) throws {
+        guard time == nil, let log = try backup.history(), let range = log.range else { return }
+        let older = "pass --allow-older for the data of \(backup.manifest.created)"
+        let changed: [String]
+        do { changed = try log.changedTables(since: backup.schema).filter(isChosen).sorted() } catch {
+            throw AdminError(error, state: "To restore without the history, \(older).")
+        }
+        guard !changed.isEmpty else { return }
+        let latest = ClusterTime.rounded(range).last
+        try refuse(["the backup's history has changes of \(AnswerText.list(changed)); pass --at latest for \(latest), or \(older)"])
+    }
+
+    /// Refuses a table without a history that lacks writes from before the time, or would replace rows that nobody has named.
+    ///
+    /// - Parameter compare: compares a saved table with the one that it would replace, or else with its original.
+    func requireNoLoss(
+        in selection: RestoreSelection,
+        replaces: Bool,
+        _ compare: (TableSchema) async throws -> RowComparison?
+    ) async throws {
+        var refusals: [String] = []
+        for problem in problems {
+            guard case .olderRows = problem.effect, let table = selection.saved.tables.first(where: { $0.title == problem.title }),
+                let found = try await compare(table)
+            else { continue }
+            let isEmpty = found.inserts >= found.savedCount && found.updates + found.deletes == 0
+            let changes = isEmpty ? 0 : found.inserts + found.updates + found.deletes
+            guard found.firstUnsavedWrite <= time ?? .min || replaces && changes > 0 && !names.contains(table.title) else {
+                continue
+            }
+            refusals.append(
+                "\(table.title) \(problem.text), without the later changes of \(AnswerText.count(changes, "row")); "
+                    + "name only the other tables, or pass --allow-older"
+            )
+        }
+        try refuse(refusals)
+    }
+
+    /// Refuses a TTL index that may be newer than the documents, since it would delete them again.
+    func requireNoLaterExpiry(in lines: [PlannedRestore], expiring: [String]) throws(AdminFailure) {
+        try refuse(
+            lines.filter { $0.definition == Self.otherTime && expiring.contains($0.table) }.map {
+                "\($0.table) would get a TTL index that may be newer than its documents, and delete them again; drop that index, "
+                    + "or pass --allow-older"
+            }
+        )
+    }
+
+    private func isChosen(_ title: String) -> Bool {
+        names.isEmpty || names.contains(title) || names.contains(RestoreSelection.split(title).keyspace)
+    }
+
+    private func refuse(_ reasons: [String]) throws(AdminFailure) {
+        guard reasons.isEmpty else { throw AdminFailure(.failed, "nothing was restored: " + reasons.joined(separator: "\n")) }
+    }
+}
