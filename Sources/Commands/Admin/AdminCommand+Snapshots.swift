@@ -8,14 +8,14 @@ extension AdminCommand {
     struct Snapshot: AdminSubcommand {
         static let configuration = CommandConfiguration(
             commandName: "snapshot",
-            abstract: "Take a snapshot of this node's tables.",
+            abstract: "Take a snapshot of this node's tables, or of the whole cluster.",
             discussion: """
                 A snapshot hard-links the SSTables in DATA/data/KEYSPACE/TABLE-ID/snapshots/NAME. It survives \
                 compaction, TRUNCATE and DROP until clearsnapshot deletes it. To copy a whole cluster to another disk, \
                 use backup.
 
                 EXAMPLES
-                  tholos admin snapshot -t before-upgrade
+                  tholos admin snapshot --cluster -t before-upgrade
                   tholos admin snapshot -t friday --table orders shop
                 """
         )
@@ -35,6 +35,9 @@ extension AdminCommand {
         @Argument(help: ArgumentHelp("Keyspaces. (default: all)", valueName: "keyspace"))
         var keyspaces: [String] = []
 
+        @Flag(help: "Do it on every node of the cluster.")
+        var cluster: Bool = false
+
         @OptionGroup var connection: Connection
         @ParentCommand var parent: AdminCommand
 
@@ -43,6 +46,7 @@ extension AdminCommand {
             if let tag { request.arguments["name"] = .text(tag) }
             if !keyspaces.isEmpty { request.arguments["keyspaces"] = .texts(keyspaces) }
             if !tables.isEmpty { request.arguments["tables"] = .texts(tables) }
+            if cluster { request.arguments["cluster"] = .flag(true) }
             return request
         }
 
@@ -66,10 +70,10 @@ extension AdminCommand {
     struct RestoreSnapshot: AdminSubcommand {
         static let configuration = CommandConfiguration(
             commandName: "restoresnapshot",
-            abstract: "Restore a snapshot of this node.",
+            abstract: "Restore a snapshot of this node, or of the whole cluster.",
             discussion: """
                 It checks all files and tables first, and changes nothing if it finds a problem. Missing tables are \
-                created; their keyspace must exist. Newer writes and deletions win. In a cluster, run it on each node.
+                created; their keyspace must exist. Newer writes and deletions win. In a cluster, pass --cluster.
 
                 EXAMPLES
                   tholos admin listsnapshots
@@ -80,19 +84,27 @@ extension AdminCommand {
         @Option(name: [.customShort("t"), .long], help: "The snapshot's name.")
         var tag: String
 
+        @Flag(help: "Only check the files and tables, and print the plan.")
+        var dryRun: Bool = false
+
         @Argument(help: ArgumentHelp("Keyspaces. (default: all)", valueName: "keyspace"))
         var keyspaces: [String] = []
+
+        @Flag(help: "Do it on every node of the cluster.")
+        var cluster: Bool = false
 
         @OptionGroup var connection: Connection
         @ParentCommand var parent: AdminCommand
 
         var request: AdminRequest {
             var request = AdminRequest(command: "restoresnapshot", arguments: ["name": .text(tag)])
+            if dryRun { request.arguments["dry_run"] = .flag(true) }
             if !keyspaces.isEmpty { request.arguments["keyspaces"] = .texts(keyspaces) }
+            if cluster { request.arguments["cluster"] = .flag(true) }
             return request
         }
 
-        func text(_ answer: SnapshotRestored) -> String { AnswerText.restoresnapshot(answer) }
+        func text(_ answer: SnapshotRestored) -> String { dryRun ? AnswerText.plan(of: answer) : AnswerText.restoresnapshot(answer) }
     }
 
     struct ClearSnapshot: AdminSubcommand {
@@ -115,6 +127,9 @@ extension AdminCommand {
         @Argument(help: ArgumentHelp("Keyspaces. (default: all)", valueName: "keyspace"))
         var keyspaces: [String] = []
 
+        @Flag(help: "Do it on every node of the cluster.")
+        var cluster: Bool = false
+
         @OptionGroup var connection: Connection
         @ParentCommand var parent: AdminCommand
 
@@ -123,6 +138,7 @@ extension AdminCommand {
             if let tag { request.arguments["name"] = .text(tag) }
             if all { request.arguments["all"] = .flag(true) }
             if !keyspaces.isEmpty { request.arguments["keyspaces"] = .texts(keyspaces) }
+            if cluster { request.arguments["cluster"] = .flag(true) }
             return request
         }
 

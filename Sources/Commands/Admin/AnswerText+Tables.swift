@@ -180,7 +180,8 @@ extension AnswerText {
     // MARK: Snapshots
 
     static func snapshot(_ answer: SnapshotMade) -> String {
-        "Snapshot directory: \(answer.name)\n"
+        (answer.warnings ?? []).map { "Warning: \($0)\n" }.joined()
+            + "Snapshot directory: \(answer.name)\n"
             + "\(count(answer.tables.count, "table")): \(list(answer.tables))\n"
     }
 
@@ -203,6 +204,10 @@ extension AnswerText {
     static func restoresnapshot(_ answer: SnapshotRestored) -> String {
         (answer.warnings ?? []).map { "Warning: \(TerminalText.escaped($0))\n" }.joined()
             + "Restored \(list(answer.tables)) in \(answer.milliseconds) ms: \(count(answer.sstables, "SSTable"))\n"
+    }
+
+    static func plan(of answer: SnapshotRestored) -> String {
+        ((answer.warnings ?? []).map { "Warning: \($0)" } + (answer.plan ?? []).map(\.text)).map { $0 + "\n" }.joined()
     }
 
     static func clearsnapshot(_ answer: SnapshotList) -> String {

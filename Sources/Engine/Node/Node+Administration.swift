@@ -322,6 +322,7 @@ extension Node {
     func withoutLeftovers(_ table: Snapshots.Table) -> Snapshots.Table {
         var limited = table
         limited.ranges = member?.leftovers.keptRanges(of: table.schema.keyspace) ?? [.all]
+        limited.origin = snapshotOrigin(of: table.schema.keyspace)
         return limited
     }
 

@@ -405,6 +405,7 @@ package struct SnapshotMade: Codable, Sendable, Equatable {
     package var name: String
     /// `keyspace.table`, in order.
     package var tables: [String]
+    package var warnings: [String]?
 
     package init(name: String, tables: [String]) {
         self.name = name
@@ -421,6 +422,7 @@ package struct SnapshotRestored: Codable, Sendable, Equatable {
     package var milliseconds: Int
     /// Absent in the answers of releases before 0.3.0.
     package var warnings: [String]?
+    package var plan: [PlannedRestore]?
 
     package init(tables: [String], sstables: Int, milliseconds: Int) {
         self.tables = tables

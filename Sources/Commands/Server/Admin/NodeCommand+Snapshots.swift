@@ -17,6 +17,8 @@ extension NodeCommand {
         "Only these keyspaces. Default: all."
     )
 
+    private static let onCluster = AdminCommandDescription.Argument("cluster", .flag, "Do it on every node.")
+
     static let snapshotCommands = [
         NodeCommand(
             "snapshot",
@@ -25,6 +27,7 @@ extension NodeCommand {
             [
                 .init("name", .text, "The snapshot's name. Default: the time in milliseconds."),
                 keyspaces,
+                onCluster,
                 .init("tables", .texts, "Only these tables; needs exactly one keyspace."),
             ]
         ) { (arguments, context) throws(AdminFailure) in try await take(arguments, context) },
@@ -36,7 +39,7 @@ extension NodeCommand {
             "restoresnapshot",
             .change,
             "Restore a snapshot of this node.",
-            [.init("name", .text, "The snapshot's name."), keyspaces],
+            [.init("name", .text, "The snapshot's name."), keyspaces, onCluster, .init("dry_run", .flag, "Only check.")],
             needs: restoring
         ) { (arguments, context) throws(AdminFailure) in try await restore(arguments, context) },
         NodeCommand(
@@ -47,6 +50,7 @@ extension NodeCommand {
                 .init("name", .text, "Delete the snapshots with this name."),
                 .init("all", .flag, "Delete all snapshots."),
                 keyspaces,
+                onCluster,
             ]
         ) { (arguments, context) throws(AdminFailure) in try await clear(arguments, context) },
     ]
@@ -65,6 +69,16 @@ extension NodeCommand {
                 "--table needs exactly one keyspace, got \(keyspaces.count)"
             )
         }
+        guard arguments.flag("cluster", default: false) else { return try await takeSnapshot(name, keyspaces, names, context) }
+        return try await ClusterSnapshots(context).take(name, keyspaces, names)
+    }
+
+    static func takeSnapshot(
+        _ name: String,
+        _ keyspaces: [String],
+        _ names: [String],
+        _ context: AdminContext
+    ) async throws(AdminFailure) -> SnapshotMade {
         var tables: [TableSchema] = []
         if keyspaces.isEmpty { tables = try context.tables(keyspace: nil) }
         for keyspace in Set(keyspaces).sorted() {
@@ -83,7 +97,13 @@ extension NodeCommand {
         }
         if case .snapshot(.exists) = error { throw AdminFailure(.badRequest, "\(error.map { "\($0)" } ?? "")") }
         if let error { throw AdminFailure(.failed, error.description) }
-        return SnapshotMade(name: name, tables: tables.map { "\($0.keyspace).\($0.name)" })
+        var made = SnapshotMade(name: name, tables: tables.map { "\($0.keyspace).\($0.name)" })
+        let ids = Set(tables.map(\.storageID))
+        made.warnings = try await context.onSnapshots { (store) throws(SnapshotError) in
+            try store.list().filter { $0.name == name }.compactMap { try? store.contents(of: $0) }
+                .filter { ids.contains($0.table.storageID) }.compactMap(\.missingFilesWarning)
+        }
+        return made
     }
 
     /// What makes a table that can take the files.
@@ -118,10 +138,17 @@ extension NodeCommand {
         }
         if let name { try check(name) }
         let keyspaces = Set(arguments.texts("keyspaces"))
+        let cleared =
+            arguments.flag("cluster", default: false)
+            ? try await ClusterSnapshots(context).clear(name, keyspaces) : try await clearSnapshots(name, keyspaces, context)
+        if let name, cleared.snapshots.isEmpty { try await refuse(name, keyspaces, context) }
+        return cleared
+    }
+
+    static func clearSnapshots(_ name: String?, _ keyspaces: Set<String>, _ context: AdminContext) async throws(AdminFailure) -> SnapshotList {
         let cleared = try await context.onSnapshots { (snapshots) throws(SnapshotError) in
             try snapshots.clear(name, keyspaces: keyspaces.isEmpty ? nil : keyspaces)
         }
-        if let name, cleared.isEmpty { try await refuse(name, keyspaces, context) }
         return SnapshotList(snapshots: cleared.map { entry($0, context) })
     }
 
@@ -147,16 +174,11 @@ extension NodeCommand {
         let begin = context.node.environment.clock.monotonicNanoseconds()
         let name = arguments.text("name") ?? ""
         let keyspaces = Set(arguments.texts("keyspaces"))
-        // A table that was truncated since may have another of that name: the last one is meant.
-        var latest: [String: SnapshotFacts] = [:]
-        for facts in try await context.snapshots() where facts.name == name {
-            guard keyspaces.isEmpty || keyspaces.contains(facts.keyspace) else { continue }
-            let table = "\(facts.keyspace).\(facts.table)"
-            let isLater = latest[table].map { $0.createdAt ?? 0 < facts.createdAt ?? 0 } ?? true
-            if isLater { latest[table] = facts }
-        }
-        guard !latest.isEmpty else { try await refuse(name, keyspaces, context) }
-        var restored = try await SnapshotRestore(latest.sorted { $0.key < $1.key }.map(\.value), context).run()
+        let request = SnapshotRestore.Request(name: name, keyspaces: keyspaces, isDryRun: arguments.flag("dry_run", default: false))
+        var restored =
+            arguments.flag("cluster", default: false)
+            ? try await ClusterSnapshots(context).restore(request) : try await SnapshotRestore(request, context).run()
+        guard !restored.tables.isEmpty else { try await refuse(name, keyspaces, context) }
         restored.milliseconds = context.millisecondsSince(begin)
         return restored
     }

@@ -16,6 +16,7 @@ final class ClusterReports: Sendable {
     private enum Question: Codable {
         case node(seconds: Int)
         case indexes(database: String, collection: String)
+        case snapshot(job: SnapshotJobs.Job)
     }
 
     private struct NodeReport: Codable, Sendable {
@@ -25,6 +26,9 @@ final class ClusterReports: Sendable {
         let processors: Int
         let memoryLimitBytes: Int?
         let diskSizeBytes: Int?
+        /// Of the backups through this node; nil if there was none.
+        let backupAgeSeconds: Int64?
+        let followerLagSeconds: Int64?
         let latest: NodeHistory.Sample?
         let history: [NodeHistory.Sample]
     }
@@ -79,6 +83,7 @@ final class ClusterReports: Sendable {
     private let context: AdminContext
     private let history: Collected<NodeHistory>
     private let recorder: Task<Void, Never>
+    private let snapshotJobs: SnapshotJobs = SnapshotJobs()
 
     init(_ context: AdminContext) {
         let history: Collected<NodeHistory> = Collected(NodeHistory())
@@ -140,9 +145,7 @@ final class ClusterReports: Sendable {
         reading.uptime = Double(context.millisecondsSince(context.startedAt)) / 1000
         reading.cpuSeconds = Double(clock()) / 1e6
         reading.memoryBytes = ProcessMemory()?.resident
-        if let size = MachineLimits.diskSize(at: folder), let free = try? environment.fileSystem.freeSpace(folder) {
-            reading.diskUsedBytes = max(size - free, 0)
-        }
+        reading.diskUsedBytes = MachineLimits.diskUsed(at: folder)
         for operation in RequestOperation.allCases {
             let name: String = operation.protocolName
             reading.requests[name, default: 0] += counters.requests(operation)
@@ -155,6 +158,7 @@ final class ClusterReports: Sendable {
     private func answer(_ question: [UInt8]) -> [UInt8]? {
         switch try? JSONDecoder().decode(Question.self, from: Data(question)) {
         case nil: return nil
+        case .snapshot(let job)?: return Self.json(snapshotJobs.outcome(of: job, context))
         case .node(let seconds)?:
             let history: NodeHistory = history.value
             let report: NodeReport = NodeReport(
@@ -164,6 +168,8 @@ final class ClusterReports: Sendable {
                 processors: ProcessLimits.processorCount,
                 memoryLimitBytes: context.node.options.memory,
                 diskSizeBytes: MachineLimits.diskSize(at: context.node.options.dataDirectory),
+                backupAgeSeconds: context.lastBackup.age,
+                followerLagSeconds: context.followedBackup.age,
                 latest: history.latest,
                 history: history.samples(seconds: seconds)
             )
@@ -174,6 +180,11 @@ final class ClusterReports: Sendable {
             }
             return Self.json(reports)
         }
+    }
+
+    /// Starts a job on its nodes unless they have it, and returns how far those that answer are, by host id.
+    static func outcomes(of job: SnapshotJobs.Job, _ node: Node) async -> [String: SnapshotJobs.Outcome] {
+        await ask(.snapshot(job: job), for: SnapshotJobs.Outcome.self, node).nodes.reduce(into: [:]) { $0[$1.hostId] = $1.report }
     }
 
     private static func json(_ value: some Encodable) -> [UInt8]? { try? Array(JSONEncoder().encode(value)) }

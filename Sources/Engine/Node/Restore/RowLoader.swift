@@ -3,7 +3,7 @@
 internal import Bytes
 internal import Cluster
 internal import Environment
-internal import Model
+package import Model
 package import Storage
 
 /// Writes saved rows to their replicas through the ordinary write path, which also updates views and indexes.
@@ -49,11 +49,8 @@ package struct RowLoader: Sendable {
         }
     }
 
-    /// Writes the rows of a snapshot of the source table.
-    package mutating func load(_ contents: SnapshotContents) async throws(RestoreError) {
-        // In the same table, rows of ranges that this node has lost are stale. Another table may be in another cluster.
-        let isSame: Bool = translation.source.id == translation.target.id
-        let tokens: [TokenRange] = (isSame ? node.coordinator?.view.rangesWritten(of: contents.table.keyspace) : nil) ?? [.all]
+    /// Writes the rows that a snapshot of the source table has of some tokens.
+    package mutating func load(_ contents: SnapshotContents, tokens: [TokenRange]) async throws(RestoreError) {
         let reader: SnapshotReader = try await inBackground { [node] () throws(StorageError) in
             try SnapshotReader(contents, tokens: tokens, fileSystem: node.environment.fileSystem)
         }

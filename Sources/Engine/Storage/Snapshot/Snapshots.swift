@@ -10,6 +10,7 @@ package import Model
 ///                                                      /schema.cql      statements that make the table
 ///                                                      /schema.bin      the table itself (`TableSchema.encode`)
 ///                                                      /manifest.txt    `SnapshotManifest`
+///                                                      /origin.bin      `SnapshotOrigin`, since release 0.4.0
 ///                                                      /checksum.txt    XXH3-64, in decimal, of `manifest.txt` and `schema.bin`
 ///
 /// A snapshot is put together as NAME.tmp and gets its name when all of it is durable; it is taken away
@@ -55,6 +56,7 @@ package final class Snapshots: Sendable {
         package let statements: String
         /// The tokens whose rows the snapshot takes.
         package var ranges: [TokenRange] = [.all]
+        package var origin: SnapshotOrigin?
 
         package init(schema: TableSchema, statements: String) {
             self.schema = schema
@@ -111,6 +113,7 @@ package final class Snapshots: Sendable {
                 try Snapshots.removeFolder(unfinished, fileSystem)
             }
             try fileSystem.createDirectoryDurably(unfinished)
+            var origin = table.origin
             let text = try files.holding { () throws(FileError) -> [UInt8] in
                 let live = files.manifest.liveFiles(of: table.schema.storageID)
                 var manifest = SnapshotManifest(
@@ -123,7 +126,10 @@ package final class Snapshots: Sendable {
                     let path = files.path(file.number, table.schema)
                     let fileName = FilePath.name(of: path)
                     // One that is missing is in quarantine; a snapshot of the rest is better than none.
-                    guard try fileSystem.kind(path) != nil else { continue }
+                    guard try fileSystem.kind(path) != nil else {
+                        origin?.missingFiles += 1
+                        continue
+                    }
                     try fileSystem.linkOrCopy(path, to: "\(unfinished)/\(fileName)")
                     manifest.files.append((fileName, ranges))
                 }
@@ -134,6 +140,7 @@ package final class Snapshots: Sendable {
             try write(text, to: "\(unfinished)/\(SnapshotManifest.fileName)")
             try write(encoded.array, to: "\(unfinished)/\(Snapshots.schemaFileName)")
             try write(Snapshots.checksum(text, encoded.array), to: "\(unfinished)/\(Snapshots.checksumFileName)")
+            if let origin { try write(origin.encoded, to: "\(unfinished)/\(SnapshotOrigin.fileName)") }
             try write(Array(table.statements.utf8), to: "\(unfinished)/schema.cql")
             try fileSystem.syncDirectory(unfinished)
             try fileSystem.rename(unfinished, to: "\(folder)/\(name)")
@@ -263,10 +270,12 @@ package final class Snapshots: Sendable {
         let encoded: [UInt8]
         let checksum: [UInt8]?
         let names: [String]
+        let originBytes: [UInt8]?
         do throws(FileError) {
             names = try fileSystem.list(facts.folder).filter { $0.hasSuffix(".sst") }
             text = try bytes("\(facts.folder)/\(SnapshotManifest.fileName)")
             encoded = try bytes("\(facts.folder)/\(Snapshots.schemaFileName)")
+            originBytes = try SmallFile(path: "\(facts.folder)/\(SnapshotOrigin.fileName)", fileSystem: fileSystem).read(limit: 64 << 20)
             checksum = try SmallFile(path: "\(facts.folder)/\(Snapshots.checksumFileName)", fileSystem: fileSystem).read()
         } catch {
             throw .file(error)
@@ -282,9 +291,12 @@ package final class Snapshots: Sendable {
             // And one that was changed must not name files elsewhere.
             Set(names) == Set(manifest.files.map { $0.name })
         else { throw .damaged(facts.folder) }
+        let origin = originBytes?.withView { try? SnapshotOrigin(decoding: $0) }
+        guard origin != nil || originBytes == nil else { throw .damaged(facts.folder) }
         return SnapshotContents(
             table: table,
-            files: manifest.files.map { ("\(facts.folder)/\($0.name)", $0.ranges) }
+            files: manifest.files.map { ("\(facts.folder)/\($0.name)", $0.ranges) },
+            origin: origin
         )
     }
 
@@ -432,6 +444,8 @@ package struct SnapshotFacts: Sendable, Equatable {
 package struct SnapshotContents: Sendable {
     package let table: TableSchema
     package var files: [(path: String, ranges: [TokenRange])]
+    /// Nil if it was taken before release 0.4.0.
+    package let origin: SnapshotOrigin?
 }
 
 /// A snapshot could not be made, listed, read or taken away.

@@ -1,0 +1,133 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import AdminProtocol
+internal import Cluster
+internal import Environment
+import Model
+internal import Node
+
+/// Takes, restores and deletes a snapshot on all nodes, through the connections between them.
+struct ClusterSnapshots: Sendable {
+    private typealias Outcomes = [(host: String, outcome: SnapshotJobs.Outcome)]
+
+    /// A node fails a step after so many questions in a row without an answer.
+    private static let silenceMax: Int = 100
+
+    private let context: AdminContext
+    /// The nodes' addresses, by host id.
+    private let addresses: [String: String]
+
+    /// Throws unless all nodes can take part.
+    init(_ context: AdminContext) throws(AdminFailure) {
+        self.context = context
+        let node = context.node
+        let peers = node.coordinator?.view.nodes.filter { $0.state != .left && $0.id.uuid != node.hostID } ?? []
+        guard peers.isEmpty || node.proxy.isEnabled(.exactRestores) else {
+            throw AdminFailure(.failed, "--cluster needs feature level 5; until then, run the command on each node")
+        }
+        if let down = peers.first(where: { node.coordinator?.isReachable($0.id) == false }) {
+            throw AdminFailure(
+                .failed,
+                "the node \(down.address) is down; start it, or run the command on each node without --cluster"
+            )
+        }
+        addresses = Dictionary(
+            peers.map { ($0.id.uuid.description, "\($0.address)") } + [(node.hostID.description, context.address)]
+        ) { $1 }
+    }
+
+    func take(_ name: String, _ keyspaces: [String], _ tables: [String]) async throws(AdminFailure) -> SnapshotMade {
+        let outcomes = try await run(
+            .take(name: name, keyspaces: keyspaces, tables: tables),
+            state: "Other nodes may have the snapshot."
+        )
+        var made = SnapshotMade(name: name, tables: Set(outcomes.flatMap { $0.outcome.made?.tables ?? [] }).sorted())
+        made.warnings = warnings(of: outcomes) { $0.made?.warnings }
+        return made
+    }
+
+    func clear(_ name: String?, _ keyspaces: Set<String>) async throws(AdminFailure) -> SnapshotList {
+        let outcomes = try await run(.clear(name: name, keyspaces: keyspaces), state: "Run the command again.")
+        return SnapshotList(snapshots: outcomes.flatMap { $0.outcome.cleared?.snapshots ?? [] })
+    }
+
+    /// All nodes check their part before any restores it.
+    func restore(_ asked: SnapshotRestore.Request) async throws(AdminFailure) -> SnapshotRestored {
+        let unchanged = "No node has restored anything."
+        var request = asked
+        request.isDryRun = true
+        request.automatic = try await run(.find(name: asked.name), state: unchanged).flatMap(\.outcome.automatic)
+        var outcomes = try await run(.restore(request), state: unchanged).filter { !$0.outcome.parts.isEmpty }
+        let tables = Dictionary(grouping: outcomes.flatMap(\.outcome.parts), by: \.table).sorted { $0.key < $1.key }
+        var restored = SnapshotRestored(tables: tables.map(\.key), sstables: 0, milliseconds: 0)
+        let lines = Dictionary(outcomes.flatMap { $0.outcome.restored?.plan ?? [] }.map { ($0.table, $0) }) { first, _ in first }
+        restored.plan = lines.values.sorted { $0.table < $1.table }
+        var partial: [String] = []
+        for (table, parts) in tables {
+            let found = parts.count { !$0.tokens.isEmpty }
+            let expected = parts.map(\.nodeCount).max() ?? 0
+            let ranges = parts.flatMap(\.tokens).map { TokenRange(Token($0.lowerBound), Token($0.upperBound)) }
+            let text = "\(found) of the \(expected) nodes that had \(table) have the snapshot"
+            // A node without rows takes no automatic snapshot.
+            guard ranges.reduce([TokenRange.all], { TokenRange.subtract($0, $1) }).isEmpty || !request.automatic.isEmpty else {
+                throw AdminFailure(
+                    .conflicts(["\(text), and some ranges are in none; to restore the rest, leave out --cluster on each node"])
+                )
+            }
+            guard found < expected else { continue }
+            request.unlinked.append(table)
+            partial.append("\(text), so writes that only the others had are missing")
+        }
+        request.isDryRun = asked.isDryRun
+        // One at a time, since each may change the schema and rebuild unique indexes.
+        for index in outcomes.indices where !asked.isDryRun {
+            let state = "The restore may be incomplete. Run the command again to complete it."
+            outcomes[index] = try await run(.restore(request), on: [outcomes[index].host], state: state)[0]
+            restored.sstables += outcomes[index].outcome.restored?.sstables ?? 0
+        }
+        restored.warnings = partial + warnings(of: outcomes) { $0.restored?.warnings }
+        return restored
+    }
+
+    /// Each once, with its nodes.
+    private func warnings(of outcomes: Outcomes, _ read: (SnapshotJobs.Outcome) -> [String]?) -> [String] {
+        var nodes: [String: [String]] = [:]
+        for (host, outcome) in outcomes {
+            for warning in read(outcome) ?? [] { nodes[warning, default: []].append(addresses[host] ?? host) }
+        }
+        return nodes.map { "\($0.key) (on \($0.value.joined(separator: ", ")))" }.sorted()
+    }
+
+    /// Runs a step on some nodes, or on all, and waits for each of them.
+    ///
+    /// - Parameter state: the last line of an error.
+    private func run(_ step: SnapshotJobs.Step, on hosts: [String]? = nil, state: String) async throws(AdminFailure) -> Outcomes {
+        let id = context.node.environment.random.next()
+        // How often in a row each node has been silent, until it is done.
+        var waiting = Dictionary((hosts ?? Array(addresses.keys)).map { ($0, 0) }) { $1 }
+        var outcomes: Outcomes = []
+        while !waiting.isEmpty {
+            let answers = await ClusterReports.outcomes(
+                of: SnapshotJobs.Job(id: id, hosts: Array(waiting.keys), step: step),
+                context.node
+            )
+            for (host, silence) in waiting {
+                let lost = SnapshotJobs.Outcome(
+                    isDone: silence >= Self.silenceMax,
+                    failure: AdminFailure(.failed, "it does not answer")
+                )
+                let outcome = answers[host] ?? lost
+                waiting[host] = outcome.isDone ? nil : answers[host] == nil ? silence + 1 : 0
+                if outcome.isDone { outcomes.append((host, outcome)) }
+            }
+            if !waiting.isEmpty { await context.wait(milliseconds: 100) }
+        }
+        outcomes.sort { $0.host < $1.host }
+        for (host, outcome) in outcomes {
+            if let failure = outcome.failure {
+                throw AdminFailure(failure.kind, "node \(addresses[host] ?? host): \(failure.error)\n\(state)")
+            }
+        }
+        return outcomes
+    }
+}

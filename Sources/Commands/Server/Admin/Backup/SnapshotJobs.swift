@@ -1,0 +1,90 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import AdminProtocol
+import Model
+internal import Node
+import Storage
+import Synchronization
+
+/// This node's part of the snapshot commands with `--cluster`.
+///
+/// A member must answer a question at once. So the first question starts a job, and the same question later returns its outcome.
+final class SnapshotJobs: Sendable {
+    /// Nodes send these types to each other as JSON, so their names stay.
+    struct Job: Codable, Sendable {
+        let id: UInt64
+        /// The host ids of the nodes that do it.
+        let hosts: [String]
+        let step: Step
+    }
+
+    enum Step: Codable, Sendable {
+        case find(name: String)
+        case take(name: String, keyspaces: [String], tables: [String])
+        case clear(name: String?, keyspaces: Set<String>)
+        case restore(SnapshotRestore.Request)
+    }
+
+    struct Outcome: Codable, Sendable {
+        /// A table's snapshot on one node.
+        struct Part: Codable, Sendable {
+            let table: String
+            let nodeCount: Int
+            let tokens: [ClosedRange<Int64>]
+        }
+
+        var isDone: Bool = false
+        var failure: AdminFailure?
+        /// Of `find`: the folders of the tables that have this automatic snapshot.
+        var automatic: [String] = []
+        var made: SnapshotMade?
+        var cleared: SnapshotList?
+        var restored: SnapshotRestored?
+        var parts: [Part] = []
+    }
+
+    private static let finishedMax: Int = 64
+
+    /// The oldest first.
+    private let jobs: Mutex<[(id: UInt64, outcome: Outcome)]> = Mutex([])
+
+    func outcome(of job: Job, _ context: AdminContext) -> Outcome {
+        guard job.hosts.contains(context.node.hostID.description) else { return Outcome() }
+        let known: Outcome? = jobs.withLock { jobs in
+            if let known = jobs.first(where: { $0.id == job.id }) { return known.outcome }
+            if jobs.count >= Self.finishedMax, let oldest = jobs.firstIndex(where: \.outcome.isDone) { jobs.remove(at: oldest) }
+            jobs.append((job.id, Outcome()))
+            return nil
+        }
+        if let known { return known }
+        Task {
+            var outcome = Outcome(isDone: true)
+            do throws(AdminFailure) { try await Self.run(job.step, into: &outcome, context) } catch { outcome.failure = error }
+            jobs.withLock { [outcome] jobs in jobs = jobs.filter { $0.id != job.id } + [(job.id, outcome)] }
+        }
+        return Outcome()
+    }
+
+    private static func run(_ step: Step, into outcome: inout Outcome, _ context: AdminContext) async throws(AdminFailure) {
+        // Another node may have created a table a moment ago.
+        do throws(ProxyError) { try await context.node.proxy.catchUpWithMajority() } catch {
+            throw AdminFailure(.failed, "\(error)")
+        }
+        switch step {
+        case .find(let name):
+            outcome.automatic = try await context.snapshots().filter { $0.name == name && $0.isAutomatic }.map(\.tableFolderName)
+        case .take(let name, let keyspaces, let tables):
+            guard Snapshots.isName(name) else { throw AdminFailure(.badRequest, "the snapshot's name is not valid") }
+            outcome.made = try await NodeCommand.takeSnapshot(name, keyspaces, tables, context)
+        case .clear(let name, let keyspaces): outcome.cleared = try await NodeCommand.clearSnapshots(name, keyspaces, context)
+        case .restore(let request):
+            let restore = try await SnapshotRestore(request, context)
+            outcome.restored = try await restore.run()
+            outcome.parts = restore.snapshots.map { _, contents in
+                let origin = contents.origin ?? context.node.snapshotOrigin(of: contents.table.keyspace)
+                let tokens = origin.owned.filter { $0.first <= $0.last }.map { $0.first.value...$0.last.value }
+                return Outcome.Part(table: contents.table.qualifiedName, nodeCount: origin.nodeCount, tokens: tokens)
+            }
+        }
+    }
+}

@@ -1,0 +1,30 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Bytes
+internal import Cluster
+internal import Model
+package import Storage
+
+extension Node {
+    /// The origin that a snapshot of a keyspace would have now.
+    package func snapshotOrigin(of keyspace: String) -> SnapshotOrigin {
+        let alone = SnapshotOrigin(placement: 0, nodeCount: 1, owned: [.all])
+        guard let view = coordinator?.view, !view.nodes.isEmpty else { return alone }
+        // The view may have lost a keyspace that is being dropped.
+        let strategy = schema.keyspaces[keyspace].flatMap { ReplicationStrategy(options: $0.replication) }
+        guard let map = view.placement(of: keyspace)?.map ?? strategy.map({ ReplicaMap($0, nodes: view.nodes, local: view.local) })
+        else { return alone }
+        var writer = ByteWriter()
+        writer.appendUUID(hostID)
+        var nodes: Set<NodeID> = []
+        for each in map.ranges {
+            writer.appendLittleEndian(each.range.last.value)
+            for id in each.replicas.natural + each.replicas.pending {
+                writer.appendUUID(id.uuid)
+                nodes.insert(id)
+            }
+        }
+        guard !nodes.isSubset(of: [view.local]) else { return alone }
+        return SnapshotOrigin(placement: Checksum.xxh3(writer.view), nodeCount: nodes.count, owned: map.rangesKept(by: view.local))
+    }
+}
