@@ -54,6 +54,9 @@ def test_the_cluster_page_shows_the_ring_and_live_charts(page, nodes):
     assert {"east", "west", MARKUP} < set(page.texts("#ring td"))
     assert page.texts("#ring option") == ["shop"]
     page.shows("#problems li")
+    nodes.admin("backupdone", age="7200")
+    nodes.admin("backupdone", age="600", follow=True)
+    assert page.shows("#recovery dd", "min behind late")[0].startswith("2 h")
 
     def has_requests():
         nodes.shell("SELECT * FROM shop.marked")

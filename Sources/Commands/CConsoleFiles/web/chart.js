@@ -23,14 +23,15 @@ export function lineChart({ title, format, least }, lines) {
   const span = Math.max(spanMin, ...drawn.map((line) => end - line.points[0][0]));
   const peaks = drawn.map((line) => Math.max(...line.points.map(([, value]) => value ?? 0)));
   const top = ceiling(Math.max(least, ...peaks), format === bytes ? 1024 : 10);
-  const paths = drawn.map(({ name, colour, points }) => {
+  const paths = drawn.flatMap(({ name, colour, points }) => {
     const steps = points.map(([time, value], place) => {
       if (value == null) return "";
       const point = `${(100 - ((end - time) / span) * 100).toFixed(2)} ${(100 - (value / top) * 100).toFixed(2)}`;
       // "h0" draws a lone sample as a dot.
       return points[place - 1]?.[1] != null ? `L${point}` : `M${point}h0`;
     });
-    return svg(`path.line.${seriesClass(colour)}`, { d: steps.join("") }, svg("title", name));
+    const dots = steps.filter((step, place) => step.startsWith("M") && !steps[place + 1]);
+    return [["line", steps], ["dots", dots]].map(([kind, parts]) => svg(`path.${kind}.${seriesClass(colour)}`, { d: parts.join("") }, svg("title", name)));
   });
   const key = ({ name, colour, current }) => h("span", swatch(colour), name, h("b", current == null ? "–" : format(current)));
   const frame = { viewBox: "0 0 100 100", preserveAspectRatio: "none", role: "img", "aria-label": title };

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
-// The Cluster page: problems, the ring, and every node with its history.
+// The Cluster page: problems, backups, the ring, and every node with its charts.
 
 import { command, poll } from "./api.js";
-import { card, h, note, patch, table } from "./dom.js";
-import { bytes, count, isSystemKeyspace, percent } from "./format.js";
+import { card, h, note, patch, table, tiles } from "./dom.js";
+import { bytes, count, duration, isSystemKeyspace, percent } from "./format.js";
 import { coloured, nodeCards, nodeName } from "./nodes.js";
 import { ring } from "./ring.js";
 
@@ -12,7 +12,7 @@ const nodeColumns = [
   ["Status", status],
   ["Rack", (node) => node.rack],
   ["Owns", (node) => percent(node.owns), "number"],
-  ["Load", (node) => bytes(node.load), "number wide-only"],
+  ["In SSTables", (node) => bytes(node.load), "number wide-only"],
   ["Tokens", (node) => count(node.tokens.length), "number wide-only"],
 ];
 
@@ -37,7 +37,7 @@ function ringCard(signal) {
     const names = replicated.map((each) => each.name).filter((name) => !isSystemKeyspace(name));
     const chosen = keyspace.value;
     patch(keyspace, names.map((name) => h("option", { value: name }, name)));
-    keyspace.value = names.includes(chosen) ? chosen : names[0];
+    keyspace.value = names.includes(chosen) ? chosen : (names.find((name) => !["admin", "config", "local"].includes(name)) ?? names[0]);
     picker.hidden = names.length === 0;
     view.show(coloured(await command("status", { keyspace: keyspace.value || undefined })).map(dataCenter));
   }
@@ -57,4 +57,28 @@ function problemsCard(signal) {
   return view.element;
 }
 
-export const clusterPage = (signal) => [problemsCard(signal), ringCard(signal), nodeCards(signal)];
+/** The lag at which the alert TholosBackupBehind fires, in seconds. */
+const lagMax = 120;
+
+function recoveryCard(signal) {
+  const view = card("recovery", "Recovery");
+  const marked = (text, warning) => [text, warning && [" ", h("span.badge.warning", warning)]];
+  async function refresh() {
+    const [{ nodes }, { feature_level: level }, history] = await Promise.all(["nodestats", "status", "historystats"].map((name) => command(name)));
+    // Each node knows only of the backups that it has served.
+    const least = (name) => Math.min(...nodes.map((node) => node.report?.[name] ?? Infinity));
+    const age = least("backup_age_seconds");
+    const lag = least("follower_lag_seconds");
+    view.show(tiles([
+      ["Last backup of all keyspaces", age === Infinity ? "None" : `${duration(age)} ago`],
+      ["Follower", lag === Infinity ? "None" : marked(`${duration(lag)} behind`, lag > lagMax && "late")],
+      ["Databases with a history", count(history.databases.filter((each) => each.name !== "admin").length)],
+      ["Change streams on this node", count(history.open_change_streams)],
+      ["Feature level", marked(level.level < level.supported ? `${level.level} of ${level.supported}` : count(level.level), level.is_held && "held")],
+    ]));
+  }
+  poll(signal, 3000, refresh, view.fail);
+  return view.element;
+}
+
+export const clusterPage = (signal) => [problemsCard(signal), recoveryCard(signal), ringCard(signal), nodeCards(signal)];

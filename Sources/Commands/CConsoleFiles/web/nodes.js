@@ -62,7 +62,7 @@ const columns = [
 ];
 
 export function nodeCards(signal) {
-  const spans = [["3600", "Last hour"], ["300", "Last 5 minutes"]].map(([value, label]) => h("option", { value }, label));
+  const spans = [["3600", "Up to an hour"], ["300", "Up to 5 minutes"]].map(([value, label]) => h("option", { value }, label));
   const span = h("select", { id: "span", "aria-label": "Time", change: () => refresh().catch(fail) }, spans);
   const shown = h("select", { id: "shown", "aria-label": "Node", change: draw });
   const list = card("nodes", "Nodes");
@@ -91,5 +91,5 @@ export function nodeCards(signal) {
   }
 
   poll(signal, 3000, refresh, fail);
-  return [list.element, h("div.title", h("h2", "History"), h("div.tools", shown, span)), h("div.columns.three", cards.map((each) => each.element))];
+  return [list.element, h("div.title", h("h2", "Charts"), h("div.tools", shown, span)), h("div.columns.three", cards.map((each) => each.element))];
 }
