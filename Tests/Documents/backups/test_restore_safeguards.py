@@ -1,0 +1,144 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Backups keep to their cluster, and restores stop before they lose data."""
+
+import os
+
+import pytest
+from command_line import Tools
+from nodes import BINARY, wait_for
+from pymongo.errors import OperationFailure
+from recovery import admin, following, kill_after, now
+
+
+def follow_until_now(node, db, folder):
+    time = now(db)
+    with following([BINARY, "admin", "--port", node.admin_port, "backup", "--follow", folder, db.name], folder) as wait_until_saved:
+        wait_until_saved(time)
+    return time
+
+
+def test_backups_of_another_cluster_or_behind_a_link_are_left_alone(node, db, new_node, tmp_path):
+    staging, series = new_node(num_shards=1).start(), tmp_path / "series"
+    db.a.insert_one({})
+    admin(node, "backup", series / "production", db.name)
+    admin(staging, "restore", series / "production")
+    assert "of another cluster" in admin(staging, "backup", "--follow", series / "production", db.name, code=1)
+    assert admin(staging, "historystats")["databases"] == []
+    admin(staging, "backup", tmp_path / "archive", db.name)
+    (series / "link").symlink_to(tmp_path / "archive")
+    report = admin(staging, "backup", "--incremental", "--keep", 1, series / "staging", db.name)
+    assert "base" not in report and report["deleted"] == [] and "another cluster" in report["warnings"][-1]
+
+
+def test_older_rows_need_consent(node, db, table_tools, tmp_path):
+    folder = tmp_path / "b"
+    db.a.insert_one({})
+    table_tools.query("CREATE TABLE t (k int PRIMARY KEY, v int) WITH cdc = true; CREATE TABLE plain (k int PRIMARY KEY)")
+    follow_until_now(node, db, folder)
+    with db.t.watch() as stream:
+        writes = [f"UPDATE t USING TIMESTAMP {stamp} SET v = 1 WHERE k = {key}" for stamp, key in [(1, 1), (3, 1), (3, 2)]]
+        table_tools.query("; ".join([*writes, "INSERT INTO plain (k) VALUES (1)"]))
+        assert [stream.next()["fullDocument"]["k"] for _ in range(2)] == [1, 2]
+    time = follow_until_now(node, db, folder)
+    assert "--at latest" in admin(node, "restore", folder, "--replace", code=1)
+    assert "--allow-older" in admin(node, "restore", "--at", time, folder, "--replace", code=1)
+    plan = node.admin("restore", "--at", time, folder, "--replace", "--allow-older", "--dry-run")
+    assert f".t: replace; data and definition from the backup as of {time}" in plan
+    assert f".plain: replace; data and definition from the backup as of {admin(None, 'verifybackup', folder)['created']}" in plan
+    admin(node, "restore", "--at", "latest", folder, f"{db.name}.t", "--replace")
+    assert table_tools.query("SELECT writetime(v) AS w FROM t; SELECT * FROM plain") == [{"w": 3}, {"w": 3}, {"k": 1}]
+
+
+def test_definitions_are_of_that_time_but_later_masks_stay(node, db, table_tools):
+    db.a.insert_one({})
+    table_tools.query("CREATE TABLE t (k int PRIMARY KEY, v int) WITH cdc = true")
+    time = now(db)
+    db.a.create_index("at", expireAfterSeconds=1)
+    table_tools.query("ALTER TABLE t ALTER v MASKED WITH DEFAULT")
+    admin(node, "restore", "--at", time, f"{db.name}.t", "--as", f"{db.name}.old")
+    assert "MASKED" in table_tools.shell("-e", f"DESCRIBE TABLE {db.name}.old").stdout
+    with db.a.watch() as stream:
+        kill_after(node, "restorerows", "restore", "--at", time, f"{db.name}.a", "--replace")
+        assert (
+            "restore_incomplete"
+            in table_tools.run([BINARY, "admin", "--port", str(node.admin_port), "--json", "doctor"], code=1).stdout
+        )
+        admin(node, "restore", "--at", time, f"{db.name}.a", "--replace")
+        with pytest.raises(OperationFailure, match="was restored"):
+            stream.next()
+    assert list(db.a.index_information()) == ["_id_"]
+    assert "is no collection" in admin(node, "listchanges", f"{db.name}.mistyped", code=2)
+
+
+def test_the_past_outlasts_a_look_at_a_held_level_and_a_replace_after_the_raise(new_node):
+    node = new_node(feature_level=3, num_shards=1).start()
+    with node.connect() as client:
+        bank = client.bank
+        bank.a.insert_one({"_id": 1})
+        right = now(bank)
+        bank.a.create_index("at", expireAfterSeconds=1)
+        bank.a.delete_many({})
+        wrong = now(bank)
+        admin(node, "restore", "--at", wrong, "bank.a", "--as", "bank.look")
+        assert "TTL index" in admin(node, "restore", "--at", right, "bank.a", "--as", "bank.other", code=1)
+        bank.a.drop_indexes()
+        admin(node, "raisefeaturelevel")
+        for time in wrong, right:
+            admin(node, "restore", "--at", time, "bank.a", "--replace")
+        assert list(bank.a.find()) == [{"_id": 1}]
+
+
+def test_times_are_read_as_people_type_them(node, db):
+    db.a.insert_one({})
+    now(db)
+
+    def refusal(text, zone="UTC0", code=1):
+        return admin(node, "restore", "--at", text, db.name, code=code, environment=os.environ | {"TZ": zone})
+
+    for text in "2020-03-06 15:01 Europe/Oslo", "Fri Mar  6 15:01:00 CET 2020", "Fri, 06 Mar 2020 12:01:00 PM -0200":
+        assert "not 2020-03-06T14:01:00Z" in refusal(text)
+    assert "not 2020-03-06T14:01:00Z" in refusal("Fri Mar  6 22:01:00 CST 2020", "CST-8")
+    understood = [refusal(text).split()[-1] for text in ["a day ago", "1h 30m ago", "89 minutes ago"]]
+    assert understood == sorted(understood)
+    for text in "Fri Mar  6 22:01:00 CST 2020", "Fri Mar  6 22:01:00 2020", "2 months ago":
+        assert "a zone" in refusal(text, code=2)
+
+
+def test_a_snapshot_names_the_columns_and_files_that_it_cannot_give(node, db, table_tools):
+    db.a.insert_one({})
+    table_tools.query("CREATE TABLE t (k int PRIMARY KEY)")
+    admin(node, "snapshot", "-t", "monday", db.name)
+    table_tools.query("ALTER TABLE t ADD v int; INSERT INTO t (k, v) VALUES (1, 2)")
+    admin(node, "snapshot", "-t", "tuesday", db.name)
+    table_tools.query("DROP TABLE t")
+    admin(node, "restoresnapshot", "-t", "monday")
+    assert "lacks the saved column v" in admin(node, "restoresnapshot", "-t", "tuesday", code=1)
+    table_tools.query("ALTER TABLE t ADD other text; ALTER TABLE t ADD v int")
+    admin(node, "restoresnapshot", "-t", "tuesday")
+    assert table_tools.query("SELECT v FROM t; ALTER TABLE t DROP other; ALTER TABLE t DROP v; ALTER TABLE t ADD v int") == [
+        {"v": 2}
+    ]
+    assert "dropped its column v" in node.admin("restoresnapshot", "-t", "tuesday", "--dry-run")
+    for file in node.data.glob(f"data/{db.name}/a-*/*.sst"):
+        file.unlink()
+    assert "were missing" in node.admin("snapshot", "-t", "partial", db.name)
+    assert "were missing" in node.admin("restoresnapshot", "-t", "partial", "--dry-run")
+
+
+def test_a_snapshot_of_the_cluster_reaches_the_present_replicas(cluster, tmp_path):
+    tools = Tools(tmp_path, "moved", cluster[0])
+    keyspace = "CREATE KEYSPACE moved WITH replication = {{'class': 'SimpleStrategy', 'replication_factor': {}}}"
+    rows = "".join(f"INSERT INTO moved.t (k) VALUES ({key});" for key in range(40))
+    tools.shell("-e", f"{keyspace.format(1)}; CREATE TABLE moved.t (k int PRIMARY KEY); {rows}")
+    wait_for(lambda: "it rises" not in cluster[0].admin("status"), "the feature level")
+    admin(cluster[0], "snapshot", "--cluster", "-t", "all", "moved")
+    tools.query("TRUNCATE t")
+    names = [each["name"] for node in cluster for each in admin(node, "listsnapshots")["snapshots"] if each["keyspace"] == "moved"]
+    admin(cluster[0], "restoresnapshot", "--cluster", "-t", max(names))
+    assert len(tools.query("SELECT k FROM t")) == 40
+    tools.shell("-e", f"DROP KEYSPACE moved; {keyspace.format(3)}")
+    assert admin(cluster[0], "restoresnapshot", "--cluster", "-t", "all")["warnings"] == []
+    assert [len(Tools(tmp_path, "moved", node).query("SELECT k FROM t")) for node in cluster] == [40] * 3
+    admin(cluster[1], "clearsnapshot", "-t", "all")
+    assert "some ranges are in none" in admin(cluster[0], "restoresnapshot", "--cluster", "-t", "all", code=1)
+    assert len(admin(cluster[0], "clearsnapshot", "--cluster", "-t", "all")["snapshots"]) == 2
