@@ -55,7 +55,10 @@ struct ParquetFooter {
 
     /// Where the pages of each column chunk are.
     var chunks: [(column: String, range: Range<Int>)] {
-        (root[4]?.elements ?? []).flatMap { $0[1]?.elements ?? [] }.compactMap { $0[3] }.compactMap { chunk in
+        let groups = root[4]?.elements ?? []
+        let chunks = groups.compactMap { $0[1] }.map(\.elements).joined()
+        return chunks.compactMap { (entry: Thrift) in
+            guard let chunk = entry[3] else { return nil }
             // Some writers give a missing dictionary the offset 0.
             let starts = [chunk[9]?.number, chunk[11]?.number].compactMap { $0 }.filter { $0 > 0 && $0 < offset }
             guard let start = starts.min(), let size = chunk[7]?.number, size > 0 else { return nil }
