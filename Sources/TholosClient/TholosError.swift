@@ -2,6 +2,7 @@
 
 internal import CQLProtocol
 package import Client
+public import FoundationEssentials
 
 /// Why a request failed.
 public struct TholosError: Error, Sendable, CustomStringConvertible {
@@ -125,4 +126,9 @@ public struct TholosError: Error, Sendable, CustomStringConvertible {
     package static func translating<Value>(_ body: () async throws(ClientError) -> Value) async throws(TholosError) -> Value {
         do throws(ClientError) { return try await body() } catch { throw TholosError(error) }
     }
+}
+
+extension TholosError: LocalizedError {
+    /// The `description`, which is thus also the `localizedDescription`.
+    public var errorDescription: String? { description }
 }

@@ -45,9 +45,9 @@ public struct TholosRow: Sendable {
 
     /// The row as a value whose properties are named like the columns, apart from case and underscores.
     ///
-    /// A row of one column also decodes as a number, a string or another single value.
+    /// A row of one column also decodes as the value of that column, such as an `Int?`, an enum or an array.
     public func decode<Row: Decodable>(_ type: Row.Type = Row.self) throws(TholosError) -> Row {
-        if columns.count == 1, type is any DirectlyCoded.Type { return try decode(type, from: columns[0]) }
+        if columns.count == 1 { return try cells[0].decode(type, onlyColumn: columns[0]) }
         return try CodedValue(.fields(Array(zip(columns, cells)))).decode(type, isCQL: true)
     }
 

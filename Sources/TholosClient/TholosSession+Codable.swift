@@ -18,7 +18,7 @@ extension TholosSession {
         return values
     }
 
-    /// The first row of a query; nil if it has none.
+    /// The first row of a query; nil if it has none, or if its only column is null and `type` is a single value.
     public func fetchOne<Row: Decodable>(
         _ type: Row.Type = Row.self,
         _ cql: String,
@@ -26,7 +26,13 @@ extension TholosSession {
         options: TholosOptions = TholosOptions()
     ) async throws(TholosError) -> Row? {
         var iterator = rows(cql, arguments: arguments, options: options).makeAsyncIterator()
-        return try await iterator.next()?.decode(type)
+        guard let row = try await iterator.next() else { return nil }
+        do {
+            return try row.decode(type)
+        } catch {
+            guard row.values == [.null], CodedValue.keys(of: type) == nil else { throw error }
+            return nil
+        }
     }
 
     /// Writes each property of `row` to its column. A property that is nil deletes the column's value.

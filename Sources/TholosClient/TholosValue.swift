@@ -124,7 +124,7 @@ extension Array: TholosBindable where Element: TholosBindable {
 
 extension Set: TholosBindable where Element: TholosBindable {
     /// The value to bind.
-    public var tholosValue: TholosValue { .array(map(\.tholosValue)) }
+    public var tholosValue: TholosValue { CodedValue(.array(map(\.tholosValue))).sorted.tholosValue }
 }
 
 extension Dictionary: TholosBindable where Key: TholosBindable, Value: TholosBindable {

@@ -72,8 +72,7 @@ extension CodedValue {
             default: nil
             }
         if let bytes { return bytes }
-        let given = if case .other = shape { origin?.typeName ?? "" } else { String(describing: tholosValue) }
-        throw TholosError(.invalidArgument, "\(marker): expected \(type), got \(given.prefix(100))")
+        throw TholosError(.invalidArgument, "\(marker): expected \(type), got \(summary.prefix(200))")
     }
 
     private func composed(as type: CQLType, marker: String) throws(TholosError) -> [UInt8]? {
@@ -91,13 +90,16 @@ extension CodedValue {
         case (_, .map(let key, let value, _)):
             guard let entries, !entries.contains(where: { $0.key.isNull || $0.value.isNull }) else { return nil }
             let keys = try all(entries.map(\.key)) { _ in key }
+            guard Set(keys).count == keys.count else {
+                throw TholosError(.invalidArgument, "\(marker): two keys are equal as \(key), so one entry would be lost")
+            }
             return ValueCoding.map(zip(keys, try all(entries.map(\.value)) { _ in value }).map { ($0 ?? [], $1 ?? []) })
         case (_, .userDefined(let definition, _)):
             guard let fields else { return nil }
             let names = definition.fields.map(\.name)
             var values = [[UInt8]?](repeating: nil, count: names.count)
             for (name, value) in fields {
-                guard let index = names.firstIndex(resembling: name) else { return nil }
+                guard let index = names.firstIndex(resembling: name), values[index] == nil else { return nil }
                 values[index] = try value.serialized(as: definition.fields[index].type, marker: "\(marker).\(name)")
             }
             return ValueCoding.tuple(values)
@@ -144,7 +146,7 @@ extension TholosValue {
         case (.string(let value), _): value.isEmpty ? nil : try? type.parse(text: value)
         case (.data(let value), .blob): Array(value)
         case (.uuid(let value), .uuid), (.uuid(let value), .timeuuid): withUnsafeBytes(of: value.uuid) { Array($0) }
-        case (.date(let value), .timestamp): Int64(exactly: (value.timeIntervalSince1970 * 1000).rounded()).map(ValueCoding.int64)
+        case (.date(let value), .timestamp): value.storedMilliseconds.map(ValueCoding.int64)
         default: nil
         }
     }

@@ -26,7 +26,9 @@ extension FixedWidthInteger {
         switch coded.shape {
         case .scalar(.int(let value)): self.init(exactly: value)
         case .scalar(.double(let value)): self.init(exactly: value)
-        case .number(let text): self.init(text)
+        case .number(let text):
+            guard let integer = DecimalText(text)?.scaled(to: 0...0)?.integer else { return nil }
+            self.init(integer)
         default: return nil
         }
     }
@@ -75,6 +77,14 @@ extension UInt32: DirectlyCoded {
 }
 
 extension UInt64: DirectlyCoded {
+    package func coded() -> CodedValue { codedInteger }
+}
+
+extension Int128: DirectlyCoded {
+    package func coded() -> CodedValue { codedInteger }
+}
+
+extension UInt128: DirectlyCoded {
     package func coded() -> CodedValue { codedInteger }
 }
 
@@ -130,6 +140,14 @@ extension Date: DirectlyCoded {
         guard let value = coded.scalar?.date else { return nil }
         self = value
     }
+
+    /// The whole milliseconds since 1970, rounded down; nil if they exceed 64 bits.
+    package var storedMilliseconds: Int64? {
+        let seconds = timeIntervalSince1970
+        let nearest = (seconds * 1000).rounded()
+        // A Double may lie just below the millisecond that it stands for.
+        return Int64(exactly: nearest / 1000 - seconds > max(5e-7, seconds.ulp) ? nearest - 1 : nearest)
+    }
 }
 
 extension URL: DirectlyCoded {
@@ -145,10 +163,11 @@ extension Decimal: DirectlyCoded {
     package init?(coded: CodedValue) {
         switch coded.shape {
         case .scalar(.int(let value)): self.init(value)
+        case .number("NaN"): self = .nan
         case .number(let text):
+            guard let exact = DecimalText(text), let (integer, exponent) = exact.scaled(to: -128...127) else { return nil }
             // Foundation would drop further digits without a word.
-            let digits = text.prefix { $0 != "E" && $0 != "e" }.filter(\.isNumber).drop { $0 == "0" }
-            guard digits.reversed().drop(while: { $0 == "0" }).count <= 38, let value = Decimal(string: text) else { return nil }
+            guard let value = Decimal(string: "\(integer)e\(exponent)"), DecimalText(value.description) == exact else { return nil }
             self = value
         default: return nil
         }

@@ -32,6 +32,8 @@ private final class ValueEncoder: Encoder, SingleValueEncodingContainer, Unkeyed
     var count: Int { parts.count }
     private var form: Form = .fields
     private var parts: [(name: String, part: Part)] = []
+    /// The index in `parts` of each field.
+    private var positions: [String: Int] = [:]
 
     private init(path: [any CodingKey]) { codingPath = path }
 
@@ -39,14 +41,9 @@ private final class ValueEncoder: Encoder, SingleValueEncodingContainer, Unkeyed
         if let direct = value as? any DirectlyCoded { return try direct.coded() }
         let encoder = ValueEncoder(path: path())
         try value.encode(to: encoder)
-        let result = encoder.result
-        guard value is any MapCoded else { return result }
-        switch result.shape {
-        case .list(let values): return CodedValue(.map(CodedValue.pairs(of: values)))
-        // Documents are equal only if their fields have the same order, and that of a dictionary varies.
-        case .fields(let fields): return CodedValue(.fields(fields.sorted { $0.name < $1.name }))
-        default: return result
-        }
+        var result = encoder.result
+        if value is any MapCoded, case .list(let values) = result.shape { result = CodedValue(.map(CodedValue.pairs(of: values))) }
+        return value is any Unordered ? result.sorted : result
     }
 
     private var result: CodedValue {
@@ -57,11 +54,24 @@ private final class ValueEncoder: Encoder, SingleValueEncodingContainer, Unkeyed
         }
     }
 
-    fileprivate func add(_ value: CodedValue, named name: String = "") { parts.append((name, .value(value))) }
+    /// A field that is written again, as by a subclass, keeps its last value.
+    private func put(_ part: Part, named name: String) {
+        if form == .fields {
+            if let position = positions[name] { return parts[position].part = part }
+            positions[name] = parts.count
+        }
+        parts.append((name, part))
+    }
+
+    fileprivate func add(_ value: CodedValue, named name: String = "") {
+        if case .absent = value.shape, positions[name] != nil { return }
+        put(.value(value), named: name)
+    }
 
     fileprivate func open(_ key: any CodingKey) -> ValueEncoder {
+        if let position = positions[key.stringValue], case .open(let nested) = parts[position].part { return nested }
         let nested = ValueEncoder(path: codingPath + [key])
-        parts.append((key.stringValue, .open(nested)))
+        put(.open(nested), named: key.stringValue)
         return nested
     }
 
@@ -84,6 +94,10 @@ private final class ValueEncoder: Encoder, SingleValueEncodingContainer, Unkeyed
     func nestedUnkeyedContainer() -> any UnkeyedEncodingContainer { open(PathKey(count)).unkeyedContainer() }
     func superEncoder() -> any Encoder { open(PathKey(count)) }
 
+    // The defaults for 128 bits throw.
+    func encode(_ value: Int128) { add(value.coded()) }
+    func encode(_ value: UInt128) { add(value.coded()) }
+
     func nestedContainer<Key: CodingKey>(keyedBy type: Key.Type) -> KeyedEncodingContainer<Key> {
         open(PathKey(count)).container(keyedBy: type)
     }
@@ -97,6 +111,10 @@ private struct FieldEncoder<Key: CodingKey>: KeyedEncodingContainerProtocol {
     func nestedUnkeyedContainer(forKey key: Key) -> any UnkeyedEncodingContainer { encoder.open(key).unkeyedContainer() }
     func superEncoder() -> any Encoder { encoder.open(PathKey("super")) }
     func superEncoder(forKey key: Key) -> any Encoder { encoder.open(key) }
+
+    // The defaults for 128 bits throw.
+    func encode(_ value: Int128, forKey key: Key) { encoder.add(value.coded(), named: key.stringValue) }
+    func encode(_ value: UInt128, forKey key: Key) { encoder.add(value.coded(), named: key.stringValue) }
 
     func nestedContainer<Nested: CodingKey>(keyedBy type: Nested.Type, forKey key: Key) -> KeyedEncodingContainer<Nested> {
         encoder.open(key).container(keyedBy: type)
@@ -127,6 +145,8 @@ private struct FieldEncoder<Key: CodingKey>: KeyedEncodingContainerProtocol {
     func encodeIfPresent(_ value: UInt16?, forKey key: Key) throws { try encodeOptional(value, key) }
     func encodeIfPresent(_ value: UInt32?, forKey key: Key) throws { try encodeOptional(value, key) }
     func encodeIfPresent(_ value: UInt64?, forKey key: Key) throws { try encodeOptional(value, key) }
+    func encodeIfPresent(_ value: Int128?, forKey key: Key) throws { try encodeOptional(value, key) }
+    func encodeIfPresent(_ value: UInt128?, forKey key: Key) throws { try encodeOptional(value, key) }
 }
 
 /// A position in a list, or any name, as a step of a coding path.

@@ -7,6 +7,7 @@ internal import TholosClient
 
 extension Value: ValueOrigin {
     package var typeName: String { type.name }
+    package var sortKey: [UInt8] { OrderedKey.encode(self) }
 }
 
 /// Conversion between BSON and what `Codable` values are made of.
@@ -24,13 +25,19 @@ extension Value {
         case .scalar(let value): try self.init(scalar: value)
         case .number(let text):
             guard let number = Decimal128(text) else {
-                throw TholosError(.invalidArgument, "a decimal in a document has at most 34 digits, got \(text)")
+                throw TholosError(
+                    .invalidArgument,
+                    "a number in a document has at most 34 digits, got \(text); round it, or store it as a string"
+                )
             }
             self = .decimal(number)
         case .list(let values): self = .array(try values.map { (value) throws(TholosError) in try Value(coded: value) })
         case .fields, .map:
             guard let fields = coded.fields else {
-                throw TholosError(.invalidArgument, "the keys of a dictionary in a document must be strings or integers")
+                throw TholosError(
+                    .invalidArgument,
+                    "dictionary keys in a document must be strings, integers or UUIDs, got \(coded.summary.prefix(200))"
+                )
             }
             var present: [(String, Value)] = []
             for (name, value) in fields {
@@ -56,7 +63,7 @@ extension Value {
         case .data(let data): self = .binary(subtype: 0, Array(data))
         case .uuid(let uuid): self = .binary(subtype: 4, withUnsafeBytes(of: uuid.uuid) { Array($0) })
         case .date(let date):
-            guard let milliseconds = Int64(exactly: (date.timeIntervalSince1970 * 1000).rounded()) else {
+            guard let milliseconds = date.storedMilliseconds else {
                 throw TholosError(.invalidArgument, "a date must fit 64 bits of milliseconds, got \(date.timeIntervalSince1970) s")
             }
             self = .date(milliseconds)
