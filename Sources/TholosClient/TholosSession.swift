@@ -14,6 +14,8 @@ public final class TholosSession: Sendable {
     package let documentPort: Int
     package let statements: StatementCache
     private let state: Mutex<(documents: (any SessionExtension)?, closing: Task<Void, Never>?)> = Mutex((nil, nil))
+    /// Ends when all sessions that were released without `close()` are closed.
+    private static let cleanup: Mutex<Task<Void, Never>?> = Mutex(nil)
 
     package init(_ backend: any SessionBackend, documentPort: Int = 0) {
         self.backend = backend
@@ -21,13 +23,27 @@ public final class TholosSession: Sendable {
         statements = StatementCache(backend)
     }
 
+    deinit {
+        guard state.withLock({ $0.closing == nil }) else { return }
+        let closing = startClosing()
+        Self.cleanup.withLock { cleanup in
+            cleanup = Task { [earlier = cleanup] in
+                await earlier?.value
+                await closing.value
+            }
+        }
+    }
+
+    /// Waits until the sessions that were released without `close()` have given up their folders.
+    package static func awaitReleased() async { await cleanup.withLock { $0 }?.value }
+
     /// Connects to the cluster through the first of `hosts` that answers.
     ///
     /// - Parameters:
     ///   - hosts: names or addresses of some nodes.
     ///   - port: their CQL port.
     ///   - keyspace: the keyspace of unqualified table names.
-    ///   - requestTimeout: how long to wait for each response.
+    ///   - requestTimeout: how long to wait for each response, and for a node while none can be reached.
     ///   - login: for a cluster that requires one.
     ///   - tls: nil for plain connections.
     ///   - loadBalancing: which nodes get the requests.
@@ -50,7 +66,8 @@ public final class TholosSession: Sendable {
         var settings: ClientSettings = ClientSettings(hosts: hosts, port: port, security: try ConnectionSecurity(login, tls))
         settings.keyspace = keyspace
         settings.requestTimeout = UInt64(min(max(requestTimeout / .nanoseconds(1), 0), 1e18))
-        let routing: RoutingSettings = try loadBalancing.routing()
+        var routing = try loadBalancing.routing()
+        routing.reconnectWait = settings.requestTimeout
         let client = try await TholosError.translating { () async throws(ClientError) in
             try await ClusterClient.connect(settings, routing)
         }
@@ -60,19 +77,20 @@ public final class TholosSession: Sendable {
     /// Closes all connections, or the folder.
     ///
     /// Requests in flight to a cluster fail. A folder finishes its requests first, and is free for others when this returns.
-    public func close() async {
-        // Once only, also for a task that is cancelled. Every caller waits for the end.
-        let closing = state.withLock { state in
+    public func close() async { await startClosing().value }
+
+    /// Closes once only, also for a task that is cancelled.
+    private func startClosing() -> Task<Void, Never> {
+        state.withLock { state in
             let closing =
                 state.closing
-                ?? Task { [documents = state.documents] in
+                ?? Task { [backend, documents = state.documents] in
                     await documents?.close()
                     await backend.close()
                 }
             state.closing = closing
             return closing
         }
-        await closing.value
     }
 
     /// The part for documents, which the first call makes.

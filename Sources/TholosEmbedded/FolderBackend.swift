@@ -14,24 +14,26 @@ internal import TholosDocuments
 /// Runs a session's requests on a database in this process.
 final class FolderBackend: SessionBackend, DocumentTransport {
     private struct State {
+        /// Nil once it is closed, so that a session which is still referenced holds no files or memory.
+        var embedded: EmbeddedDatabase?
         var keyspace: String?
         var requestCount: Int = 0
-        var isClosed: Bool = false
     }
 
-    private let embedded: EmbeddedDatabase
+    private let folder: String
     private let log: @Sendable (String) -> Void
-    private let state: Mutex<State> = Mutex(State())
+    private let state: Mutex<State>
     /// Completed when it is closed and has no more requests.
     private let drained: Promise<Void> = Promise()
 
     init(_ embedded: EmbeddedDatabase, log: @escaping @Sendable (String) -> Void) {
-        self.embedded = embedded
+        state = Mutex(State(embedded: embedded))
+        folder = embedded.folder
         self.log = log
     }
 
     var keyspace: String? { state.withLock { $0.keyspace } }
-    var changeCount: Int { Int(truncatingIfNeeded: embedded.database.node.schemaEpoch) }
+    var changeCount: Int { Int(truncatingIfNeeded: state.withLock { $0.embedded?.database.node.schemaEpoch ?? 0 }) }
 
     func query(_ text: String, _ parameters: QueryParameters, isIdempotent _: Bool?) async throws(ClientError) -> ResponseMessage {
         try await respond { cql, origin, done in cql.query(text, parameters, origin, done) }
@@ -69,35 +71,38 @@ final class FolderBackend: SessionBackend, DocumentTransport {
     private func respond(
         _ start: (QueryProcessor, StatementOrigin, @escaping QueryProcessor.Completion) -> Void
     ) async throws(ClientError) -> ResponseMessage {
-        let outcome: StatementOutcome = try await perform { start(embedded.database.cql, StatementOrigin(keyspace: keyspace), $0) }
+        let outcome: StatementOutcome = try await perform { start($0.cql, StatementOrigin(keyspace: keyspace), $1) }
         let result = try outcome.result.mapError { ClientError($0) }.get()
         if case .setKeyspace(let keyspace) = result { state.withLock { $0.keyspace = keyspace } }
         return ResponseMessage(stream: 0, response: .result(result))
     }
 
-    func nodes() -> [String] { [embedded.folder] }
+    var reconnectWait: Duration { .zero }
+
+    func nodes() -> [String] { [folder] }
 
     func send(_ request: CommandRequest, to _: String, wait _: Duration) async throws(TholosError) -> Document {
         try await TholosError.translating { () async throws(ClientError) in
-            try await perform { [embedded] done in Task { done(await embedded.database.run(request)) } }
+            try await perform { database, done in Task { done(await database.run(request)) } }
         }
     }
 
     /// Starts a request and waits for its result. If the task is cancelled, the request goes on without it.
     private func perform<Output: Sendable>(
-        _ start: (@escaping @Sendable (Output) -> Void) -> Void
+        _ start: (Database, @escaping @Sendable (Output) -> Void) -> Void
     ) async throws(ClientError) -> Output {
         guard !Task.isCancelled else { throw .cancelled }
-        try state.withLock { (state) throws(ClientError) in
-            guard !state.isClosed else { throw ClientError(.closed, TholosError.closed.description) }
+        let database = try state.withLock { (state) throws(ClientError) in
+            guard let embedded = state.embedded else { throw ClientError(.closed, TholosError.closed.description) }
             state.requestCount += 1
+            return embedded.database
         }
         let output = Promise<Output>()
-        start { [self] result in
+        start(database) { [self] result in
             output.complete(.success(result))
             state.withLock { state in
                 state.requestCount -= 1
-                if state.requestCount == 0, state.isClosed { drained.complete(.success(())) }
+                if state.requestCount == 0, state.embedded == nil { drained.complete(.success(())) }
             }
         }
         do { return try await output.value() } catch { throw .cancelled }
@@ -105,12 +110,11 @@ final class FolderBackend: SessionBackend, DocumentTransport {
 
     /// Refuses further requests, and closes the folder after the last one. The session calls it for documents and again for CQL.
     func close() async {
-        let isFirst = state.withLock { state in
+        let embedded = state.withLock { state in
             if state.requestCount == 0 { drained.complete(.success(())) }
-            defer { state.isClosed = true }
-            return !state.isClosed
+            return state.embedded.take()
         }
-        guard isFirst else { return }
+        guard let embedded else { return }
         try? await drained.value()
         // The commit log has all acknowledged writes, so the next start only takes longer.
         do { try await embedded.close() } catch { log(error.description) }

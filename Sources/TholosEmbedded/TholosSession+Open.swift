@@ -30,11 +30,14 @@ extension TholosSession {
         guard !folder.isEmpty, !folder.utf8.contains(0) else {
             throw TholosError(.invalidArgument, "folder: expected a path, got \(folder.debugDescription)")
         }
+        await awaitReleased()
         let database: EmbeddedDatabase
         do {
             database = try await EmbeddedDatabase(folder: folder, memory: memory, notice: log)
         } catch {
-            throw TholosError(.connection, error.description, reason: error.isInUse ? .folderInUse : .other)
+            guard error.isInUse else { throw TholosError(.connection, error.description, reason: .other) }
+            let text = "cannot open \(folder): another session or process has it open; close that first"
+            throw TholosError(.connection, text, reason: .folderInUse)
         }
         let session = TholosSession(FolderBackend(database, log: log))
         do {

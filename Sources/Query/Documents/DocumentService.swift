@@ -107,6 +107,12 @@ package final class DocumentService: Sendable {
         }
     }
 
+    /// Ends the cursors and transactions that clients have left open. They refer to the service, and would keep it alive.
+    package func endSessions() {
+        transactions.abort(because: "the database was closed") { _, _ in true }
+        cursors.close { _ in true }
+    }
+
     /// Runs a command and returns its reply, which has `ok: 0` for an error.
     ///
     /// Call it in a task that prefers a shard's executor: work for that shard then needs no thread hop.

@@ -11,6 +11,9 @@ package import TholosClient
 
 /// What runs a session's MongoDB commands: a cluster, or a folder in this process.
 package protocol DocumentTransport: Sendable {
+    /// For how long a request is retried while its nodes are unavailable.
+    var reconnectWait: Duration { get }
+
     /// The nodes to try, the best first; at least one.
     func nodes() throws(TholosError) -> [String]
 
@@ -46,12 +49,25 @@ final class DocumentPool: DocumentTransport {
         self.port = port
     }
 
+    var reconnectWait: Duration { .nanoseconds(cluster.settings.requestTimeout) }
+
     func nodes() throws(TholosError) -> [String] {
         guard !state.withLock({ $0.isClosed }) else { throw .closed }
         let hosts: [String]
         do { hosts = try cluster.hosts() } catch { throw TholosError(error) }
+        closeIdleConnections(except: hosts)
         let failed = hosts.filter { hasFailed($0, since: .now - Self.penalty) }
         return hosts.filter { !failed.contains($0) } + failed
+    }
+
+    /// A node that stops closes its CQL port first, and then waits for its document clients to leave.
+    private func closeIdleConnections(except hosts: [String]) {
+        state.withLock { state in
+            for (name, host) in state.hosts where !host.idle.isEmpty && !hosts.contains(name) {
+                state.hosts[name]?.idle = []
+                Task { [idle = host.idle] in for client in idle { await client.close() } }
+            }
+        }
     }
 
     private func hasFailed(_ host: String, since time: Instant) -> Bool {

@@ -61,19 +61,29 @@ final class DocumentSession: SessionExtension {
     func run(_ command: Command) async throws(TholosError) -> Reply {
         defer { if let scope = command.scope { ownWrites.note(scope) } }
         let lease = command.retry == .numbered ? takeLease() : nil
+        let start = Instant.now
         var tried: [String] = []
+        var failureCount = 0
+        var unknownOutcome: TholosError?
         while true {
-            let node = try node(avoiding: tried)
-            do {
+            do throws(TholosError) {
+                let node = try node(avoiding: tried)
+                tried.append(node)
                 let reply = try await send(command, adding: lease?.fields ?? [:], to: node)
                 if let lease { giveBack(lease) }
                 return (reply, node)
             } catch {
-                tried.append(node)
-                if let lease, !error.isTransient, case .server = error.kind { giveBack(lease) }
-                guard error.isTransient, command.retry != .ifUnsent || error.isUnsent, tried.count < 4 else { throw error }
-                try await backOff(after: tried.count)
+                failureCount += 1
+                if command.scope != nil, error.isOutcomeUnknown { unknownOutcome = error }
+                let awaitsNode = error.reason == .unavailable && start.duration(to: .now) < transport.reconnectWait
+                guard error.isTransient, command.retry != .ifUnsent || error.isUnsent, failureCount < 4 || awaitsNode else {
+                    // The refusal of a retry must not hide that an earlier attempt may have been applied.
+                    if let unknownOutcome, ![.duplicateKey, .cancelled].contains(error.reason) { throw unknownOutcome }
+                    if let lease, !error.isTransient, case .server = error.kind { giveBack(lease) }
+                    throw error
+                }
             }
+            try await backOff(after: failureCount)
         }
     }
 

@@ -12,17 +12,25 @@ extension TholosError {
         let reason: Reason =
             switch failure.code {
             case .badValue, .failedToParse, .typeMismatch, .invalidOptions, .invalidNamespace, .namespaceNotFound, .indexNotFound,
-                .documentValidationFailure, .immutableField, .objectTooLarge, .commandNotSupportedOnView, .unknownField:
+                .documentValidationFailure, .immutableField, .objectTooLarge, .commandNotSupportedOnView, .unknownField,
+                .missingField, .duplicateField, .conflictingUpdateOperators, .pathNotViable, .dollarPrefixedFieldName,
+                .emptyFieldName,
+                .dottedFieldName, .invalidIdField, .notSingleValueField, .invalidDBRef, .invalidLength, .invalidPipelineOperator,
+                .conversionFailure, .commandNotFound, .cannotCreateIndex, .invalidIndexSpecificationOption, .indexOptionsConflict,
+                .indexKeySpecsConflict, .cannotIndexParallelArrays, .keyTooLong, .optionNotSupportedOnView, .userNotFound,
+                .roleNotFound, .databaseDifferCase, .noQueryExecutionPlans:
                 .invalid
             case .unauthorized, .authenticationFailed: .unauthorized
             case .namespaceExists: .alreadyExists
             case .duplicateKey: .duplicateKey
             case 112: .writeConflict
-            case .hostUnreachable, .shutdownInProgress: .unavailable
+            // The numbers are MongoDB's further codes for a lost host, an election and a shutdown.
+            case .hostUnreachable, .shutdownInProgress, 7, 134, 189, 9001, 10107, 11600, 11602, 13435, 13436: .unavailable
             case .temporarilyUnavailable, .ingressRequestRateLimitExceeded: .overloaded
-            case .exceededTimeLimit, .maxTimeMSExpired, .writeConcernFailed: .timeout
+            case .exceededTimeLimit, .maxTimeMSExpired, .writeConcernFailed, .networkTimeout: .timeout
             case 286: .historyLost
-            default: .other
+            // Each check of a stage's or an operator's arguments has a long code without a name.
+            default: failure.code.number >= 10_000 && failure.code.name.hasPrefix("Location") ? .invalid : .other
             }
         self.init(.server(code: failure.code.number), failure.message, reason: reason)
         labels = reply["errorLabels"]?.asArray?.compactMap(\.asString) ?? []
@@ -37,6 +45,10 @@ extension TholosError {
 
     /// Whether the cluster failed and not the request, so that another attempt may succeed.
     var isTransient: Bool {
-        [.unavailable, .overloaded, .timeout].contains(reason) && kind != .server(code: ErrorCode.maxTimeMSExpired.number)
+        if labels.contains("RetryableWriteError") || labels.contains("ResumableChangeStreamError") { return true }
+        return [.unavailable, .overloaded, .timeout].contains(reason) && kind != .server(code: ErrorCode.maxTimeMSExpired.number)
     }
+
+    /// Whether a write that failed with it may have been applied.
+    var isOutcomeUnknown: Bool { [.unavailable, .timeout].contains(reason) && !isUnsent && !labels.contains("NoWritesPerformed") }
 }

@@ -27,6 +27,15 @@ extension ClientError {
         return false
     }
 
+    /// Whether the node is lost, starting or stopping.
+    var isOfRestart: Bool {
+        if case .bootstrapping? = serverError?.kind { return true }
+        return isLostConnection
+    }
+
+    /// Whether a write that failed with it may have been applied.
+    var isOutcomeUnknown: Bool { mayBeRetried(isIdempotent: true) && !mayBeRetried(isIdempotent: false) }
+
     /// Whether a batch was refused for its size, in Cassandra's words: nothing of it was done. How large it is there depends on
     /// the table too, as on its time to live, which stands in each cell.
     var isOfLargeBatch: Bool {

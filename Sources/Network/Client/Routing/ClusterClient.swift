@@ -210,16 +210,19 @@ package final class ClusterClient: Sendable {
 
     /// Prepares a statement, on one node: the others do so when they meet it first.
     package func prepare(_ text: String, keyspace: String? = nil) async throws(ClientError) -> PreparedStatement {
-        let (ways, _) = ways(nil, mayHedge: false)
-        var failure = unreachable
-        for way in ways {
-            do throws(ClientError) {
-                return try await way.client.prepare(text, keyspace: keyspace)
-            } catch {
-                guard error.mayBeRetried(isIdempotent: true) else { throw error }
-                failure = error
+        let start = NIODeadline.now()
+        var failure: ClientError
+        repeat {
+            failure = unreachable
+            for way in ways(nil, mayHedge: false).ways {
+                do throws(ClientError) {
+                    return try await way.client.prepare(text, keyspace: keyspace)
+                } catch {
+                    guard error.mayBeRetried(isIdempotent: true) else { throw error }
+                    failure = error
+                }
             }
-        }
+        } while try await awaitReconnect(after: failure, since: start)
         throw failure
     }
 
@@ -320,13 +323,22 @@ package final class ClusterClient: Sendable {
     /// The nodes that are connected, in the order in which a request without a partition would try them; at least one.
     package func hosts() throws(ClientError) -> [String] {
         let hosts = ways(nil, mayHedge: false).ways.map(\.client.host)
-        guard !hosts.isEmpty else { throw unreachable.unsent }
+        guard !hosts.isEmpty else { throw unreachable }
         return hosts
     }
 
     private var unreachable: ClientError {
         let reason = state.withLock { $0.securityFailures.values.first }.map { ": \($0.message)" } ?? ""
-        return ClientError(.connection, "no node in data center \(dataCenter) is reachable" + reason)
+        return ClientError(.connection, "no node in data center \(dataCenter) is reachable" + reason).unsent
+    }
+
+    /// Pauses before all nodes are tried again; false if the failure is not that of a restart, or has lasted too long.
+    private func awaitReconnect(after error: ClientError, since start: NIODeadline) async throws(ClientError) -> Bool {
+        guard error.isOfRestart, (NIODeadline.now() - start).nanoseconds < routing.reconnectWait else { return false }
+        // tidy: sleep: a client is outside of the simulator
+        do { try await Task.sleep(nanoseconds: Self.retryDelayMin) } catch { throw .cancelled }
+        guard !state.withLock({ $0.isClosed }) else { throw .closed }
+        return true
     }
 
     /// The nodes to try, one after the other, and after how many nanoseconds a second one is asked, too.
@@ -362,8 +374,31 @@ package final class ClusterClient: Sendable {
         mayHedge: Bool,
         _ send: @escaping Send
     ) async throws(ClientError) -> ResponseMessage {
+        let start = NIODeadline.now()
+        var unknownOutcome: ClientError?
+        while true {
+            switch await tryEachNode(partition, isIdempotent, isDivisible, mayHedge: mayHedge, &unknownOutcome, send) {
+            case .success(let message): return message
+            case .failure(let error):
+                guard error.mayBeRetried(isIdempotent: isIdempotent, isDivisible: isDivisible) else { throw error }
+                if error.isOutcomeUnknown { unknownOutcome = error }
+                // The refusal of a retry must not hide that an earlier attempt may have been applied.
+                guard try await awaitReconnect(after: error, since: start) else { throw mayHedge ? error : unknownOutcome ?? error }
+            }
+        }
+    }
+
+    /// Sets `unknownOutcome` to the failure of an attempt that may have been applied, if another follows it.
+    private func tryEachNode(
+        _ partition: Partition?,
+        _ isIdempotent: Bool,
+        _ isDivisible: Bool,
+        mayHedge: Bool,
+        _ unknownOutcome: inout ClientError?,
+        _ send: @escaping Send
+    ) async -> AnswerRace.Answer {
         let (ways, delay) = ways(partition, mayHedge: mayHedge)
-        guard let first = ways.first else { throw unreachable }
+        guard let first = ways.first else { return .failure(unreachable) }
         var rest = ways.dropFirst()
         var answer: AnswerRace.Answer
         if mayHedge, let delay, let second = rest.first {
@@ -375,11 +410,12 @@ package final class ClusterClient: Sendable {
         }
         while case .failure(let error) = answer,
             error.mayBeRetried(isIdempotent: isIdempotent, isDivisible: isDivisible),
-            let next = rest.popFirst(), error.isLostConnection || state.withLock({ $0.retries.spend() })
+            let next = rest.popFirst(), error.isOfRestart || state.withLock({ $0.retries.spend() })
         {
+            if error.isOutcomeUnknown { unknownOutcome = error }
             answer = await attempt(next, send)
         }
-        return try answer.get()
+        return answer
     }
 
     /// Sends a request to a node, and notes how that went.

@@ -34,6 +34,8 @@ package struct RoutingSettings: Sendable {
     package var breaker = BreakerRule()
     /// How many nanoseconds a node has for what it has in work when it leaves or one of its connections ends.
     package var gracePeriod: UInt64 = 1_000_000_000
+    /// How many nanoseconds a request waits for a node while none can be reached.
+    package var reconnectWait: UInt64 = 0
     /// How many requests of a hundred may be sent again after a failure, to another node.
     package var retriesPercent = 10.0
     /// After which percentile of the times of all answers a read that has none is sent to another node, too; nil for
