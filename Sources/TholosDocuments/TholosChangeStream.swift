@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import BSON
+internal import Synchronization
 public import TholosClient
 
 extension TholosCollection {
@@ -26,50 +27,80 @@ extension TholosCollection {
         guard let start = try await open(token).resumeToken else {
             throw TholosError(.connection, "the server opened a change stream without a resume token", reason: .other)
         }
-        return TholosChangeStream(resumeToken: start, open: open)
+        return TholosChangeStream(progress: StreamProgress(start), open: open)
     }
 }
 
 /// The changes of a collection, in order and each once, for `for try await`.
 ///
 /// While nodes fail, it keeps trying to resume on any node. It ends after an `invalidate` event, such as that of a drop, and
-/// throws when its task is cancelled or its session is closed.
+/// throws if its pipeline has filtered out the drop. It also throws when its task is cancelled or its session is closed.
 public struct TholosChangeStream<Content: Decodable & Sendable>: AsyncSequence, Sendable {
-    /// Where each iteration starts.
-    public let resumeToken: String
+    fileprivate let progress: StreamProgress
     let open: @Sendable (String?) async throws(TholosError) -> ServerCursor
 
-    /// Starts at `resumeToken`.
-    public func makeAsyncIterator() -> AsyncIterator { AsyncIterator(source: self, resumeToken: resumeToken) }
+    /// Resumes after the events that a loop has finished with, that did not decode, or that the pipeline has filtered out.
+    ///
+    /// It also advances while no event comes, and any task may read it.
+    public var resumeToken: String { progress.tokens.withLock { $0.latest } }
+
+    /// Starts where the stream was opened, or after the last event that did not decode.
+    public func makeAsyncIterator() -> AsyncIterator {
+        AsyncIterator(source: self, resumeToken: progress.tokens.withLock { $0.start })
+    }
 
     /// Closes its cursor on the server when it is released.
     public struct AsyncIterator: AsyncIteratorProtocol {
         let source: TholosChangeStream
         var resumeToken: String
         var cursor: ServerCursor?
+        /// Whether the caller was told why the stream ends.
+        var hasAnnouncedEnd: Bool = false
 
         /// Waits for the next event. After an error with the reason `decoding`, it goes on with the event after that one.
         public mutating func next() async throws(TholosError) -> TholosChange<Content>? {
             while true {
-                if let event = cursor?.take() {
-                    resumeToken = event["_id"]?.asDocument?["_data"]?.asString ?? resumeToken
-                    return try TholosChange(event, resumeToken: resumeToken)
-                }
+                source.progress.tokens.withLock { $0.latest = resumeToken }
+                if let event = cursor?.take() { return try deliver(event) }
                 do throws(TholosError) {
                     guard let cursor else {
                         cursor = try await source.open(resumeToken)
                         continue
                     }
                     resumeToken = cursor.resumeToken ?? resumeToken
-                    guard try await cursor.advance(wait: .seconds(1)) else { return nil }
+                    guard try await cursor.advance(wait: .seconds(1)) else { break }
                 } catch {
                     cursor = nil
                     guard error.isTransient || error.isOfLostCursor else { throw error }
                     try await pause(for: .milliseconds(100))
                 }
             }
+            if hasAnnouncedEnd { return nil }
+            hasAnnouncedEnd = true
+            throw TholosError(.invalidArgument, "the change stream was invalidated, as by a drop or a rename; open a new one")
+        }
+
+        private mutating func deliver(_ event: Document) throws(TholosError) -> TholosChange<Content> {
+            resumeToken = event["_id"]?.asDocument?["_data"]?.asString ?? resumeToken
+            // A pipeline may have removed the operation.
+            hasAnnouncedEnd = ["drop", "rename", "invalidate", nil].contains(event["operationType"]?.asString)
+            do {
+                return try TholosChange(event, resumeToken: resumeToken)
+            } catch {
+                source.progress.tokens.withLock { $0 = (resumeToken, resumeToken) }
+                let key = event["documentKey"].map { ExtendedJSON.excerpt($0) } ?? "this document"
+                let advice = "to skip the event of \(key), iterate the stream again, or resume after \(resumeToken)"
+                throw TholosError(error.kind, "\(error); \(advice)", reason: error.reason)
+            }
         }
     }
+}
+
+/// The positions that a stream shares with its iterators.
+private final class StreamProgress: Sendable {
+    let tokens: Mutex<(start: String, latest: String)>
+
+    init(_ token: String) { tokens = Mutex((token, token)) }
 }
 
 /// An event of a change stream.

@@ -14,14 +14,22 @@ public struct TholosUpdateResult: Sendable, Equatable {
 }
 
 extension TholosCollection {
-    /// Inserts a document and returns its `_id`, which is a new `TholosObjectID` if it has none.
+    /// Inserts a document and returns its `_id`. Without one, it gets the `id` of an `Identifiable` value, or a new `TholosObjectID`.
     @discardableResult
     public func insert(_ element: Element) async throws(TholosError) -> TholosBSON { try await insert(contentsOf: [element])[0] }
 
     /// Inserts documents in their order, and returns their `_id`s. After a failure, those before it stay.
     @discardableResult
     public func insert(contentsOf elements: some Sequence<Element>) async throws(TholosError) -> [TholosBSON] {
-        let documents = try elements.map { (element) throws(TholosError) in try Self.identified(element) }
+        let isKeyedByID = Self.isKeyedByID
+        let documents = try elements.map { (element) throws(TholosError) in
+            try checked { () throws(TholosError) in
+                let fields = try Value(encoding: element).document(for: "\(Element.self)")
+                let document = fields.identified(by: (isKeyedByID ? fields.plainID : nil) ?? .objectID(TholosObjectID().id))
+                try DocumentSession.check(document)
+                return document
+            }
+        }
         var rest = documents[...]
         while !rest.isEmpty {
             var size = 0
@@ -39,17 +47,8 @@ extension TholosCollection {
         return documents.map { TholosBSON($0["_id"] ?? .null) }
     }
 
-    private static func identified(_ element: Element) throws(TholosError) -> Document {
-        var document = try Value(encoding: element).document(for: "\(Element.self)")
-        if document["_id"] == nil {
-            var builder = DocumentBuilder(capacity: document.size + 17)
-            builder.append("_id", .objectID(TholosObjectID().id))
-            builder.append(contentsOf: document)
-            document = builder.finish()
-        }
-        try DocumentSession.check(document)
-        return document
-    }
+    /// Only `Identifiable` promises that `id` is unique.
+    private static var isKeyedByID: Bool { Element.self is any Identifiable.Type && hasPlainID }
 
     /// Changes the first document that matches a filter. `update` has operators such as `$set`, or is a pipeline.
     @discardableResult
@@ -58,7 +57,7 @@ extension TholosCollection {
         _ update: TholosBSON,
         upsert: Bool = false
     ) async throws(TholosError) -> TholosUpdateResult {
-        try await self.update(filter, Self.operators(update), upsert: upsert, isMany: false)
+        try await self.update(filter, operators(update), upsert: upsert, isMany: false)
     }
 
     /// Changes all documents that match a filter. It is not retried once it was sent, and a failure may leave some changed.
@@ -68,7 +67,7 @@ extension TholosCollection {
         _ update: TholosBSON,
         upsert: Bool = false
     ) async throws(TholosError) -> TholosUpdateResult {
-        try await self.update(filter, Self.operators(update), upsert: upsert, isMany: true)
+        try await self.update(filter, operators(update), upsert: upsert, isMany: true)
     }
 
     /// Replaces the first document that matches a filter.
@@ -78,11 +77,18 @@ extension TholosCollection {
         with element: Element,
         upsert: Bool = false
     ) async throws(TholosError) -> TholosUpdateResult {
-        let document = try Value(encoding: element).document(for: "\(Element.self)")
-        if let name = document.first?.name, name.utf8.first == UInt8(ascii: "$") {
+        let document = try checked { () throws(TholosError) in
+            let document = try Value(encoding: element).document(for: "\(Element.self)")
+            guard let name = document.first?.name, name.utf8.first == UInt8(ascii: "$") else { return document }
             throw TholosError(.invalidArgument, "a replacement cannot begin with the field \(name); use updateOne for operators")
         }
-        return try await update(filter, .document(document), upsert: upsert, isMany: false)
+        guard upsert, filter["_id"] == nil, Self.isKeyedByID, let id = document.plainID else {
+            return try await update(filter, .document(document), upsert: upsert, isMany: false)
+        }
+        // A stored document may have a generated `_id`, which cannot change. So only a new one gets the key.
+        let result = try await update(filter, .document(document), upsert: false, isMany: false)
+        if result.matched > 0 { return result }
+        return try await update(filter, .document(document.identified(by: id)), upsert: true, isMany: false)
     }
 
     /// Changes the first document that matches a filter, and returns it as the update left it; nil if none matches.
@@ -92,10 +98,10 @@ extension TholosCollection {
         sort: TholosBSON = [:],
         upsert: Bool = false
     ) async throws(TholosError) -> Element? {
-        let query = try filter.document(for: "filter")
+        let query = Value.document(try checked(filter, as: "filter"))
         let body: Document = [
-            "findAndModify": .string(name), "query": query, "sort": try sort.document(for: "sort"),
-            "update": try Self.operators(update), "new": true, "upsert": .bool(upsert),
+            "findAndModify": .string(name), "query": query, "sort": .document(try checked(sort, as: "sort")),
+            "update": try operators(update), "new": true, "upsert": .bool(upsert),
         ]
         return try await write(body, matching: query, isMany: false)["value"]?.decode(Element?.self) ?? nil
     }
@@ -109,12 +115,12 @@ extension TholosCollection {
     public func deleteMany(_ filter: TholosBSON) async throws(TholosError) -> Int { try await delete(filter, isMany: true) }
 
     /// The server would take a document without operators for a replacement, and delete all other fields.
-    private static func operators(_ update: TholosBSON) throws(TholosError) -> Value {
-        let value = try update.get()
-        guard value.type == .array || value.asDocument?.first?.name.hasPrefix("$") == true else {
+    private func operators(_ update: TholosBSON) throws(TholosError) -> Value {
+        try checked { () throws(TholosError) in
+            let value = try update.get()
+            if value.type == .array || value.asDocument?.first?.name.hasPrefix("$") == true { return value }
             throw TholosError(.invalidArgument, "update: expected operators such as $set, got \(ExtendedJSON.excerpt(value))")
         }
-        return value
     }
 
     private func update(
@@ -123,7 +129,7 @@ extension TholosCollection {
         upsert: Bool,
         isMany: Bool
     ) async throws(TholosError) -> TholosUpdateResult {
-        let query = try filter.document(for: "filter")
+        let query = Value.document(try checked(filter, as: "filter"))
         let statement: Value = ["q": query, "u": change, "upsert": .bool(upsert), "multi": .bool(isMany)]
         let reply = try await write(["update": .string(name), "updates": [statement]], matching: query, isMany: isMany)
         let upserted = reply["upserted"]?.asArray?.first?.asDocument?["_id"]
@@ -135,7 +141,7 @@ extension TholosCollection {
     }
 
     private func delete(_ filter: TholosBSON, isMany: Bool) async throws(TholosError) -> Int {
-        let query = try filter.document(for: "filter")
+        let query = Value.document(try checked(filter, as: "filter"))
         let statement: Value = ["q": query, "limit": isMany ? 0 : 1]
         let reply = try await write(["delete": .string(name), "deletes": [statement]], matching: query, isMany: isMany)
         return Int(reply["n"]?.asExactInt64 ?? 0)
@@ -145,5 +151,19 @@ extension TholosCollection {
         var scope = OwnWrites.Scope.table(table)
         if let id = filter.asDocument?["_id"], id.isPlainOperand { scope = .partitions([CacheKey(id: id).partition], of: table) }
         return try await run(.init(body: body, database: database, scope: scope, retry: isMany ? .ifUnsent : .numbered))
+    }
+}
+
+extension Document {
+    /// The field `id`, if its value can be a key.
+    fileprivate var plainID: Value? { self["id"].flatMap { [.null, .array].contains($0.type) ? nil : $0 } }
+
+    /// With this `_id`, unless it has one.
+    fileprivate func identified(by id: Value) -> Document {
+        guard self["_id"] == nil else { return self }
+        var builder = DocumentBuilder(capacity: size + 32)
+        builder.append("_id", id)
+        builder.append(contentsOf: self)
+        return builder.finish()
     }
 }

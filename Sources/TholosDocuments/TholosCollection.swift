@@ -27,6 +27,8 @@ extension TholosSession {
 ///
 /// A property has the field of exactly its name, and `_id` is the key. A property that is nil has no field. Filters, updates and
 /// pipelines are MongoDB's. Reads and the writes of single documents are retried on other nodes, and no write is applied twice.
+///
+/// An `Identifiable` value without an `_id` has its stored property `id` as the key, and keeps that field too.
 public struct TholosCollection<Element: Codable & Sendable>: Sendable {
     let session: TholosSession
     /// The name of its database.
@@ -34,10 +36,11 @@ public struct TholosCollection<Element: Codable & Sendable>: Sendable {
     /// Its name.
     public let name: String
     private(set) var transaction: TholosTransaction?
+    private(set) var joinsEnclosingTransaction: Bool = true
 
     var table: OwnWrites.Table { OwnWrites.Table(keyspace: database, name: name) }
 
-    /// The same collection, with its reads and writes as part of a transaction.
+    /// The same collection, with its reads and writes as part of a transaction of the same session.
     public func `in`(_ transaction: TholosTransaction) -> TholosCollection {
         var copy = self
         copy.transaction = transaction
@@ -61,14 +64,17 @@ public struct TholosCollection<Element: Codable & Sendable>: Sendable {
         limit: Int? = nil
     ) -> TholosCursor<Element> {
         TholosCursor { () async throws(TholosError) in
-            // The server would take 0 for no limit.
-            if let limit, limit < 1 { throw TholosError(.invalidArgument, "limit: expected 1 or more, got \(limit)") }
-            var fields: [(String, Value)] = [("find", .string(name)), ("filter", try filter.document(for: "filter"))]
-            if let sort { fields.append(("sort", try sort.document(for: "sort"))) }
-            if let projection { fields.append(("projection", try projection.document(for: "projection"))) }
-            if skip != 0 { fields.append(("skip", .integer(skip))) }
-            if let limit { fields.append(("limit", .integer(limit))) }
-            return try await cursor(.init(body: Document(fields), database: database))
+            let body = try checked { () throws(TholosError) in
+                // The server would take 0 for no limit.
+                if let limit, limit < 1 { throw TholosError(.invalidArgument, "limit: expected 1 or more, got \(limit)") }
+                var fields: [(String, Value)] = [("find", .string(name)), ("filter", try filter.document(for: "filter"))]
+                if let sort { fields.append(("sort", try sort.document(for: "sort"))) }
+                if let projection { fields.append(("projection", try projection.document(for: "projection"))) }
+                if skip != 0 { fields.append(("skip", .integer(skip))) }
+                if let limit { fields.append(("limit", .integer(limit))) }
+                return Document(fields)
+            }
+            return try await cursor(.init(body: body, database: database))
         }
     }
 
@@ -78,8 +84,20 @@ public struct TholosCollection<Element: Codable & Sendable>: Sendable {
     }
 
     /// The document with this `_id`; nil if there is none.
+    ///
+    /// For a type with a property `id` and no `_id`, it then looks at the field `id` of the documents whose `_id` was generated.
     public func findOne(id: some Encodable) async throws(TholosError) -> Element? {
-        try await document(id: Value(encoding: id))?.decode(Element.self)
+        let key = try checked(TholosBSON.value(id).get)
+        if let found = try await document(id: key) { return try found.decode(Element.self) }
+        guard Self.hasPlainID else { return nil }
+        let least = Value.objectID(ObjectID(seconds: 0, rest: 0))
+        return try await findOne(["_id": ["$gte": TholosBSON(least)], "id": ["$eq": TholosBSON(key)]])
+    }
+
+    /// Whether the type stores a property as `id`, and none as `_id`.
+    static var hasPlainID: Bool {
+        guard let keys = CodedValue.keys(of: Element.self) else { return false }
+        return keys.init(stringValue: "id") != nil && keys.init(stringValue: "_id") == nil
     }
 
     func document(id: Value) async throws(TholosError) -> Value? {
@@ -96,9 +114,10 @@ public struct TholosCollection<Element: Codable & Sendable>: Sendable {
     /// The results of a pipeline, as values of `type`. It runs when they are iterated, also if it ends with `$out` or `$merge`.
     public func aggregate<Output>(_ pipeline: [TholosBSON], as type: Output.Type = Output.self) -> TholosCursor<Output> {
         TholosCursor { () async throws(TholosError) in
-            let body: Document = ["aggregate": .string(name), "pipeline": try Value(encoding: pipeline), "cursor": [:]]
+            let stages = try checked(TholosBSON.value(pipeline).get)
+            let body: Document = ["aggregate": .string(name), "pipeline": stages, "cursor": [:]]
             let writes = pipeline.last.map { $0["$out"] != nil || $0["$merge"] != nil } ?? false
-            return try await cursor(
+            return try await (writes ? explicitOnly : self).cursor(
                 .init(body: body, database: database, scope: writes ? .everything : nil, retry: writes ? .ifUnsent : .always)
             )
         }
@@ -109,14 +128,14 @@ public struct TholosCollection<Element: Codable & Sendable>: Sendable {
     /// `options` are further fields of MongoDB's index specification, such as `unique`, `expireAfterSeconds` and `name`.
     @discardableResult
     public func createIndex(_ keys: TholosBSON, options: TholosBSON = [:]) async throws(TholosError) -> String {
-        let pattern = try keys.get().document(for: "keys")
-        let given = try options.get().document(for: "options")
+        let pattern = try explicitOnly.checked(keys, as: "keys")
+        let given = try explicitOnly.checked(options, as: "options")
         let usualName = pattern.map { "\($0.name)_\($0.value.asString ?? ExtendedJSON.text($0.value))" }.joined(separator: "_")
         var index = DocumentBuilder()
         index.append("key", .document(pattern))
         index.append(contentsOf: given)
         if given["name"] == nil { index.append("name", .string(usualName)) }
-        _ = try await run(
+        _ = try await explicitOnly.run(
             .init(body: ["createIndexes": .string(name), "indexes": [.document(index.finish())]], database: database)
         )
         return given["name"]?.asString ?? usualName
@@ -124,23 +143,57 @@ public struct TholosCollection<Element: Codable & Sendable>: Sendable {
 
     /// Deletes the index of this name.
     public func dropIndex(_ index: String) async throws(TholosError) {
-        _ = try await run(
+        _ = try await explicitOnly.run(
             .init(body: ["dropIndexes": .string(name), "index": .string(index)], database: database, retry: .ifUnsent)
         )
     }
 
     /// Deletes the collection with its documents and indexes, if it exists.
     public func drop() async throws(TholosError) {
-        _ = try await run(.init(body: ["drop": .string(name)], database: database, scope: .table(table), retry: .ifUnsent))
+        _ = try await explicitOnly.run(
+            .init(body: ["drop": .string(name)], database: database, scope: .table(table), retry: .ifUnsent)
+        )
     }
 
     func run(_ command: DocumentSession.Command) async throws(TholosError) -> Document {
-        if let transaction { return try await transaction.run(command).document }
+        if let transaction = try activeTransaction() { return try await transaction.run(command).document }
         return try await session.documentSession.run(command).document
     }
 
     func cursor(_ command: DocumentSession.Command) async throws(TholosError) -> ServerCursor {
-        try await ServerCursor(command, in: session.documentSession, transaction: transaction)
+        try await ServerCursor(command, in: session.documentSession, transaction: activeTransaction())
+    }
+
+    /// The same collection, in a transaction only by `in(_:)`. It is for schema changes and caches, which one cannot contain.
+    var explicitOnly: TholosCollection {
+        var copy = self
+        copy.joinsEnclosingTransaction = false
+        return copy
+    }
+
+    private func activeTransaction() throws(TholosError) -> TholosTransaction? {
+        let own = try session.documentSession
+        guard let transaction else { return joinsEnclosingTransaction ? .current(of: own) : nil }
+        guard transaction.session !== own else { return transaction }
+        let text = "\(database).\(name) belongs to another session than the transaction; get it from the transaction's session"
+        let error = TholosError(.invalidArgument, text)
+        transaction.fail(with: error)
+        throw error
+    }
+
+    /// Prepares the arguments of a statement. A failure ends its transaction, as one on the server does.
+    func checked<Output>(_ prepare: () throws(TholosError) -> Output) throws(TholosError) -> Output {
+        do {
+            return try prepare()
+        } catch {
+            try activeTransaction()?.fail(with: error)
+            throw error
+        }
+    }
+
+    /// The document that an argument must be. `role` is for the error.
+    func checked(_ argument: TholosBSON, as role: String) throws(TholosError) -> Document {
+        try checked { () throws(TholosError) in try argument.get().document(for: role) }
     }
 
     /// `feature` is for the error.

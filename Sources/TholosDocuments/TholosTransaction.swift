@@ -15,9 +15,12 @@ extension TholosSession {
     /// After a conflict or the loss of a node, `body` runs again, so it should have no other effects. If it throws, or one of its
     /// statements fails, nothing is written. Only an error with the reason `unknownCommit` leaves the outcome open.
     ///
+    /// The session's collections read and write in the transaction also without `in(_:)`, in `body` and in the tasks that it starts,
+    /// until it ends. Use `Task.detached` for a request that must stay outside.
+    ///
     /// - Parameters:
     ///   - retryTime: after this time, no further attempt begins.
-    ///   - body: the reads and writes, each through `collection.in(transaction)`.
+    ///   - body: the reads and writes.
     /// - Returns: the result of the attempt that has committed.
     /// - Throws: what `body` throws, or a `TholosError`.
     @discardableResult
@@ -32,7 +35,7 @@ extension TholosSession {
         while true {
             let transaction = TholosTransaction(session)
             do {
-                let output = try await body(transaction)
+                let output = try await transaction.enclose(body)
                 try await transaction.commit(while: mayRetry)
                 return output
             } catch {
@@ -56,11 +59,14 @@ public final class TholosTransaction: Sendable {
         /// What has ended it without a commit.
         var failure: TholosError?
         var hasEnded: Bool = false
+        var statements: Set<Task<Result<DocumentSession.Reply, TholosError>, Never>> = []
     }
 
+    /// The transactions whose bodies the current task is in, the innermost last.
+    private static let enclosing: TaskLocal<[TholosTransaction]> = TaskLocal(wrappedValue: [])
     private static let transientLabel: String = "TransientTransactionError"
 
-    private let session: DocumentSession
+    let session: DocumentSession
     private let lease: DocumentSession.Lease
     private let turn: Semaphore = Semaphore(1)
     private let state: Mutex<State> = Mutex(State())
@@ -75,10 +81,35 @@ public final class TholosTransaction: Sendable {
         state.withLock { $0.failure.map { $0.isTransient || $0.labels.contains(Self.transientLabel) } ?? false }
     }
 
+    /// The open transaction of a session whose body the current task is in.
+    static func current(of session: DocumentSession) -> TholosTransaction? {
+        enclosing.get().last { $0.session === session && !$0.state.withLock { $0.hasEnded } }
+    }
+
+    fileprivate func enclose<Output: Sendable>(_ body: @Sendable (TholosTransaction) async throws -> Output) async throws -> Output
+    {
+        try await withTaskCancellationHandler {
+            try await Self.enclosing.withValue(Self.enclosing.get() + [self]) { try await body(self) }
+        } onCancel: {
+            fail(with: .cancelled)
+            for statement in state.withLock({ $0.statements }) { statement.cancel() }
+        }
+    }
+
+    /// Prevents the commit, so that a body which catches a statement's error does not commit only a part.
+    func fail(with error: TholosError) { state.withLock { if $0.failure == nil, !$0.hasEnded { $0.failure = error } } }
+
+    /// Runs a statement, which is cancelled only with the whole transaction: Swift cancels an `async let` that is not awaited.
     func run(_ command: DocumentSession.Command) async throws(TholosError) -> DocumentSession.Reply {
+        let statement = state.withLock { $0.statements.insert(Task { await runInTurn(command) }).memberAfterInsert }
+        defer { state.withLock { _ = $0.statements.remove(statement) } }
+        return try await statement.value.get()
+    }
+
+    private func runInTurn(_ command: DocumentSession.Command) async -> Result<DocumentSession.Reply, TholosError> {
+        do { try await turn.acquire() } catch { return .failure(error) }
+        defer { turn.release() }
         do throws(TholosError) {
-            try await turn.acquire()
-            defer { turn.release() }
             let (node, isFirst) = try state.withLock { (state) throws(TholosError) in
                 if let failure = state.failure { throw failure }
                 guard !state.hasEnded else {
@@ -92,11 +123,10 @@ public final class TholosTransaction: Sendable {
             }
             let reply = try await session.send(command, adding: fields(isFirst ? ["startTransaction": true] : [:]), to: node)
             if let token = reply["recoveryToken"]?.asDocument?.detached { state.withLock { $0.recoveryToken = .document(token) } }
-            return (reply, node)
+            return .success((reply, node))
         } catch {
-            // Without this, a body that catches the error would commit only a part.
-            state.withLock { if $0.failure == nil, !$0.hasEnded { $0.failure = error } }
-            throw error
+            fail(with: error)
+            return .failure(error)
         }
     }
 

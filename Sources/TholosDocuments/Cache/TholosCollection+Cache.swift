@@ -23,7 +23,9 @@ extension TholosCollection {
             return CacheSource { (key) throws(TholosError) in
                 CacheKey(id: try Self.id(key))
             } read: { (key) async throws(TholosError) in
-                guard let found = try await document(id: Self.id(key))?.coded else { return CacheEntry(element: nil, size: 0) }
+                guard let found = try await explicitOnly.document(id: Self.id(key))?.coded else {
+                    return CacheEntry(element: nil, size: 0)
+                }
                 return CacheEntry(element: try found.decode(Element.self, isCQL: false), size: found.size)
             }
         }
@@ -37,7 +39,9 @@ extension TholosCollection {
     }
 
     private func requireCacheable() async throws(TholosError) {
-        let reply = try await run(.init(body: ["listCollections": 1, "filter": ["name": .string(name)]], database: database))
+        let reply = try await explicitOnly.run(
+            .init(body: ["listCollections": 1, "filter": ["name": .string(name)]], database: database)
+        )
         guard let listed = DocumentCursor(reply).batch.first else { return }
         // Under a collation, an event would name only one of the keys that find its document.
         guard listed["options"]?.asDocument?["collation"] == nil else {
