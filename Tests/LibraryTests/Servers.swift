@@ -7,6 +7,8 @@ import TholosEmbedded
 let repository = URL(fileURLWithPath: #filePath).appendingPathComponent("../../..").standardized.path
 let variables = ProcessInfo.processInfo.environment
 let binary = variables["THOLOS_BINARY"] ?? "\(repository)/.build/debug/tholos"
+/// tools/checks/library-test sets this, for more rounds and more random values.
+let isThorough = variables["THOLOS_LIBRARY_THOROUGH"] != nil
 /// The first three bytes of the addresses of this run's nodes.
 let loopbackNet = "127.58.\(getpid() % 250)"
 
@@ -83,10 +85,14 @@ func withServer(in folder: String, settings: [String: String] = [:], _ body: (St
 struct Cluster {
     /// tools/checks/library-test sets this, for partitions between network namespaces.
     static let isApart = variables["THOLOS_LIBRARY_APART"] != nil
+    /// It also sets this, to have the nodes restarted in turn while the tests run.
+    static let isRolling = variables["THOLOS_LIBRARY_ROLLING"] != nil
     @TaskLocal static var current: Cluster?
 
     let folder: String
-    let net = isApart ? "10.58.\(getpid() % 250)" : loopbackNet
+    var net = isApart ? "10.58.\(getpid() % 250)" : loopbackNet
+    var nodeCount = 3
+    var hosts: [String] { (1...nodeCount).map { "\(net).\($0)" } }
 
     func control(_ arguments: String...) async throws {
         let settings = ["THOLOS_CLUSTER": folder, "THOLOS_CLUSTER_NET": net, "THOLOS_BINARY": binary]
@@ -94,6 +100,13 @@ struct Cluster {
         let output = try String(contentsOfFile: "\(folder).log", encoding: .utf8)
         try #require(isDone, "\(output)")
     }
+
+    func restart(_ node: String) async throws {
+        try await control("stop", node)
+        try await control("start", node)
+    }
+
+    func restartEachNode() async throws { for node in ["1", "2", "3"] { try await restart(node) } }
 
     func signal(_ number: Int32, to node: Int) throws {
         let text = try String(contentsOfFile: "\(folder)/node\(node)/pid", encoding: .utf8)
@@ -103,7 +116,7 @@ struct Cluster {
     /// A session that sends its requests to `node` while that works.
     func connect(preferring node: Int? = nil, timeout: Duration = .seconds(120)) async throws -> TholosSession {
         let strategy = node.map { TholosLoadBalancing.Strategy.weightedLeastInFlight(["\(net).\($0)": 100_000]) } ?? .roundRobin
-        return try await .connect(hosts: ["\(net).1"], requestTimeout: timeout, loadBalancing: .init(strategy: strategy))
+        return try await .connect(hosts: hosts, requestTimeout: timeout, loadBalancing: .init(strategy: strategy))
     }
 }
 
@@ -119,7 +132,12 @@ struct ThreeNodes: SuiteTrait, TestScoping {
                     try await cluster.control("up", "3", "--shards", "1")
                 }
                 try await withSession(on: .cluster, in: cluster, createsKeyspace: true) { _ in }
-                try await Cluster.$current.withValue(cluster) { try await tests() }
+                try await withThrowingTaskGroup(of: Void.self) { restarts in
+                    restarts.addTask { while Cluster.isRolling, !Task.isCancelled { try await cluster.restartEachNode() } }
+                    try await Cluster.$current.withValue(cluster) { try await tests() }
+                    restarts.cancelAll()
+                    try await restarts.waitForAll()
+                }
             } finally: {
                 for node in ["1", "2", "3"] { try? await cluster.control("kill", node) }
                 try? await cluster.control("clean")

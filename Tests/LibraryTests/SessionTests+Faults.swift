@@ -37,7 +37,8 @@ extension SessionTests {
     }
 
     /// The cache, a stream and a transaction use node 3 when it fails. The writers use node 1.
-    @Test(arguments: Fault.available) func nothingIsStaleLostOrDoubledWhenANodeFails(by fault: Fault) async throws {
+    @Test(.disabled(if: Cluster.isRolling), arguments: Fault.available)
+    func nothingIsStaleLostOrDoubledWhenANodeFails(by fault: Fault) async throws {
         let cluster = try #require(Cluster.current)
         let writer = try await cluster.connect(preferring: 1)
         let reader = try await cluster.connect(preferring: 3, timeout: .seconds(3))

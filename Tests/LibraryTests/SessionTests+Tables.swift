@@ -137,7 +137,7 @@ extension SessionTests {
     }
 
     /// This client gets no events, so it learns of the change only when it prepares the statement again.
-    @Test func valuesOfFormerTypesAreNotSentAgain() async throws {
+    @Test(.disabled(if: Cluster.isRolling)) func valuesOfFormerTypesAreNotSentAgain() async throws {
         let client = try await CQLClient.connect(ClientSettings(hosts: ["\(#require(Cluster.current).net).1"]))
         try await run {
             _ = try await client.query("CREATE TABLE shop.stale (id int PRIMARY KEY, value bigint)")
