@@ -126,6 +126,17 @@ def test_a_revoked_unmask_ends_cursors_and_buffered_events(site, since):
             next(read)
 
 
+def test_a_stream_replays_a_collection_that_was_renamed_away_and_back(site, since):
+    site.grant_actions(drafts="find changeStream")
+    site.db.drafts.insert_one({"_id": 1, "n": 0})
+    for source, target in [("drafts", "contracts"), ("contracts", "drafts")]:
+        site.db[source].rename(target)
+        site.db[target].update_one({}, {"$inc": {"n": 1}})
+    events = list(site.own.drafts.watch(start_at_operation_time=since))
+    assert [event["operationType"] for event in events] == ["insert", "rename", "invalidate"]
+    assert events[0]["fullDocument"] == {"_id": 1, "n": 0}
+
+
 def test_a_cursor_follows_a_rename_only_within_its_grants(site):
     site.db.drafts.insert_many([{} for _ in range(9)])
     site.db.create_collection("view", viewOn="drafts")

@@ -217,10 +217,13 @@ final class ChangeStream: DocumentStream {
             resumedAt?.lexicographicallyPrecedes($0.position) != false || $0.position == resumedFragment?.position
         }
         entries = page.entries.filter { $0.concerns(request.collection) && isNew($0) }[...]
+        // Images are rebuilt from consecutive records. A collection that is renamed away and back has a gap after the stream's end.
+        let maker = ChangeEvents(request, operation)
+        if let last = entries.firstIndex(where: { maker.invalidation(after: $0) != nil }) { entries = entries[...last] }
         guard let resumed = resumedAt, !position.lexicographicallyPrecedes(resumed) else { return }
         resumedAt = nil
         guard let entry = page.entries.first(where: { $0.position == resumed && $0.concerns(request.collection) }),
-            let event = ChangeEvents(request, operation).invalidation(after: entry)
+            let event = maker.invalidation(after: entry)
         else { return }
         isInvalidated = true
         filter([event])
