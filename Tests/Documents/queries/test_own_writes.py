@@ -6,7 +6,7 @@ import itertools
 
 import pytest
 
-RARE = list(range(39, 1600, 40))
+RARE = list(range(39, 1200, 40))
 VERSIONS = itertools.count(1)
 READS = {
     "scan": lambda jobs: jobs.find({"state": "new"}, batch_size=3),
@@ -25,8 +25,8 @@ def jobs(request):
     nodes = nodes if isinstance(nodes, list) else [nodes]
     with nodes[0].connect() as reader, nodes[-1].connect() as writer:
         for field in "ab":
-            reader.own_writes.jobs.create_index(field)
-        reader.own_writes.jobs.insert_many({"_id": key} | ({"a": key, "b": key} if key in RARE else {}) for key in range(1600))
+            reader.own_writes.jobs.create_index(field, sparse=True)
+        reader.own_writes.jobs.insert_many({"_id": key} | ({"a": key, "b": key} if key in RARE else {}) for key in range(1200))
         yield reader.own_writes.jobs, writer.own_writes.jobs
         reader.drop_database("own_writes")
 

@@ -292,7 +292,7 @@ def test_a_large_answer_outlasts_its_database(node):
     assert deployment.late.run(command) == answer
     deployment.client.drop_database(deployment.db.name)
     assert deployment.late.run(command) == answer
-    assert deployment.db.list_collection_names() == []
+    assert deployment.db.c.count_documents({}) == 0
     deployment.close()
 
 

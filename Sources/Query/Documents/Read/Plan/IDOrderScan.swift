@@ -17,7 +17,7 @@ final class IDOrderScan: DocumentStream {
     /// The scan in token order, which has its own counts.
     private struct Sort {
         let scan: ScanContext
-        let stream: SortStream
+        let stream: ReadAhead
         /// From before its first read.
         let mark: WriteMark?
         /// The cursor's batch in which the mark was last current.
@@ -116,7 +116,7 @@ final class IDOrderScan: DocumentStream {
         let own: ScanContext = ScanContext(scan.table, filter: scan.filter, context: scan.context, scan.operation)
         let order: SortOrder = try SortOrder(["_id": 1], context: context)
         let stream = SortStream(TokenScan(own), order: order, limit: nil, context: context)
-        sort = Sort(scan: own, stream: stream, mark: mark, batch: scan.operation.batchID)
+        sort = Sort(scan: own, stream: ReadAhead(stream, own, rereads: false), mark: mark, batch: scan.operation.batchID)
     }
 
     /// Whether matches are so rare that most of the sort would be done before the index fills this batch. Its reads are wasted then.

@@ -7,6 +7,7 @@ internal import DocumentQuery
 final class ReadAhead: DocumentStream {
     private let input: any DocumentStream
     private let scan: ScanContext
+    private let rereads: Bool
     private var page: ArraySlice<Document> = []
     /// The batch in which `page` was read.
     private var batch: UInt64 = 0
@@ -14,9 +15,11 @@ final class ReadAhead: DocumentStream {
         didSet { scan.operation.notePending(heldSize - oldValue) }
     }
 
-    init(_ input: any DocumentStream, _ scan: ScanContext) {
+    /// - Parameter rereads: false if the caller knows when the documents are stale.
+    init(_ input: any DocumentStream, _ scan: ScanContext, rereads: Bool = true) {
         self.input = input
         self.scan = scan
+        self.rereads = rereads
     }
 
     deinit { scan.operation.notePending(-heldSize) }
@@ -35,7 +38,7 @@ final class ReadAhead: DocumentStream {
             page = []
             heldSize = 0
         }
-        return batch == scan.operation.batchID ? documents : try await scan.currentVersions(of: documents)
+        return !rereads || batch == scan.operation.batchID ? documents : try await scan.currentVersions(of: documents)
     }
 }
 
