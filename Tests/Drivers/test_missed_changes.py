@@ -65,6 +65,8 @@ def test_writes_after_a_missed_change_are_kept(nodes):
     with pytest.raises(ConfigurationException, match="k.counts while a quorum"):
         east.execute("TRUNCATE k.counts")
     east = nodes.connect(1)
+    # The driver does not watch node 4, and would wait for its schema.
+    east.cluster.max_schema_agreement_wait = 0
     for name, statements in changes.items():
         run(east, *statements, *(f"INSERT INTO k.{name} (k, c, v) VALUES ({key}, 0, 'east')" for key in (2, 3, 4)))
     for number in (1, 2, 3):
