@@ -34,11 +34,14 @@ VALUES += [datetime.datetime(1960, 1, 2, tzinfo=datetime.UTC), b"\0"]
 class Place:
     """Runs the tools on one database. `@` in an argument stands for the test's keyspace."""
 
-    def __init__(self, tools, flags):
-        self.tools, self.flags = tools, flags
+    def __init__(self, tools, flags, document_flags=None):
+        self.tools = tools
+        self.flags = flags
+        self.document_flags = document_flags or flags
 
     def __call__(self, verb, *arguments, data=b"", code=0):
-        words = [BINARY, verb, *self.flags, *(word.replace("@", self.tools.database) for word in arguments)]
+        flags = self.document_flags if "--documents" in arguments else self.flags
+        words = [BINARY, verb, *flags, *(word.replace("@", self.tools.database) for word in arguments)]
         done = subprocess.run(words, input=data, cwd=self.tools.folder, capture_output=True, timeout=120, check=False)
         assert done.returncode == code, (words, done.stdout + done.stderr)
         return done.stderr if code > 1 else done.stdout
@@ -50,7 +53,7 @@ class Place:
 
 @pytest.fixture
 def remote(table_tools, node):
-    return Place(table_tools, [*table_tools.import_place, "--port", str(node.cql_port)])
+    return Place(table_tools, ["--host", "127.0.0.1", "--port", str(node.cql_port)], table_tools.import_place)
 
 
 @pytest.fixture
