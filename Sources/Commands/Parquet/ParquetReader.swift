@@ -21,11 +21,6 @@ package struct ParquetReader {
     package var usesMetadata: Bool {
         columns.count > storedNames.count || columns.contains { $0.field.type.scalars.contains { $0.durationUnit != nil } }
     }
-    /// Whether `json` can have a name that begins with `$`.
-    package var mayEscapeNames: Bool {
-        let schema = Array(ParquetType.record(columns.map(\.field)).description.utf8)
-        return ["\"$", "MAP(", ParquetType.Scalar.extendedJSON.rawValue].contains { schema.contains(Array($0.utf8)) }
-    }
     /// What SQL calls the file's own columns.
     private let storedNames: [String]
     /// The first rows of the slices that are converted one after the other.
@@ -169,7 +164,7 @@ package struct ParquetReader {
         return try copy((values + (values.count == 1 ? ["NULL"] : [])).joined(separator: ", "), of: file, options: "")
     }
 
-    /// Starts a process that writes each row as a line for `ExtendedJSON.parseKeepingEscapedNames`.
+    /// Starts a process that writes each row as a line for `ExtendedJSON.parse`.
     package func json(of file: OpenFile) throws(ParquetError) -> DuckDB {
         let object = ValueSQL(isForDocuments: true).object(columns.map { ($0.source, $0.field) })
         return try copy(object, of: file, options: ", QUOTE '', ESCAPE ''")

@@ -128,8 +128,7 @@ final class DocumentImport {
             return JSONDocumentReader(
                 try file.jsonRecords(job.environment, again: again, at: position),
                 syntax: ShellSyntax(clock: job.environment.clock, random: job.environment.random),
-                typedFields: job.options.fieldTypes.map { job.options.field(named: $0.name) },
-                keepsEscapedNames: file.dialect.isFromParquet
+                typedFields: job.options.fieldTypes.map { job.options.field(named: $0.name) }
             )
         }
         return try BSONDumpReader(try file.open(job.environment, again: again), offset: position.offset, line: position.line)

@@ -7,15 +7,13 @@ internal import Bytes
 final class JSONDocumentReader: DocumentReader {
     private let splitter: JSONSplitter
     private let syntax: ShellSyntax
-    private let keepsEscapedNames: Bool
     /// The names of the fields whose rounding needs no warning: they had one, or `--type` converts them.
     private var settledNames: Set<String>
     private var warnings: [(line: Int, text: String)] = []
     /// Names may be data, so that each is a new one.
     private var warningsLeft: Int = 20
 
-    init(_ splitter: JSONSplitter, syntax: ShellSyntax, typedFields: [String] = [], keepsEscapedNames: Bool = false) {
-        self.keepsEscapedNames = keepsEscapedNames
+    init(_ splitter: JSONSplitter, syntax: ShellSyntax, typedFields: [String] = []) {
         self.splitter = splitter
         self.syntax = syntax
         settledNames = Set(typedFields.compactMap { $0.split(separator: ".").last.map(String.init) })
@@ -41,7 +39,6 @@ final class JSONDocumentReader: DocumentReader {
     }
 
     private func parse(_ text: ByteView) throws(DocumentError) -> Value {
-        if keepsEscapedNames { return try ExtendedJSON.parseKeepingEscapedNames(text) }
         do {
             return try ExtendedJSON.parse(text)
         } catch let strict {

@@ -18,7 +18,7 @@ extension RejectLayout {
     /// - Parameter types: those inferred for documents; a few rejected records might suggest others.
     init(_ file: InputFile, types: [FieldType] = []) {
         guard let names = file.header else {
-            self.init(header: "", format: file.dialect.isFromParquet ? "json from=parquet" : "json")
+            self.init(header: "", format: "json")
             return
         }
         func name(_ byte: UInt8) -> String {
@@ -46,9 +46,7 @@ extension RejectLayout {
     /// The dialect and the field names of the records; nil if the columns are not as an import writes them.
     func parsed(_ options: ImportOptions) -> (dialect: RecordReader.Dialect, header: [String]?)? {
         let words = format.split(separator: " ")
-        let isFromParquet = words == ["json", "from=parquet"]
-        var dialect = RecordReader.Dialect(format: words == ["json"] || isFromParquet ? .ndjson : .csv)
-        dialect.isFromParquet = isFromParquet
+        var dialect = RecordReader.Dialect(format: words == ["json"] ? .ndjson : .csv)
         dialect.framing = .stream
         if dialect.format == .ndjson { return (dialect, nil) }
         let tokenizer = CSVTokenizer(dialect)

@@ -67,7 +67,7 @@ struct InputFile {
         rowNumber = job.options.rowNumber
         dialect = RecordReader.Dialect(format: job.options.isDocuments ? .ndjson : .csv)
         dialect.escape = 0
-        dialect.isFromParquet = !job.options.isDocuments || reader.mayEscapeNames
+        dialect.isFromParquet = true
         guard !job.options.isDocuments else { return }
         header = fields.map(\.name) + (fields.count == 1 ? ["-"] : [])
         try addRowNumberToHeader()

@@ -19,7 +19,7 @@ package enum ExtendedJSON {
     /// A whole number becomes an int32, an int64 or a double, whichever holds it first. Fields keep their order.
     package static func parse(_ text: ByteView) throws(DocumentError) -> Value {
         do {
-            return try JSONParser.parse(text, keepsEscapedNames: true)
+            return try JSONParser.parse(text)
         } catch {
             throw DocumentError(.failedToParse, "invalid JSON at byte \(error.offset + 1): \(error.reason)")
         }

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-package import Bytes
+internal import Bytes
 internal import Model
 
 /// Encodes JSON as BSON in one pass, without a tree.
@@ -9,18 +9,17 @@ internal import Model
 struct JSONParser: ~Copyable {
     private var scanner: JSONScanner
     private var output: ByteWriter
-    /// The text, if a name in it whose `$` is escaped is no wrapper's key.
-    private var escapedText: ByteView?
+    private let input: ByteView
 
     private init(_ text: ByteView) {
+        input = text
         scanner = JSONScanner(text)
         output = ByteWriter(capacity: text.count + 64)
     }
 
-    static func parse(_ text: ByteView, keepsEscapedNames: Bool = false) throws(JSONProblem) -> Value {
+    static func parse(_ text: ByteView) throws(JSONProblem) -> Value {
         if let offset = text.firstInvalidUTF8Index { throw JSONProblem(offset: offset, reason: "the text is not UTF-8") }
         var parser = JSONParser(text)
-        if keepsEscapedNames { parser.escapedText = text }
         return try parser.topValue()
     }
 
@@ -65,7 +64,7 @@ struct JSONParser: ~Copyable {
                 try scanner.string(into: &output)
                 let name = output.view.dropFirst(typeAt + 1)
                 guard name.cStringLength == name.count else { throw scanner.problem("a field name cannot contain NUL") }
-                if !name.isEmpty, name[0] == UInt8(ascii: "$"), escapedText?[nameAt] != UInt8(ascii: "\\") { hasDollarName = true }
+                if !name.isEmpty, name[0] == UInt8(ascii: "$"), input[nameAt] != UInt8(ascii: "\\") { hasDollarName = true }
                 output.append(0 as UInt8)
                 try scanner.expect(UInt8(ascii: ":"))
                 try value(typeAt: typeAt, depth: depth)
@@ -148,16 +147,7 @@ struct JSONParser: ~Copyable {
 }
 
 extension ExtendedJSON {
-    /// Like `parse`, but a name that `escapedName` has written stays a name, even `$oid`. Extended JSON itself has no such escape.
-    package static func parseKeepingEscapedNames(_ text: ByteView) throws(DocumentError) -> Value {
-        do {
-            return try JSONParser.parse(text, keepsEscapedNames: true)
-        } catch {
-            throw DocumentError(.failedToParse, "invalid JSON at byte \(error.offset + 1): \(error.reason)")
-        }
-    }
-
-    /// A name in quotes, with a leading `$` written as `\u0024`.
+    /// A name in quotes, with a leading `$` written as `\u0024`, so that `parse` takes it for no wrapper's key.
     package static func escapedName(_ name: String) -> String {
         let text = quoted(name)
         return name.utf8.first == UInt8(ascii: "$") ? #""\u0024"# + String(decoding: text.utf8.dropFirst(2), as: UTF8.self) : text
