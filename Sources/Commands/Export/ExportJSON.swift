@@ -9,6 +9,8 @@ struct ExportJSON: JSONValueWriter {
     let isExtended: Bool
     var strings: JSONString { .plain }
     var isSpaced: Bool { false }
+    /// With nulls added, a short tuple would be another partition key.
+    var padsTuples: Bool { false }
 
     func append(_ value: ByteView?, _ type: CQLType, to out: inout ByteWriter) throws(MalformedBytes) {
         guard let value else { return out.append(utf8: "null") }

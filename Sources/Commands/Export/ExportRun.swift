@@ -143,6 +143,9 @@ struct ExportRun {
             batchSize: command.pageSize
         )
         try await output.writing("document") { write throws(ExportError) in try await export.run(write: write) }
+        if export.style.format == .csv, !command.quiet {
+            Self.say("CSV does not keep the types of values, or tell a missing field from null; JSON does.")
+        }
     }
 
     /// Writes the parts that the folder lacks.

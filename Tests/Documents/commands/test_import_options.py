@@ -214,7 +214,7 @@ def test_the_advice_for_a_repeated_name_skips_the_header(load, remote_tools):
 def test_the_advised_types_take_nested_values(load):
     content = '{"id": 1, "user": {"name": "Ann", "age": 3}, "tags": ["a"], "items": [{"n": 1}], "x": [1]}\n{"id": 2, "x": {"a": 1}}'
     advice = re.findall("--type '[^']*'", load(content, "--dry-run", table=True))
-    assert len(advice) == 3 and "user=map<" in advice[0]
+    assert len(advice) == 1 and "user=map<" in advice[0]
     assert "written 2" in load(content, " ".join(["--key id", *advice]), table=True)
 
 

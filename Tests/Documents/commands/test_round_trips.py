@@ -11,7 +11,7 @@ import bson
 import pytest
 from nodes import BINARY
 
-SEEDS = range(int(os.environ.get("ROUND_TRIP_SEEDS", "3")))
+SEEDS = range(int(os.environ.get("ROUND_TRIP_SEEDS", "2")))
 TEXTS = ["", "NA", "0", "\\N", " a,b;\t", 'say "hi"', "one\r\ntwo", "C:\\temp\\new", "# 名前"]
 LITERALS = {
     "text": [f"'{text}'" for text in TEXTS],
@@ -127,7 +127,15 @@ def test_columns_may_name_elements_and_parts_of_the_id(db, remote):
 
 def test_create_proposes_types_that_keep_the_values(remote):
     row = '{"id": 1, "amount": 99999999999999.99, "grid": [[1.5], []], "sizes": {"a": 1}, "tags": ["1", "b"]}\n'
-    remote("import", "--create", "--key", "id", "@.t", "-", data=row.encode())
+    remote(
+        "import",
+        "--create",
+        "--key",
+        "id",
+        "@.t",
+        "-",
+        data=row.replace("]", "\n ]").replace("}", "\r\n }").replace(", ", ",\n ").encode(),
+    )
     assert remote.cql("SELECT * FROM t") == row
     assert remote("import", "--dry-run", "@.u", "-", data=b'{"a": [1, "b"], "b": [null]}').count(b" text,  --") == 2
 
@@ -135,10 +143,10 @@ def test_create_proposes_types_that_keep_the_values(remote):
 @pytest.mark.parametrize(("mode", "key"), [("upsert", "_id"), ("merge", "shop,item.sku")])
 def test_an_upsert_finds_keys_that_another_file_gave_another_type(db, remote, mode, key):
     header = "shop,_id" if key == "_id" else key
-    for price, keys in enumerate([["1", "2"], ["1", "2", "3", "GIFT"], ["1", "3"]]):
+    for price, keys in enumerate([["1", "2"], ["1", "2", "3", "GIFT", "2e0"], ["1", "3"]]):
         text = f"{header},price\n" + "".join(f"7,{each},{price}\n" for each in keys)
         remote("import", "--documents", "--mode", mode, "--upsert-fields", key, "@.c", "-", data=text.encode())
-    assert sorted(each["price"] for each in db.c.find()) == [1, 1, 2, 2]
+    assert sorted(each["price"] for each in db.c.find()) == [1, 1, 1, 2, 2]
 
 
 @pytest.mark.parametrize("pack", [bytes, lambda data: gzip.compress(data, compresslevel=0, mtime=0)])

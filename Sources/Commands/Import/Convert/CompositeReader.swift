@@ -274,7 +274,10 @@ struct CompositeReader {
             default: at += 1
             }
         }
-        return view[start..<at].trimmed
+        // In indented JSON, a line ends behind the last element.
+        var last = at
+        while last > start, view[last - 1] == 0x20 || view[last - 1] &- 9 <= 4 { last -= 1 }
+        return view[start..<last]
     }
 
     /// Reads a text between two of the quote that stands here, in which that quote is doubled.

@@ -40,10 +40,15 @@ extension CollectionWriter {
         }
     }
 
-    /// Bytes that are equal for equal keys, whatever the types of their whole numbers.
-    private static func identity(of document: Document, fields: [String]) -> [UInt8] {
-        let values = fields.map { value(at: $0, in: document) ?? .null }
-        return Document(values.map { ("", $0.asExactInt64.map(Value.int64) ?? $0) }).array
+    /// Bytes that are equal for equal keys.
+    ///
+    /// - Parameter readsDoubles: whether a whole double counts as an integer. "1000" finds 1000.0, but "1e3" must not find 1000.
+    private static func identity(of document: Document, fields: [String], readsDoubles: Bool = false) -> [UInt8] {
+        let values = fields.map { path -> Value in
+            let found = value(at: path, in: document) ?? .null
+            return found.type == .double && !readsDoubles ? found : found.asExactInt64.map(Value.int64) ?? found
+        }
+        return Document(values.map { ("", $0) }).array
     }
 
     /// The identities of those keys that stored documents have.
@@ -55,8 +60,7 @@ extension CollectionWriter {
         }
         let names = Set(fields.map { String($0.prefix { $0 != "." }) })
         return try await find(Document(conditions), projection: Document(names.map { ($0, Value.bool(true)) })) { document in
-            let identity = Self.identity(of: document, fields: fields)
-            return wanted.contains(identity) ? identity : nil
+            [false, true].map { Self.identity(of: document, fields: fields, readsDoubles: $0) }.first(where: wanted.contains)
         }
     }
 }

@@ -42,7 +42,7 @@ extension RecordReader {
         var padsShortRows: Bool = false
         var lineEnd: UInt8 = 0x0A
         var framing: Framing = .lines
-        /// The rows of a Parquet file have no byte order mark, and escape the names that begin with `$`.
+        /// The rows of a Parquet file have no byte order mark.
         var isFromParquet: Bool = false
         /// Nil takes every row as it is.
         var cleanup: Cleanup?

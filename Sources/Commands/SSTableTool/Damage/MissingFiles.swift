@@ -78,6 +78,13 @@ struct MissingFiles {
         guard try fileSystem.kind(folder) != nil else { return }
         let advice = "this snapshot cannot be restored while a file is missing or damaged"
         for path in absent { add(path, expected: "the SSTable that the snapshot's manifest names", advice: advice) }
+        if try SnapshotRanges.isIncomplete(folder, fileSystem) {
+            add(
+                folder,
+                expected: "SSTables that the table had lost before, or an intact origin.bin",
+                advice: "use another snapshot"
+            )
+        }
         if case .failure = schema { add(folder, expected: "an intact manifest.txt and schema.bin", advice: advice) }
     }
 

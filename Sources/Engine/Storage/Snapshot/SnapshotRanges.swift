@@ -14,6 +14,13 @@ package enum SnapshotRanges {
         return Dictionary(manifest.files.map { ($0.name, $0.ranges) }) { first, _ in first }
     }
 
+    /// Whether the table had lost SSTables when the snapshot was taken, or the record of that is damaged.
+    package static func isIncomplete(_ folder: String, _ fileSystem: any FileSystem) throws -> Bool {
+        let file = SmallFile(path: FilePath.join(folder, SnapshotOrigin.fileName), fileSystem: fileSystem)
+        guard let bytes = try file.read(limit: 64 << 20) else { return false }
+        return bytes.withView { try? SnapshotOrigin(decoding: $0) }?.missingFiles != 0
+    }
+
     /// The table as it was when the snapshot was taken; nil if `folder` is no snapshot.
     ///
     /// - Throws: if its manifest or its schema is missing or damaged.

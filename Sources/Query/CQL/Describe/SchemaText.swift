@@ -261,5 +261,8 @@ package enum SchemaText {
 
 extension UserType {
     /// `keyspace.type`, each quoted if it needs to be.
-    var title: String { CQLIdentifier.quotedIfNeeded(keyspace) + ".\(CQLType.userDefined(self, frozen: false))" }
+    var title: String {
+        let own = Parser.reservedTypeNames.contains(name) ? CQLIdentifier.quoted(name) : CQLType.userDefined(self, frozen: false).description
+        return CQLIdentifier.quotedIfNeeded(keyspace) + "." + own
+    }
 }

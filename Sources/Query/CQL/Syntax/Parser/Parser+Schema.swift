@@ -58,6 +58,8 @@ extension Parser {
         return CreateTypeStatement(name: name, ifNotExists: ifNotExists, fields: fields)
     }
 
+    static let reservedTypeNames: Set<String> = ["byte", "complex", "enum", "interval", "macaddr", "bitstring"]
+
     /// The name of a type that is to be made: without quotes, none that CQL has or keeps for types of its own.
     private mutating func newTypeName() throws(SyntaxError) -> QualifiedName {
         var last = token
@@ -67,7 +69,7 @@ extension Parser {
             name = QualifiedName(keyspace: name.name, name: try identifier("a type name"))
         }
         let isScalar = last.keyword.map { Parser.scalar($0) != nil } ?? false
-        let isReserved = isScalar || ["byte", "complex", "enum", "interval", "macaddr", "bitstring"].contains(name.name.name)
+        let isReserved = isScalar || Self.reservedTypeNames.contains(name.name.name)
         guard last.kind == .word, isReserved else { return name }
         throw SyntaxError("Invalid (reserved) user type name \(name.name.name) (quote it to use it)", at: last.position)
     }
