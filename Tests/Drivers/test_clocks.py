@@ -8,7 +8,7 @@ import subprocess
 import time
 
 import pytest
-from cql_frames import QUERY, STARTUP, frame
+from cql_frames import QUERY, RESULT, STARTUP, frame
 from node import Node
 from ports import free_port
 from shifted_clock import ShiftedClock
@@ -83,19 +83,32 @@ def lab(request):
     return request.getfixturevalue(request.param)
 
 
-def test_a_write_with_whole_milliseconds_wins_over_an_earlier_conditional_one(lone):
-    table = lone.table("quick")
+@pytest.mark.parametrize(("kind", "write"), [("int", "v = 1 WHERE p = %d IF v = null"), ("counter", "v = v + 1 WHERE p = %d")])
+def test_a_deletion_with_whole_milliseconds_wins_over_a_write_that_the_node_has_stamped(lone, kind, write):
+    table = f"k.quick_{kind}"
+    lone.run(f"CREATE TABLE {table} (p int PRIMARY KEY, v {kind})")
     last = 0
     # The Python driver takes too long to send two requests in one millisecond.
     with lone.node.raw() as connection:
         connection.sendall(frame(STARTUP, b"\0\1\0\x0bCQL_VERSION\0\x053.0.0"))
         connection.recv(4096)
-        for _ in range(200):
-            for text in [f"INSERT INTO {table} (p, c) VALUES (0, 0) IF NOT EXISTS", f"DELETE FROM {table} WHERE p = 0 AND c = 0"]:
+        for key in range(200):
+            for text in [f"UPDATE {table} SET {write % key}", f"DELETE FROM {table} WHERE p = {key}"]:
                 last = max(time.time_ns() // 1_000_000 * 1000, last + 1)
                 connection.sendall(frame(QUERY, struct.pack(">i", len(text)) + text.encode() + struct.pack(">HBq", 1, 0x20, last)))
-                # Both [applied] = true and an empty result end with this byte.
-                assert connection.recv(4096)[-1] == 1
+                assert connection.recv(4096)[4] == RESULT
+    assert lone.run(f"SELECT p FROM {table}") == []
+
+
+def test_a_column_that_was_dropped_under_a_fast_clock_can_be_used_again(lone):
+    table = lone.table("dropped")
+    with lone.shifted(DAY):
+        lone.run(f"INSERT INTO {table} (p, c, v, w) VALUES (0, 0, 1, 1)", by_node=True)
+        lone.run(f"ALTER TABLE {table} DROP v")
+    lone.run(f"ALTER TABLE {table} DROP w")
+    lone.run(f"ALTER TABLE {table} ADD (v int, w int)")
+    lone.run(f"INSERT INTO {table} (p, c, v, w) VALUES (0, 1, 2, 2)")
+    assert lone.run(f"SELECT v, w FROM {table}") == [(None, None), (2, 2)]
 
 
 @pytest.mark.parametrize("cdc", ["false", "true"])

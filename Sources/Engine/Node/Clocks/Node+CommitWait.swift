@@ -10,7 +10,8 @@ extension Node {
     package func commitWait(for timestamp: Int64?, then answer: @escaping @Sendable () -> Void) {
         guard let timestamp, options.servesDrivers, !environment.planted.contains(.skipCommitWait) else { return answer() }
         let now = environment.clock.microsecondsSinceEpoch()
-        guard timestamp / 1000 >= now / 1000, timestamp <= writeClock.now(at: now) + WriteClock.leadMax else { return answer() }
+        // The write clock can be ahead of the wall clock, and a ballot ahead of the write clock.
+        guard timestamp / 1000 >= now / 1000, timestamp <= now + 2 * WriteClock.leadMax else { return answer() }
         let shard = shards.first { $0.executor.isCurrent } ?? shards[0]
         shard.executor.schedule(after: UInt64(timestamp / 1000 * 1000 + 1000 - now) * 1000, answer)
     }

@@ -44,6 +44,13 @@ extension QueryProcessor {
         return counts
     }
 
+    private func time(of statement: Statement) -> Int64 {
+        guard case .alterTable(let alteration) = statement else { return node.environment.clock.microsecondsSinceEpoch() }
+        // A column is dropped after all that this node has stamped, even if the wall clock was set back.
+        if case .dropColumns = alteration.change { return max(clock.next(), clock.latestBeforeSetBack) }
+        return clock.next()
+    }
+
     private func changeSchema(
         _ statement: Statement,
         _ origin: StatementOrigin,
@@ -51,8 +58,7 @@ extension QueryProcessor {
     ) {
         let keyspace = origin.keyspace
         let random = node.environment.random
-        // A column is dropped after all that this node has stamped, even if the wall clock was set back.
-        let now = if case .alterTable = statement { clock.next() } else { node.environment.clock.microsecondsSinceEpoch() }
+        let now = time(of: statement)
         let nodeCounts = nodeCounts
         let planned = Collected<SchemaPlan?>(nil)
         let before = node.schema

@@ -80,7 +80,12 @@ struct TableAlteration {
                 // Cells that are younger than the drop come back, unless views were built without them.
                 let old = dropped[index]
                 let hasSameCells: Bool = old.type == type.withoutUserTypes && old.type.isMultiCell == type.isMultiCell
-                if !hasViews, hasSameCells, old.kind == kind { id = old.id ?? id }
+                if old.droppedTime > now, old.droppedTime / 2 < now {
+                    // A drop under a fast clock would hide the new column's writes. Still later times come from no clock.
+                    dropped[index] = DroppedColumn(name: name, type: old.type, kind: old.kind, droppedTime: now, id: id)
+                } else if !hasViews, hasSameCells, old.kind == kind {
+                    id = old.id ?? id
+                }
                 dropped[index].id = id
             }
             columns.append(ColumnSchema(id: id, name: name, type: type, kind: kind))
