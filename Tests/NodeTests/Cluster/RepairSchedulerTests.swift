@@ -10,9 +10,12 @@ import Testing
 /// Which ranges a node repairs by itself, and what it still knows of that later.
 @Suite struct RepairSchedulerTests {
     /// A table whose ranges are due 25 minutes after they were proven.
-    private func cluster() throws -> TestCluster {
+    private func cluster(heedsAbsences: Bool = false) throws -> TestCluster {
         let cluster = try TestCluster(count: 2) { $0.repairGraceMin = 3000 }
-        try cluster.change(.putTable(TestTables.table("rows", number: 5, graceSeconds: 60)))
+        let table = TestTables.table("rows", number: 5, graceSeconds: 60)
+        var options = table.options
+        if !heedsAbsences { options.tombstoneGC = ["mode": "disabled"] }
+        try cluster.change(.putTable(table.changing(options: options)))
         // It is noticed.
         cluster.run(seconds: 15)
         return cluster
@@ -24,6 +27,15 @@ import Testing
         cluster.members[0].member.repairCounts { counts.value = $0 }
         cluster.settle()
         return counts.value.done
+    }
+
+    @Test(arguments: [true, false]) func anAbsenceOrALossOfRowsIsRepairedAtOnce(isAbsence: Bool) throws {
+        let cluster = try cluster(heedsAbsences: isAbsence)
+        #expect(doneCount(cluster) == 0)
+        if isAbsence { try cluster.restart(1) } else { cluster.members[1].member.noteLostRows() }
+        cluster.run(seconds: 30)
+        #expect(doneCount(cluster) > 0)
+        #expect(cluster.members.allSatisfy { $0.member.absences.absences.gaps.isEmpty })
     }
 
     @Test func aTableIsRepairedWhenItsTimeHasComeAndNotBefore() throws {

@@ -42,6 +42,7 @@ struct Membership {
     var onRemoved: [(node: NodeID, done: @Sendable (String?) -> Void)] = []
     /// Callers that wait for the replication change of a keyspace, or of all, to end.
     var onReplicated: [(keyspace: String?, done: @Sendable (String?) -> Void)] = []
+    /// Gets the reason why the process must end: its binary or its data is too old for the cluster.
     var whenTooOld: (@Sendable (String) -> Void)?
     var whenLeft: @Sendable () -> Void = {}
     /// What is to be done before a node has left; calls back when it is. Nil as long as a node that was just started can't do it.

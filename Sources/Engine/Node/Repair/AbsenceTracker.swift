@@ -148,7 +148,8 @@ final class AbsenceTracker: @unchecked Sendable {  // Owner: the member's contro
     func urgentRanges(of table: TableSchema, _ member: ClusterMember) -> [TokenRange] {
         let now = member.wallTime
         let urgent = holds[table.id]?.repairable.filter {
-            now - $0.start > table.purging.grace * Self.second / 2 || $0.end - $0.start > member.hints.window * Self.second
+            table.purging.heedsAbsences && now - $0.start > table.purging.grace * Self.second / 2
+                || $0.end - $0.start > member.hints.window * Self.second
         }
         return urgent?.map(\.range) ?? []
     }

@@ -81,8 +81,15 @@ extension ClusterMember {
         }
     }
 
-    /// Whether other replicas have no trace of a quarter of a sample of this node's rows.
+    /// Whether other replicas have no trace of a quarter of a sample of this node's live rows.
     func replicasLackRows(of table: TableSchema, in ranges: [TokenRange]) async throws -> Bool {
+        // Most rows of hidden tables are short-lived, so the other tables of the keyspace decide for them.
+        if table.name.hasPrefix("$") {
+            for other in node.schema.tables where other.keyspace == table.keyspace && !other.name.hasPrefix("$") {
+                if try await replicasLackRows(of: other, in: ranges) { return true }
+            }
+            return false
+        }
         let view = coordinator.view
         var sampled = 0
         var missing = 0
@@ -92,7 +99,9 @@ extension ClusterMember {
             var keys: [[UInt8]] = []
             try MutationReader.forEachEntry(of: page.mutation) { _, key, _ in if !Key.isMarker(key) { keys.append(key.array) } }
             for key in keys.suffix(4) {
-                let body = request(KeyBounds(lower: key, upper: key + [0]), of: table, rowsMax: 1).bytes
+                let bounds = KeyBounds(lower: key, upper: key + [0])
+                guard try await readLocally(bounds, of: table, rowsMax: 1)?.rowCount == 1 else { continue }
+                let body = request(bounds, of: table, rowsMax: 1).bytes
                 let answers: [NodeID: Round.Answer] = await completion {
                     Round(of: replicas, view, coordinator, owner: node.shards[0], done: $0)
                         .ask(.read, body, timeout: coordinator.options.rangeTimeout)
