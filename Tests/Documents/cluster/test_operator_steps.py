@@ -1,0 +1,136 @@
+# SPDX-License-Identifier: Apache-2.0
+"""No step of an operator loses rows or brings deleted ones back."""
+
+import subprocess
+import time
+
+import pytest
+from cassandra import ConsistencyLevel
+from cassandra.cluster import EXEC_PROFILE_DEFAULT, Cluster, ExecutionProfile
+from cassandra.policies import RoundRobinPolicy
+from nodes import BINARY, Node, wait_for
+
+SETTINGS = {"num_shards": 1, "num_tokens": 4, "auto_repair": "disabled", "data_center": "paris"}
+PATIENT = {"shutdown_quiesce_timeout": "0ms", "read_request_timeout": "20s", "write_request_timeout": "10s"}
+KEYS = range(60)
+
+
+def cql(node, *statements, level=ConsistencyLevel.ALL):
+    """The rows of the last statement."""
+    profiles = {EXEC_PROFILE_DEFAULT: ExecutionProfile(RoundRobinPolicy(), consistency_level=level, request_timeout=60)}
+    quick = {"schema_metadata_enabled": False, "token_metadata_enabled": False, "max_schema_agreement_wait": 0}
+    with Cluster(
+        ["127.0.0.1"], port=node.cql_port, protocol_version=4, execution_profiles=profiles, control_connection_timeout=30, **quick
+    ) as cluster:
+        session = cluster.connect(wait_for_all_pools=True)
+        host = cluster.get_control_connection_host()
+        return [list(session.execute(statement, host=host)) for statement in statements][-1]
+
+
+def for_all_keys(statement):
+    return "BEGIN UNLOGGED BATCH " + ";".join(statement.format(key) for key in KEYS) + " APPLY BATCH"
+
+
+def replication(factor, key="paris"):
+    return f"WITH replication = {{'class': 'NetworkTopologyStrategy', '{key}': {factor}}}"
+
+
+def fill(node, table, options="gc_grace_seconds = 1"):
+    cql(node, f"CREATE TABLE {table} (id int PRIMARY KEY) WITH {options}", for_all_keys(f"INSERT INTO {table} (id) VALUES ({{}})"))
+
+
+def count(node, table, level=ConsistencyLevel.ALL):
+    return len(cql(node, f"SELECT id FROM {table}", level=level))
+
+
+def delete_and_outlast_grace(node, table, level):
+    cql(node, for_all_keys(f"DELETE FROM {table} WHERE id = {{}}"), level=level)
+    end = int(time.time()) + 2
+    wait_for(lambda: time.time() > end)
+
+
+def sstables_after_compaction(node, keyspace, table):
+    # Rows in the commit log keep their tombstones, and the cleanup of any table starts a new log.
+    node.admin("cleanup", "shop", "empty")
+    node.admin("compact", keyspace, table)
+    return len(list(node.data.glob(f"data/{keyspace}/{table}-*/*.sst")))
+
+
+def failure(node, *arguments):
+    done = subprocess.run(
+        [BINARY, "admin", "--port", str(node.admin_port), *arguments], capture_output=True, text=True, check=False
+    )
+    assert done.returncode != 0, done.stdout
+    return done.stdout + done.stderr
+
+
+def wait_until_up(*nodes):
+    wait_for(lambda: all(node.admin("status").count("\nUN ") == len(nodes) for node in nodes), "all nodes to be up")
+
+
+@pytest.fixture(scope="module")
+def pair(tmp_path_factory, request):
+    """A lone node that got a data center while it grew, and a second node."""
+    first, second = (Node(tmp_path_factory.mktemp("grown"), **SETTINGS, **PATIENT) for _ in range(2))
+    for node in (first, second):
+        request.addfinalizer(node.kill)
+    first.settings["data_center"] = None
+    first.start()
+    cql(first, f"CREATE KEYSPACE shop {replication(1, 'replication_factor')}", "CREATE TABLE shop.empty (id int PRIMARY KEY)")
+    fill(first, "shop.orders")
+    first.terminate()
+    for node in (first, second):
+        node.settings |= {"data_center": "paris", "seeds": f"127.0.0.1:{first.storage_port}"}
+        node.start()
+    wait_until_up(first, second)
+    cql(first, f"ALTER KEYSPACE shop {replication(2)}")
+    wait_for(lambda: all("Not sending any" in node.admin("netstats") for node in (first, second)))
+    return first, second
+
+
+def test_a_grown_node_copies_its_rows_and_an_absence_revives_none(pair):
+    first, second = pair
+    assert count(second, "shop.orders", ConsistencyLevel.ONE) == len(KEYS)
+    fill(first, "shop.timed", "gc_grace_seconds = 1 AND tombstone_gc = {'mode': 'timeout'}")
+
+    second.terminate()
+    delete_and_outlast_grace(first, "shop.orders", ConsistencyLevel.ONE)
+    assert sstables_after_compaction(first, "shop", "orders") > 0
+    assert "tombstones in shop.orders are kept" in failure(first, "doctor")
+    wait_until_up(first, second.start())
+    assert count(second, "shop.orders") == 0
+    first.admin("repair", "shop", "orders")
+    wait_for(lambda: sstables_after_compaction(first, "shop", "orders") == 0, "the purge after the repair")
+
+    second.terminate()
+    delete_and_outlast_grace(first, "shop.timed", ConsistencyLevel.ONE)
+    assert sstables_after_compaction(first, "shop", "timed") == 0
+    assert second.launch().started.wait(60) == 1
+    assert "replace_address_first_boot" in second.read_log()
+    assert "Ready in" not in second.read_log()
+    wait_until_up(first, second.start("accept_missed_deletions: true\n"))
+    assert count(first, "shop.timed") == len(KEYS)
+
+
+def test_removenode_revives_no_rows_of_former_owners(pair, new_node):
+    first, second = pair
+    fill(first, "shop.notes")
+    third = new_node(**SETTINGS, **PATIENT, seeds=first.settings["seeds"]).start()
+    wait_until_up(first, second, third)
+    lost = str(cql(third, "SELECT host_id FROM system.local")[0].host_id)
+    delete_and_outlast_grace(first, "shop.notes", ConsistencyLevel.ALL)
+    for node in (first, second, third):
+        node.admin("repair", "shop", "notes")
+        sstables_after_compaction(node, "shop", "notes")
+    third.terminate()
+    # With a replica left, they are not the last copy.
+    first.admin("removenode", "--keep-last-copies", lost)
+    assert count(first, "shop.notes") == 0
+
+
+@pytest.mark.parametrize("bug", [None, "purge-despite-absence", "keep-leftovers", "empty-without-source"])
+def test_the_simulator_finds_only_planted_bugs(bug):
+    options = ["--seeds", "60", "--planted", bug] if bug else ["--seeds", "3"]
+    command = [BINARY, "simulate", "--operator-steps", "--seed", "3", "--failures", "1", *options]
+    done = subprocess.run(command, capture_output=True, text=True, check=False)
+    assert (done.returncode, "deleted ones are back" in done.stdout) == ((1, True) if bug else (0, False)), done.stdout
