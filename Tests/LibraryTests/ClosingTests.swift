@@ -58,7 +58,8 @@ import TholosEmbedded
             var sessions = [try await use(folder, round: 1)]
             let descriptorCount = try descriptors().count
             for round in 2...(isThorough ? 1000 : 6) { sessions.append(try await use(folder, round: round)) }
-            #expect(try descriptors().filter { $0.hasPrefix(folder) } == [])
+            let open = try descriptors().filter { $0.hasPrefix(folder) }
+            #expect(open.isEmpty)
             #expect(Witness.count.load(ordering: .relaxed) == 0)
             // Only the thorough run has the process to itself.
             if isThorough {

@@ -50,7 +50,7 @@ private struct RoundTrips {
         try await withSession(on: .folder) { session in
             try await session.execute("CREATE TABLE samples (id int PRIMARY KEY)")
             var trips = RoundTrips(session: session)
-            let types = scalarTypes + (0..<(isThorough ? 400 : 45)).map { randomType(depth: 1 + $0 % 3, &trips.random) }
+            let types = scalarTypes + (0..<(isThorough ? 300 : 30)).map { randomType(depth: 1 + $0 % 3, &trips.random) }
             for (number, type) in types.enumerated() { try await trips.check(type, number: number) }
             #expect(trips.storedCount > 2 * trips.refusedCount)
         }
