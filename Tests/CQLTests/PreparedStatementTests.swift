@@ -180,7 +180,7 @@ struct PreparedStatementTests {
         let rows = try Self.rows(processor.execute(select.id, Self.parameters(1), onShard: shard))
         #expect(rows.arrays == [[[0, 0, 0, 2]]])
 
-        // With a key of another type the client has to learn it; drivers insist on the same id then.
+        // With a key of another type the id changes, or drivers would send their old values again.
         #expect(processor.execute("DROP TABLE t") == "")
         #expect(processor.execute("CREATE TABLE t (p text PRIMARY KEY, a int)") == "")
         var code: Int32?
@@ -188,7 +188,7 @@ struct PreparedStatementTests {
             code = error.code
         }
         #expect(code == 0x2500)
-        #expect(try processor.prepare(text).id == select.id)
+        #expect(try processor.prepare(text).id != select.id)
     }
 
     @Test("a batch of one table tells drivers which markers give its partition key")

@@ -51,10 +51,21 @@ import Testing
         return outcomes
     }
 
+    /// Answers the leader's one read of deletions, as node 2, which has none.
+    private func answerRead(_ test: TestCoordinator, drains: Bool = true) throws {
+        let reads = test.network.takeSent().filter { $0.message.kind == .read }
+        try #require(reads.count == 1)
+        let answer = ReadAnswer(digest: .init(high: 0, low: 0), data: .init(horizon: nil, rowCount: 0, mutation: []))
+        let message = InternodeMessage(.readAnswer, request: reads[0].message.request, epoch: 10, body: answer.bytes)
+        test.network.give(message, from: TestCoordinator.address(2))
+        if drains { test.node.drain() }
+    }
+
     @Test func aLeaderCountsAndThenTellsTheOthers() throws {
         let test = try TestCoordinator(replicas: 2, owners: [1, 2, 3, 4])
         for (number, sum) in [(7, 5), (8, 10), (9, 15)] as [(UInt64, Int64)] {
             test.give(request(number, adding: 5), from: 3)
+            try answerRead(test)
             #expect(try count(test) == sum)
             let sent = test.network.takeSent()
             #expect(sent.map(\.peer) == [TestCoordinator.address(2)])
@@ -76,6 +87,7 @@ import Testing
             options.commitLog.sync = .periodic(milliseconds: 1000)
         })
         test.give(request(7, adding: 5), from: 3)
+        try answerRead(test)
         #expect(test.network.takeSent().map(\.message.kind) == [.write])
         let again = try TestNode(files.crashClone(keepUnsynced: .none))
         #expect(try again.get(TestCoordinator.table, TestTables.row(TestCoordinator.partition, 1)) != nil)
@@ -106,9 +118,11 @@ import Testing
         let test = try TestCoordinator(replicas: 2, owners: [1, 2, 3, 4])
         test.give(request(7, adding: 5), from: 3)
         test.give(request(7, adding: 5), from: 3)
+        try answerRead(test)
         #expect(try count(test) == 5)
         // From another sender the same number is another request.
         test.give(request(7, adding: 5), from: 4)
+        try answerRead(test)
         #expect(try count(test) == 10)
     }
 
@@ -128,7 +142,8 @@ import Testing
     /// Drivers send again what is told to be refused, and it would count twice.
     @Test func whatWasCountedIsNotToldToBeRefused() throws {
         let test = try TestCoordinator(replicas: 2, owners: [1, 2, 3, 4])
-        test.network.give(request(7, adding: 5), from: TestCoordinator.address(3))
+        test.give(request(7, adding: 5), from: 3)
+        try answerRead(test, drains: false)
         // It is counted, and on its way to the disk.
         test.node.settleShards()
         #expect(test.network.takeSent().isEmpty)
