@@ -14,6 +14,7 @@ from test_decimal_keys import run
 
 KEYSPACE = "CREATE KEYSPACE {} WITH replication = {{'class': 'NetworkTopologyStrategy', {}}}"
 TABLE = "CREATE TABLE k.{} (k int, c int, v text, PRIMARY KEY (k, c))"
+COUNTS = "CREATE TABLE k.counts (k int PRIMARY KEY, n counter)"
 
 
 def wait_until_all_are_up(nodes):
@@ -53,7 +54,7 @@ def test_writes_after_a_missed_change_are_kept(nodes):
     run(
         east,
         "CREATE MATERIALIZED VIEW k.by_c AS SELECT * FROM k.truncated WHERE k IS NOT NULL AND c IS NOT NULL PRIMARY KEY (c, k)",
-        "CREATE TABLE k.counts (k int PRIMARY KEY, n counter)",
+        COUNTS,
     )
     with pymongo.MongoClient(f"{nodes.net}.1", 27017, directConnection=True) as client:
         for database in (client.k, client.west):
@@ -67,6 +68,9 @@ def test_writes_after_a_missed_change_are_kept(nodes):
     east = nodes.connect(1)
     # The driver does not watch node 4, and would wait for its schema.
     east.cluster.max_schema_agreement_wait = 0
+    east.execute("DROP TABLE k.counts")
+    with pytest.raises(ConfigurationException, match="recreate k.counts while a quorum"):
+        east.execute(COUNTS)
     for name, statements in changes.items():
         run(east, *statements, *(f"INSERT INTO k.{name} (k, c, v) VALUES ({key}, 0, 'east')" for key in (2, 3, 4)))
     for number in (1, 2, 3):
@@ -85,6 +89,7 @@ def test_writes_after_a_missed_change_are_kept(nodes):
     for name in [*changes, "by_c"]:
         wait_for_value(lambda name=name: rows(east, f"SELECT k, v FROM k.{name}"), [(0, None), (1, "west"), (2, "east")])
     wait_for(lambda: "late-writes" not in admin(nodes, 4, "listsnapshots"))
+    east.execute(COUNTS)
 
 
 def test_missed_deletions_of_counters_and_of_view_rows(nodes):

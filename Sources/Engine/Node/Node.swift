@@ -32,7 +32,7 @@ package final class Node: Sendable {
     let transactions: TransactionRegistry = TransactionRegistry()
     let writeTimes: WriteTimes = WriteTimes()
     let removals: RemovalTimes
-    private let predecessors: Predecessors = Predecessors()
+    let predecessors: Predecessors = Predecessors()
     package let intents: WriteIntents = WriteIntents()
     private let recorder: Mutex<(any ChangeRecorder)?> = Mutex(nil)
     /// Set by the document layer at the start.
@@ -306,11 +306,12 @@ package final class Node: Sendable {
             shard.prepare(for: new)
             finish(nil)
         }, done: { [self] _ in
+            let epoch = coordinator?.view.epoch ?? 0
             // Another that came after it may have overtaken it.
             published.withLock { schema in
                 if new.epoch > schema.epoch {
                     removals.note(from: schema, to: new, at: environment.clock.monotonicNanoseconds())
-                    predecessors.note(from: schema, to: new)
+                    predecessors.note(from: schema, to: new, epoch: epoch)
                     schema = new
                 }
                 publishedEpoch.store(schema.epoch, ordering: .releasing)

@@ -33,22 +33,35 @@ extension ClusterMember {
     /// Why a change cannot be made without some nodes; nil if it can.
     func refusal(of edits: [SchemaEdit], of schema: Schema, without absent: [NodeID]) -> String? {
         guard !absent.isEmpty else { return nil }
-        let view = coordinator.view
-        // An insert creates its collection, so a dropped one has a successor too.
-        for (table, isReplaced) in schema.tablesRemoved(by: edits)
-        where !table.takesLateWrites && (isReplaced || table.collection != nil) {
-            guard let placement = view.placement(of: table.keyspace) else { continue }
-            let level: Consistency = table.collection == nil ? .localQuorum : .quorum
-            for range in placement.map.ranges(in: .all) {
-                let replicas = range.replicas.natural.filter(absent.contains).compactMap { view.node($0) }
-                let centers = replicas.map(\.location.dataCenter)
-                guard centers.contains(where: { ConsistencyRule(level, placement.factors, localDataCenter: $0).isMet(by: centers) })
-                else { continue }
-                let addresses = replicas.map { "\($0.address)" }.joined(separator: ", ")
-                return
-                    "cannot remove the data of \(table.qualifiedName) while a quorum of its replicas does not answer (\(addresses)),"
-                    + " because later writes to them would be lost; nothing was changed: start those nodes, or use removenode"
+        for (table, isReplaced) in schema.tablesRemoved(by: edits) where !table.takesLateWrites {
+            // An insert creates its collection, so a dropped one has a successor too.
+            guard isReplaced || table.collection != nil else { continue }
+            if let reason = refusal(to: "remove the data of", table, without: absent) { return reason }
+        }
+        for case .putTable(let table) in edits where table.isWrittenByClients && table.collection == nil && !table.takesLateWrites {
+            guard schema.table(table.keyspace, table.name) == nil, let drop = node.predecessors.lastDropped(namedAs: table) else {
+                continue
             }
+            let unaware = absent.filter { adoption.ofOthers[$0] ?? 0 < drop.epoch }
+            let silent = unaware.filter { !coordinator.isReachable($0) || coordinator.silentNodes.contains($0) }
+            if let reason = refusal(to: "recreate", table, without: silent) { return reason }
+        }
+        return nil
+    }
+
+    /// Nil unless some nodes could acknowledge a write to a table at a quorum by themselves.
+    private func refusal(to action: String, _ table: TableSchema, without absent: [NodeID]) -> String? {
+        let view = coordinator.view
+        guard let placement = view.placement(of: table.keyspace) else { return nil }
+        let level: Consistency = table.collection == nil ? .localQuorum : .quorum
+        for range in placement.map.ranges(in: .all) {
+            let replicas = range.replicas.natural.filter(absent.contains).compactMap { view.node($0) }
+            let centers = replicas.map(\.location.dataCenter)
+            guard centers.contains(where: { ConsistencyRule(level, placement.factors, localDataCenter: $0).isMet(by: centers) })
+            else { continue }
+            let addresses = replicas.map { "\($0.address)" }.joined(separator: ", ")
+            return "cannot \(action) \(table.qualifiedName) while a quorum of its replicas does not answer (\(addresses)),"
+                + " because later writes to them would be lost; nothing was changed: start those nodes, or use removenode"
         }
         return nil
     }

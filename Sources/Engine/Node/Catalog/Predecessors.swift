@@ -7,14 +7,21 @@ import Synchronization
 final class Predecessors: Sendable {
     private static let droppedMax: Int = 1024
 
-    private let dropped: Mutex<[TableSchema]> = Mutex([])
+    /// A table, and the cluster's epoch when this node dropped it.
+    typealias Dropped = (table: TableSchema, epoch: UInt64)
 
-    func note(from old: Schema, to new: Schema) {
+    private let dropped: Mutex<[Dropped]> = Mutex([])
+
+    func note(from old: Schema, to new: Schema, epoch: UInt64) {
         let gone = new.changes(since: old).old.filter { $0.collection == nil && new.table($0.keyspace, $0.name) == nil }
         dropped.withLock { tables in
-            tables += gone
+            tables += gone.map { ($0, epoch) }
             tables.removeFirst(max(tables.count - Self.droppedMax, 0))
         }
+    }
+
+    func lastDropped(namedAs table: TableSchema) -> Dropped? {
+        dropped.withLock { $0.last { $0.table.keyspace == table.keyspace && $0.table.name == table.name } }
     }
 
     /// - Parameter isEnabled: whether the feature level allows a lineage. A restored definition may bring one along.
@@ -24,7 +31,7 @@ final class Predecessors: Sendable {
             guard case .putTable(let table) = edit, table.collection == nil else { return edit }
             let isNew = schema.table(storageID: table.storageID) == nil
             let current = schema.table(table.keyspace, table.name)
-            let predecessor = current ?? dropped.withLock { $0.last { $0.keyspace == table.keyspace && $0.name == table.name } }
+            let predecessor = current ?? lastDropped(namedAs: table)?.table
             let completed = table.changingLineage { lineage in
                 if isNew { lineage = TableLineage() }
                 guard isEnabled else { return }
