@@ -17,8 +17,9 @@ from recovery import admin, now
 
 TABLE = "CREATE TABLE IF NOT EXISTS shop.{t} (k int PRIMARY KEY, v int, m frozen<{t}_money>) WITH cdc = true"
 CREATION = ["CREATE TYPE IF NOT EXISTS shop.{t}_money (f{n} int)", TABLE]
+REMOVAL = ["DROP MATERIALIZED VIEW IF EXISTS shop.{t}_by_v", "DROP TABLE shop.{t}", "DROP TYPE shop.{t}_money"]
 CQL_CHANGES = [
-    ["DROP MATERIALIZED VIEW IF EXISTS shop.{t}_by_v", "DROP TABLE shop.{t}", "DROP TYPE shop.{t}_money", *CREATION],
+    REMOVAL + CREATION,
     ["TRUNCATE shop.{t}"],
     ["ALTER TABLE shop.{t} ADD w int", "UPDATE shop.{t} SET w = {n} WHERE k = 1"],
     ["ALTER TABLE shop.{t} DROP w"],
@@ -140,13 +141,17 @@ class Shop:
         self.states.append((now(self.client.shop), self.state("shop")))
 
     def restore(self, kind, expected, keyspace, *arguments):
-        """Objects that are newer than the state stay as they are."""
+        """Objects that are newer than the state stay as they are, unless a refusal says to drop them."""
         before = self.state(keyspace)
         command = [BINARY, "admin", "--port", str(self.node.admin_port), "--json", *map(str, arguments)]
         done = subprocess.run(command, capture_output=True, text=True, check=False)
         after = self.state(keyspace)
         if done.returncode:
             assert re.search(REFUSALS, done.stderr) and after == before, (arguments, done.stderr)
+            if obstacle := re.search(r"(view|type) shop\.([tu])_.*; drop it", done.stderr):
+                for statement in REMOVAL[: 1 if obstacle[1] == "view" else 3]:
+                    self.cql(statement.format(t=obstacle[2]))
+                self.restore(kind, expected, keyspace, *arguments)
             return
         wanted = before | expected
         different = {name: (after.get(name), wanted.get(name)) for name in after | wanted if after.get(name) != wanted.get(name)}

@@ -1,13 +1,14 @@
 # SPDX-License-Identifier: Apache-2.0
 """Backups keep to their cluster, and restores stop before they lose data."""
 
+import datetime
 import os
 
 import pytest
 from command_line import Tools
 from nodes import BINARY, wait_for
 from pymongo.errors import OperationFailure
-from recovery import admin, following, kill_after, now
+from recovery import admin, covered_until, following, kill_after, now
 
 
 def follow_until_now(node, db, folder):
@@ -34,15 +35,22 @@ def test_older_rows_need_consent(node, db, table_tools, tmp_path):
     folder = tmp_path / "b"
     db.a.insert_one({})
     table_tools.query("CREATE TABLE t (k int PRIMARY KEY, v int) WITH cdc = true; CREATE TABLE plain (k int PRIMARY KEY)")
+    table_tools.query("CREATE TABLE gone (k int PRIMARY KEY)")
     follow_until_now(node, db, folder)
+    table_tools.query("DROP TABLE gone")
+    follow_until_now(node, db, folder)
+    settled = datetime.datetime.fromisoformat(covered_until(folder)) + datetime.timedelta(seconds=1)
     with db.t.watch() as stream:
         writes = [f"UPDATE t USING TIMESTAMP {stamp} SET v = 1 WHERE k = {key}" for stamp, key in [(1, 1), (3, 1), (3, 2)]]
         table_tools.query("; ".join([*writes, "INSERT INTO plain (k) VALUES (1)"]))
         assert [stream.next()["fullDocument"]["k"] for _ in range(2)] == [1, 2]
+    wait_for(lambda: datetime.datetime.fromisoformat(now(db)) > settled, "a time after the follower has seen the drop")
     time = follow_until_now(node, db, folder)
+    table_tools.query("INSERT INTO plain (k) VALUES (1)")
     assert "--at latest" in admin(node, "restore", folder, "--replace", code=1)
     assert "--allow-older" in admin(node, "restore", "--at", time, folder, "--replace", code=1)
     plan = node.admin("restore", "--at", time, folder, "--replace", "--allow-older", "--dry-run")
+    assert "gone is not restored" in plan
     assert f".t: replace; data and definition from the backup as of {time}" in plan
     assert f".plain: replace; data and definition from the backup as of {admin(None, 'verifybackup', folder)['created']}" in plan
     admin(node, "restore", "--at", "latest", folder, f"{db.name}.t", "--replace")

@@ -83,9 +83,9 @@ struct RestoreOutline {
             else { continue }
             let isEmpty = found.inserts >= found.savedCount && found.updates + found.deletes == 0
             let changes = isEmpty ? 0 : found.inserts + found.updates + found.deletes
-            guard found.firstUnsavedWrite <= time ?? .min || replaces && changes > 0 && !names.contains(table.title) else {
-                continue
-            }
+            // In the original, a later write may hide one from before the time.
+            let mayLose = replaces && changes > 0 && found.isOriginal && !names.contains(table.title)
+            guard mayLose || found.firstUnsavedWrite <= time ?? .min else { continue }
             refusals.append(
                 "\(table.title) \(problem.text), without the later changes of \(AnswerText.count(changes, "row")); "
                     + "name only the other tables, or pass --allow-older"

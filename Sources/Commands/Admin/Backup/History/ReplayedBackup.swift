@@ -36,6 +36,8 @@ final class ReplayedBackup: RestoreSource {
     private var tables: [Model.UUID: Table] = [:]
     /// The views of collections, by database.
     private var views: [String: [TableSchema]] = [:]
+    /// The last schema that was certainly read before the time.
+    private var earlier: Schema?
 
     init(_ backup: Backup, at time: Int64) throws {
         let path = backup.folder.store.path
@@ -110,6 +112,7 @@ final class ReplayedBackup: RestoreSource {
                 if round == nil, seal.end >= time { round = (seal, newest) }
                 if seal.end + Self.schemaDelay <= time {
                     if let unsealed { adopt(unsealed) }
+                    earlier = newest
                     for id in tables.filter(\.value.isOutdated).keys { tables[id]?.isOutdated = false }
                 } else if let unsealed, seal.start < time {
                     doubtful.append(unsealed)
@@ -194,6 +197,12 @@ final class ReplayedBackup: RestoreSource {
             }
             guard let definition = table.definition.first, table.isFollowed || backup.schema.table(id: id) != nil else {
                 note(.refusal, title, "was created or renamed shortly before or during a gap of the history; choose another time")
+                continue
+            }
+            if !table.isFollowed, let earlier, earlier.table(id: id) == nil,
+                earlier.table(definition.keyspace, definition.name) == nil
+            {
+                note(.omission, title, "was dropped before that time; choose an earlier one")
                 continue
             }
             if let gap = table.gap, definition.hasHistory {

@@ -17,6 +17,8 @@ struct RowComparison: Encodable {
     }
 
     let table: String
+    /// Whether the table is the one that was saved, and not a successor or a restored copy.
+    let isOriginal: Bool
     /// The rows that the table lacks, has with other values, and has in addition.
     private(set) var inserts: Int = 0
     private(set) var updates: Int = 0
@@ -30,6 +32,7 @@ struct RowComparison: Encodable {
     /// `present` is nil if there is no such table.
     init(_ name: String, saved: (table: TableSchema, rows: Blocks), present: (table: TableSchema, rows: Blocks)?) async throws {
         table = name
+        isOriginal = present?.table.id == saved.table.id
         let now = SystemClock().secondsSinceEpoch()
         let savedRows = EntryReader(Entry.entries(of: saved.rows))
         let presentRows = present.map { EntryReader(Entry.entries(of: $0.rows)) }
