@@ -21,6 +21,11 @@ package struct ParquetReader {
     package var usesMetadata: Bool {
         columns.count > storedNames.count || columns.contains { $0.field.type.scalars.contains { $0.durationUnit != nil } }
     }
+    /// Whether `json` can have a name that begins with `$`.
+    package var mayEscapeNames: Bool {
+        let schema = Array(ParquetType.record(columns.map(\.field)).description.utf8)
+        return ["\"$", "MAP(", ParquetType.Scalar.extendedJSON.rawValue].contains { schema.contains(Array($0.utf8)) }
+    }
     /// What SQL calls the file's own columns.
     private let storedNames: [String]
     /// The first rows of the slices that are converted one after the other.
