@@ -114,6 +114,38 @@ def test_a_drop_does_not_unmask_earlier_events_or_open_cursors(site, since, drop
     assert first_event(site.own, since)["number"] == "4111-0"
 
 
+def test_a_new_keyspace_does_not_open_the_history_of_its_name(site):
+    old = site.db.client[f"{site.name}_old"]
+    # A write to a missing database leaves a keyspace that CREATE KEYSPACE may define.
+    old.cards.delete_one({})
+    old.watch().close()
+    time = old.command("insert", "cards", documents=[{"_id": 1}])["operationTime"]
+    old.command("dropDatabase")
+    site.grant("CREATE", "ALL KEYSPACES")
+    run = site.cql().execute
+    created = run(f"CREATE KEYSPACE {old.name} WITH replication = {{'class': 'SimpleStrategy', 'replication_factor': 1}}")
+    assert "already has a history" in created.response_future.warnings[0]
+    run(f"CREATE TABLE {old.name}.cards (id int PRIMARY KEY) WITH cdc = true")
+    assert not run(f"SELECT * FROM {old.name}.cards").one()
+    with refused("dropped or renamed"):
+        first_event(site.own.client[old.name].cards, time)
+    with pytest.raises(Unauthorized):
+        run(f"GRANT SELECT ON KEYSPACE {old.name} TO {site.name}")
+    assert first_event(old.cards, time) == {"_id": 1}
+    run(f"DROP KEYSPACE {old.name}")
+
+
+def test_a_restore_does_not_unmask_the_events_of_the_table_that_it_replaces(site, since, tmp_path):
+    login = ["--user", "cassandra", "--password-file", site.node.folder / "password"]
+    site.run(MASK)
+    site.run("ALTER TABLE cards WITH cdc = false")
+    run_tool(site.node, "admin", *login, "backup", tmp_path / "saved", site.name)
+    run_tool(site.node, "admin", *login, "restore", tmp_path / "saved", "--replace")
+    site.grant("SELECT")
+    with refused("masked columns"):
+        first_event(site.own, since)
+
+
 def test_a_revoked_unmask_ends_cursors_and_buffered_events(site, since):
     site.run(MASK)
     site.grant("SELECT, UNMASK", "cards")

@@ -75,9 +75,13 @@ extension QueryProcessor {
                     newID: { UUID(random: random.next(), random.next()) }
                 )
             }
-            planned.change { $0 = plan }
             let roles = RolePlanner(schema: schema, principal: origin.caller.principal, keyspace: keyspace)
-            return tracking.completing(plan.edits + roles.creatorGrants(on: plan.resources(createdBy: statement)), in: schema)
+            let created = plan.resources(createdBy: statement)
+            planned.change {
+                $0 = plan
+                $0?.warnings += roles.creatorWarnings(on: created)
+            }
+            return tracking.completing(plan.edits + roles.creatorGrants(on: created), in: schema)
         }) { [self] result in
             if case .success = result, let keyspace = tracking.keyspaceWithoutHistory {
                 return tracking.startHistory(of: keyspace) { [self] error in

@@ -3,6 +3,7 @@
 internal import Access
 internal import CQLProtocol
 internal import Model
+internal import Node
 internal import Storage
 
 /// Turns the statements that change roles and grants into schema edits, by Cassandra 5.0's rules.
@@ -70,8 +71,23 @@ struct RolePlanner {
         guard !resources.isEmpty, principal.login?.checksPermissions == true, var creator = principal.role(in: schema) else {
             return []
         }
-        for resource in resources { creator.grants[resource] = resource.applicablePermissions }
+        for resource in resources { creator.grants[resource] = resource.applicablePermissions.subtracting(withheld(on: resource)) }
         return [.putRole(creator)]
+    }
+
+    /// A warning for each new resource on which its creator does not get all permissions.
+    func creatorWarnings(on resources: [Resource]) -> [String] {
+        resources.filter { !withheld(on: $0).isEmpty }.compactMap(\.keyspace).map {
+            "Keyspace \($0) already has a history, so creating it grants no SELECT, UNMASK or AUTHORIZE on it;"
+                + " you get them on the tables that you create"
+        }
+    }
+
+    /// A keyspace that replaces a placeholder keeps its history, which may hold the rows of dropped tables.
+    private func withheld(on resource: Resource) -> Permissions {
+        guard case .keyspace(let name) = resource, TrackedKeyspace(name, in: schema) != nil else { return [] }
+        let reading: Permissions = [.select, .unmask, .authorize]
+        return reading.subtracting(Privileges(principal, in: schema).permissions(on: resource))
     }
 
     func role(_ name: Identifier) throws(CQLError) -> RoleSchema {

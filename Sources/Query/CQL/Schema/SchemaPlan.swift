@@ -10,7 +10,7 @@ package struct SchemaPlan: Sendable {
     /// What the statement is answered with; nil when that is nothing (`TRUNCATE`, or no edits).
     package let change: SchemaNotice?
     /// Sentences for the client, sent with the answer.
-    package let warnings: [String]
+    package var warnings: [String]
 
     package init(edits: [SchemaEdit], change: SchemaNotice?, warnings: [String] = []) {
         self.edits = edits

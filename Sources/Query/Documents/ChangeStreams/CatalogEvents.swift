@@ -17,12 +17,14 @@ struct CatalogEvents: Sendable {
     /// How long the mark of written events is kept, in seconds.
     private static let receiptLifetime: UInt32 = 7 * 86_400
 
-    /// `{id, events, tables}`: the fields of each event, and the hidden names of the dropped collections.
+    /// `{id, events, tables, marks}`: the fields of each event, the hidden names of the dropped collections, and the keys of the
+    /// `HistoryAccessMark`s.
     private let stored: Document
 
     private var id: String { stored["id"]?.asString ?? "" }
     private var events: [Document] { stored["events"]?.asArray?.compactMap(\.asDocument) ?? [] }
     private var tables: [String] { stored["tables"]?.asArray?.compactMap(\.asString) ?? [] }
+    var marks: [String] { stored["marks"]?.asArray?.compactMap(\.asString) ?? [] }
 
     /// In the order of their changes.
     static func pending(in database: String, _ schema: Schema) -> [CatalogEvents] {
@@ -68,6 +70,9 @@ struct CatalogEvents: Sendable {
             guard let locks = TrackedKeyspace(database, in: schema)?.locks else { continue }
             let isDropped: Bool = edits.contains { if case .dropKeyspace(database) = $0 { true } else { false } }
             if isDropped { edits = emptying(database, in: schema) }
+            // A restore drops the CQL tables that it replaces.
+            let drops = edits.filter { if case .dropTable = $0 { true } else { false } }
+            let marks = drops.compactMap { HistoryAccessMark.key(for: $0, in: database, schema) }
             let definitions: [Value] =
                 FormerDefinitions.events(of: edits, in: database, schema, catalog.node)
                 + DefinitionEvents.of(edits, in: database, schema) + TableEvents.of(&edits, in: database, schema)
@@ -78,9 +83,7 @@ struct CatalogEvents: Sendable {
             if isDropped, schema.keyspaces[database]?.tables.values.allSatisfy(CollectionTables.isHidden) == false {
                 events.append(["operationType": "dropDatabase", "ns": ["db": .string(database)]])
             }
-            guard !events.isEmpty || !tables.isEmpty else { continue }
-            let new: Document = ["id": .string(catalog.newID().digits), "events": .array(events), "tables": .array(tables)]
-            edits.append(listing(pending(in: database, schema) + [CatalogEvents(stored: new)], in: locks))
+            edits += recording(events, tables: tables, marks: marks, in: locks, schema, catalog)
         }
         return edits
     }
@@ -90,16 +93,33 @@ struct CatalogEvents: Sendable {
         var edits: [SchemaEdit] = edits
         guard let database = edits.compactMap(\.tableKeyspace).last, let locks = TrackedKeyspace(database, in: schema)?.locks
         else { return edits }
-        let marked = HistoryAccessMark.marking(locks, for: edits, at: catalog.node.clock.now(), in: schema)
+        let marks = edits.compactMap { HistoryAccessMark.key(for: $0, in: database, schema) }
         let events =
             FormerDefinitions.events(of: edits, in: database, schema, catalog.node) + TableEvents.of(&edits, in: database, schema)
-        guard !events.isEmpty else { return marked.map { edits + [.putTable($0)] } ?? edits }
+        guard !events.isEmpty else { return edits + recording([], tables: [], marks: marks, in: locks, schema, catalog) }
         if schema.table(database, CollectionTables.receiptsName) == nil {
             edits.append(.putTable(CollectionTables.receipts(of: database, id: catalog.newID())))
         }
         let tables = DroppedCollections.keepingTables(of: database, in: &edits, schema, catalog.node)
-        let new: Document = ["id": .string(catalog.newID().digits), "events": .array(events), "tables": .array(tables)]
-        return edits + [listing(pending(in: database, schema) + [CatalogEvents(stored: new)], in: marked ?? locks)]
+        return edits + recording(events, tables: tables, marks: marks, in: locks, schema, catalog)
+    }
+
+    /// The edit of `$locks` that sets a change's marks and lists it as pending, if it needs either.
+    private static func recording(
+        _ events: [Value],
+        tables: [Value],
+        marks: [String],
+        in locks: TableSchema,
+        _ schema: Schema,
+        _ catalog: Catalog
+    ) -> [SchemaEdit] {
+        let marked = HistoryAccessMark.marking(locks, with: marks, at: catalog.node.clock.now(), in: schema)
+        guard !events.isEmpty || !tables.isEmpty else { return marks.isEmpty ? [] : [.putTable(marked)] }
+        var fields: [(String, Value)] = [
+            ("id", .string(catalog.newID().digits)), ("events", .array(events)), ("tables", .array(tables)),
+        ]
+        if !marks.isEmpty { fields.append(("marks", .array(marks.map { .string($0) }))) }
+        return [listing(pending(in: locks.keyspace, schema) + [CatalogEvents(stored: Document(fields))], in: marked)]
     }
 
     /// What `dropKeyspace` does, but to the hidden tables that outlast a database.
@@ -172,6 +192,7 @@ struct CatalogEvents: Sendable {
             let receipts = schema.table(database, CollectionTables.receiptsName)
         else { return }
         var failure: DocumentError?
+        var closed: Int64 = 0
         do throws(ProxyError) {
             // This waits for the writes that were accepted before the change. The events then get later times than those.
             if !catalog.node.environment.planted.contains(.dropWithoutDrain) { try await proxy.drain(database) }
@@ -180,7 +201,8 @@ struct CatalogEvents: Sendable {
                 try await events.write(to: tracked, receipts: receipts, proxy)
             }
             // And the writes that follow get later times than the events.
-            try await proxy.close(proxy.currentTime(in: database), in: database)
+            closed = try await proxy.currentTime(in: database)
+            try await proxy.close(closed, in: database)
         } catch {
             failure = DocumentError(error)
         }
@@ -190,13 +212,14 @@ struct CatalogEvents: Sendable {
         let isDiskFull = catalog.node.tasks.admissions.contains(where: \.isDiskFull)
         let keepsRows = DroppedCollections.areKept(in: database, schema, catalog.node)
         let end: Int64? = failure == nil && !isDiskFull && keepsRows ? catalog.node.clock.now() : nil
-        try await catalog.commit { schema in
+        try await catalog.commit { [closed] schema in
             let dropped: [TableSchema] = pending.flatMap(\.tables).compactMap { schema.table(database, $0) }
             let drops: [SchemaEdit] = DroppedCollections.retiring(dropped, at: end, in: schema)
             let listed: [CatalogEvents] = Self.pending(in: database, schema)
             let left: [CatalogEvents] = listed.filter { !written.contains($0.id) }
             guard left.count < listed.count, let locks = TrackedKeyspace(database, in: schema)?.locks else { return drops }
-            return drops + [listing(left, in: locks)]
+            let marks = listed.filter { written.contains($0.id) }.flatMap(\.marks)
+            return drops + [listing(left, in: HistoryAccessMark.marking(locks, with: marks, at: closed, in: schema))]
         }
         if let failure { throw failure }
     }

@@ -20,21 +20,23 @@ enum HistoryAccessMark: String {
         guard let marks = TrackedKeyspace(table.database, in: schema)?.locks.options.extensions, !marks.isEmpty else {
             return false
         }
-        return marks[key(table.id)].flatMap { Int64($0) }.map { time <= $0 } ?? false
+        guard let end = marks[key(table.id)].flatMap({ Int64($0) }) else { return false }
+        // Until the change is finished, the mark has only its planner's time, and earlier records may be ahead of that.
+        return time <= end || CatalogEvents.pending(in: table.database, schema).contains { $0.marks.contains(key(table.id)) }
     }
 
-    /// `locks` with the marks that some edits need, and without those that the history has outlived; nil if they need none.
-    static func marking(_ locks: TableSchema, for edits: [SchemaEdit], at time: Int64, in schema: Schema) -> TableSchema? {
-        let keys = edits.compactMap { key(for: $0, in: locks.keyspace, schema) }
-        guard !keys.isEmpty else { return nil }
+    /// `locks` with some marks at `time` or later, and without those that the history has outlived.
+    static func marking(_ locks: TableSchema, with keys: [String], at time: Int64, in schema: Schema) -> TableSchema {
+        guard !keys.isEmpty else { return locks }
         let horizon = History(locks.keyspace, in: schema)?.horizon ?? 0
         var options = locks.options
         options.extensions = options.extensions.filter { !$0.key.hasPrefix(prefix) || Int64($0.value) ?? 0 >= horizon }
-        for key in keys { options.extensions[key] = String(time) }
+        for key in keys { options.extensions[key] = String(max(time, options.extensions[key].flatMap { Int64($0) } ?? time)) }
         return locks.changing(options: options)
     }
 
-    private static func key(for edit: SchemaEdit, in database: String, _ schema: Schema) -> String? {
+    /// That of the mark which an edit needs.
+    static func key(for edit: SchemaEdit, in database: String, _ schema: Schema) -> String? {
         switch edit {
         case .dropTable(database, let name):
             return schema.table(database, name).flatMap { $0.masks.isEmpty ? nil : droppedMask.key($0.id) }
