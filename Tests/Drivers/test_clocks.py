@@ -129,6 +129,25 @@ def test_reads_under_a_fast_clock_leave_nothing_behind(lab, cdc):
     assert lab.future_rows(table) == []
 
 
+@pytest.mark.parametrize("cdc", ["false", "true"])
+def test_a_conditional_deletion_of_a_range_is_ahead_only_if_its_rows_are(pair, cdc):
+    table = pair.table(f"ranges_{cdc}", f"WITH cdc = {cdc}")
+    insert = f"INSERT INTO {table} (p, c, v) VALUES (%d, %d, 1)"
+    ranges = ["", "AND c > 2", "AND c >= 5 AND c < 9"]
+    with pair.shifted(DAY):
+        for key in range(3):
+            assert pair.run(f"DELETE FROM {table} WHERE p = {key} AND c = 0 IF EXISTS") == [(False,)]
+            pair.run(f"{insert % (key + 3, 5)} IF NOT EXISTS")
+    for key, rows in enumerate(ranges * 2):
+        pair.run(insert % (key, 6))
+        condition = f"DELETE FROM {table} WHERE p = {key} AND c = 6 IF EXISTS"
+        assert pair.run(f"BEGIN BATCH {condition}; DELETE FROM {table} WHERE p = {key} {rows}; APPLY BATCH") == [(True,)]
+    assert pair.run(f"SELECT p FROM {table}") == []
+    for key in range(3):
+        pair.run(insert % (key, 7))
+    assert sorted(pair.run(f"SELECT p FROM {table}")) == [(0,), (1,), (2,)]
+
+
 def test_only_cells_from_a_fast_clock_stay_ahead_and_doctor_names_them(lab, lone):
     table = lab.table("written")
     with lab.shifted(DAY):

@@ -11,13 +11,15 @@ package import Storage
 package struct Overwritten {
     /// The most entries of a deleted range that are looked at, since the shard cannot yield meanwhile.
     private static let rangeWorkMax: Int = 1 << 16
+    /// The most bytes that a replica sends of all ranges of one write.
+    private static let rangeBytesMax: Int = 4 << 20
 
     /// Their latest timestamp among those that were asked for.
     package private(set) var latest: Int64?
     /// The written rows that the lookup lacks.
     package private(set) var unreadRows: [[UInt8]] = []
-    /// Whether the mutation deletes a range or a partition that the lookup lacks.
-    package private(set) var hasUnreadRanges: Bool = false
+    /// The deleted ranges and partitions that the lookup lacks, or that are too long.
+    package private(set) var unreadRanges: [KeyBounds] = []
     private let table: TableSchema
     private let timestamps: ClosedRange<Int64>
 
@@ -29,10 +31,10 @@ package struct Overwritten {
     ) throws(StorageError) {
         self.table = table
         self.timestamps = timestamps
-        var store: TableStore?
         if case .shard(let shard) = lookup {
-            store = shard.store.table(storageID: table.storageID)
-            guard let store, store.maxTimestamp >= timestamps.lowerBound else { return }
+            guard let store = shard.store.table(storageID: table.storageID), store.maxTimestamp >= timestamps.lowerBound else {
+                return
+            }
         }
         var failure: StorageError?
         // Storage refuses a malformed mutation.
@@ -41,13 +43,13 @@ package struct Overwritten {
             // It goes on after a lookup that must wait for the disk, so that the blocks are read together.
             do throws(StorageError) {
                 if let end {
-                    try addRange(from: key.array, to: end.array, in: store)
+                    try addRange(from: key.array, to: end.array, in: lookup)
                 } else if value[0] != EntryHeader.partitionDeletion {
                     try addRow(key.array, written: value, in: lookup)
                 } else if table.clustering.isEmpty {
                     try addRow(Key.partition(of: key).array + [Key.clustered, Key.endRow], written: nil, in: lookup)
                 } else {
-                    try addRange(from: key.array, to: Key.partition(of: key).array + [Key.clustered + 1], in: store)
+                    try addRange(from: key.array, to: Key.partition(of: key).array + [Key.clustered + 1], in: lookup)
                 }
             } catch {
                 failure = failure ?? error
@@ -56,21 +58,47 @@ package struct Overwritten {
         if let failure { throw failure }
     }
 
+    /// The requests for some `unreadRanges`.
+    ///
+    /// - Parameter timeout: in nanoseconds.
+    static func reads(of ranges: [KeyBounds], in table: TableSchema, now: Int64, timeout: UInt64) -> [ReadRequest] {
+        ranges.map {
+            ReadRequest(
+                storageID: table.storageID,
+                bounds: $0,
+                rowsMax: rangeWorkMax,
+                bytesMax: rangeBytesMax / ranges.count,
+                workMax: max(rangeWorkMax / ranges.count, 1),
+                now: now,
+                timeout: timeout / 1000
+            )
+        }
+    }
+
     private mutating func add(_ timestamp: Int64?) {
         if let timestamp, timestamps.contains(timestamp) { latest = max(latest ?? timestamp, timestamp) }
     }
 
-    private mutating func addRange(from lower: [UInt8], to upper: [UInt8], in store: TableStore?) throws(StorageError) {
-        guard let store else { return hasUnreadRanges = true }
-        let rest = try store.forEachEntry(
-            writtenFrom: timestamps.lowerBound,
-            lower: lower,
-            upper: upper,
-            workMax: Self.rangeWorkMax
-        ) {
-            add($1)
+    private mutating func addRange(from lower: [UInt8], to upper: [UInt8], in lookup: RowLookup) throws(StorageError) {
+        let bounds = KeyBounds(lower: lower, upper: upper)
+        switch lookup {
+        case .shard(let shard):
+            let store = shard.store.table(storageID: table.storageID)
+            let start = timestamps.lowerBound
+            let rest = try store?.forEachEntry(writtenFrom: start, lower: lower, upper: upper, workMax: Self.rangeWorkMax) {
+                add($1)
+            }
+            if rest != nil { unreadRanges.append(bounds) }
+        case .answers(let answers, let reads):
+            guard let (answer, _) = zip(answers, reads).first(where: { $1.bounds == bounds }), answer.horizon == nil else {
+                return unreadRanges.append(bounds)
+            }
+            let memtable = try answer.memtable
+            let sources: [SourceCursor] = [.memtable(MemtableCursor(memtable), memtable)]
+            let cursor = MergeCursor(sources: sources, lower: lower, upper: upper, emitsDeletions: true)
+            while try cursor.next() { add(try? EntryHeader.latestTimestamp(key: cursor.key, value: cursor.value)) }
+        case .overlay, .fragments: unreadRanges.append(bounds)
         }
-        if rest != nil { hasUnreadRanges = true }
     }
 
     /// - Parameter written: the mutation's fragment; nil if it deletes the row's partition.

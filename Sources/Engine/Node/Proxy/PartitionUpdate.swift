@@ -116,6 +116,8 @@ package protocol PartitionUpdate: Sendable {
     ///
     /// If it has any, it fails with `ProxyError.staleSchema` on a node that has joined a cluster since.
     var carried: [UInt8] { get }
+    /// The ranges of its partition that `Overwritten` should find in the lookup, besides the rows.
+    var ranges: [KeyBounds] { get }
 
     /// All rows that `decide` may look at.
     func rowKeys() throws(Failure) -> [RowKey]
@@ -144,6 +146,7 @@ extension PartitionUpdate {
     package var followUp: FollowUp<Value>? { nil }
     package var lockedMutation: [UInt8] { [] }
     package var carried: [UInt8] { [] }
+    package var ranges: [KeyBounds] { [] }
 
     package func decide(_ lookup: RowLookup, timestamp: Int64, wallTime: Int64) throws(Failure) -> UpdateDecision<Value> {
         try decide(lookup, timestamp: timestamp)

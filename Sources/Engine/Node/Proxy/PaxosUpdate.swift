@@ -148,10 +148,14 @@ final class PaxosUpdate<Update: PartitionUpdate>: QueuedUpdate, @unchecked Senda
         let timeout = coordinator.options.casTimeout * (update.table.collection == nil ? 1 : 5)
         let now = update.expiryTime ?? clock.secondsSinceEpoch()
         let wantsUsage: Bool = update.table.collection == nil && coordinator.reportsUsage
-        let reads: [ReadRequest] = rows.map { row in
+        var reads: [ReadRequest] = rows.map { row in
             var read: ReadRequest = ReadRequest(row: row.key, of: row.table, now: now, timeout: timeout)
             read.wantsUsage = wantsUsage
             return read
+        }
+        if !update.ranges.isEmpty {
+            reads += Overwritten.reads(of: update.ranges, in: update.table, now: now, timeout: timeout)
+            reads.sort { $0.bounds.lower.lexicographicallyPrecedes($1.bounds.lower) }
         }
         capture = tracked.flatMap { ChangeCapture(update, in: $0, of: proxy.node) }
         let all: [ReadRequest] = capture.map { reads + captureReads($0, besides: reads, timeout: timeout) } ?? reads
@@ -165,7 +169,7 @@ final class PaxosUpdate<Update: PartitionUpdate>: QueuedUpdate, @unchecked Senda
             serial: options.serial,
             level: options.commit,
             timeout: timeout
-        ) { [self] answers, time in
+        ) { [self, reads] answers, time in
             decide(.answers(answers, to: reads), .answers(answers, to: all), at: time)
         }
         operation.onLatestVote = { [self] in previous = Int64($0.micros) }

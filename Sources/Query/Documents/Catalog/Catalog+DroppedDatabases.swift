@@ -48,7 +48,7 @@ extension Catalog {
 
     /// Removes the keyspaces of dropped databases that are of no more use, or else all of them.
     fileprivate func removeDroppedDatabases(all: Bool) async throws(DocumentError) {
-        let expiry: Int64 = all ? .max : Int64(node.environment.clock.secondsSinceEpoch()) - Int64(Attempt.lifetime)
+        let expiry: Int64 = all ? .max : node.environment.expiryClock.seconds(.short) - Int64(Attempt.lifetime)
         let names: @Sendable (Schema) -> [String] = { [self] schema in
             schema.keyspaces.values.filter { keyspace in keyspace.dropTime.map { $0 < expiry || !isReusable(keyspace) } == true }
                 .map(\.name).sorted()

@@ -17,8 +17,8 @@ struct ConditionalWrite {
     var unanswered: ConditionRefusal?
     /// The timestamp that the node has chosen for a mutation that competes with the timestamps of clients.
     var timestamp: Int64?
-    /// If there are any, nothing was decided: the write must begin again and read these rows too.
-    var unreadRows: [[UInt8]] = []
+    /// If set, nothing was decided: the write must begin again and read these too.
+    var unread: (rows: [[UInt8]], ranges: [KeyBounds])?
 
     /// The units of `Work` that one evaluation may take. It cannot yield, since nothing may come between its read and its write.
     private static let workMax = 1 << 25

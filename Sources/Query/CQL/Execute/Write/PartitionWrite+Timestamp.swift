@@ -22,9 +22,10 @@ extension PartitionWrite {
             proposed > now + WriteClock.leadMax && !table.options.isTransactional && !planted.contains(.stampByBallot)
         var timestamp = isAhead ? now : proposed
         let stored = try overwritten(by: mutation, in: rows, among: timestamp...max(timestamp, .max - 1))
-        if isAhead, stored.hasUnreadRanges || !stored.unreadRows.isEmpty {
-            if !stored.hasUnreadRanges, !readsWrittenRows, (try? reading(stored.unreadRows).rowKeys()) != nil {
-                return ConditionalWrite(mutation: nil, answer: nil, unreadRows: stored.unreadRows)
+        if isAhead, !stored.unreadRanges.isEmpty || !stored.unreadRows.isEmpty {
+            let unread = (rows: stored.unreadRows, ranges: stored.unreadRanges)
+            if !readsWrittenRows, (try? reading(unread).rowKeys()) != nil {
+                return ConditionalWrite(mutation: nil, answer: nil, unread: unread)
             }
             timestamp = proposed
         }
@@ -52,11 +53,12 @@ extension PartitionWrite {
         return try evaluate(rows, latest + 1)
     }
 
-    /// The same write, which also reads some rows that it only writes.
-    func reading(_ rows: [[UInt8]]) -> PartitionWrite {
+    /// The same write, which also reads the rows and ranges that it only writes.
+    func reading(_ unread: (rows: [[UInt8]], ranges: [KeyBounds])) -> PartitionWrite {
         var write = self
         write.readsWrittenRows = true
-        write.keys = { [keys] () throws(CQLError) in Set(try keys() + rows).sorted { $0.lexicographicallyPrecedes($1) } }
+        write.ranges = unread.ranges
+        write.keys = { [keys] () throws(CQLError) in Set(try keys() + unread.rows).sorted { $0.lexicographicallyPrecedes($1) } }
         return write
     }
 

@@ -72,6 +72,8 @@ struct PartitionWrite: Sendable {
     var stampsByRows: Bool = false
     /// Whether `keys` also has the rows that it only writes.
     var readsWrittenRows: Bool = false
+    /// The ranges that it deletes, once `readsWrittenRows` is set.
+    var ranges: [KeyBounds] = []
 
     func start() {
         let meter: ReadMeter = ReadMeter()
@@ -143,7 +145,7 @@ struct PartitionWrite: Sendable {
 
     func finish(_ outcome: Result<ConditionalWrite, CQLError>) {
         if case .success(let write) = outcome, let refusal = write.unanswered { return answer(refusal) }
-        if case .success(let write) = outcome, !write.unreadRows.isEmpty { return reading(write.unreadRows).compareAndSet() }
+        if case .success(let write) = outcome, let unread = write.unread { return reading(unread).compareAndSet() }
         let kind: StatementKind = isConditional ? .conditionalWrite : .write
         processor.node.commitWait(for: try? outcome.get().timestamp) { [completion] in
             completion(StatementOutcome(outcome.map { write in write.answer.map { .rows($0) } ?? .void }, kind: kind))
@@ -171,7 +173,7 @@ extension PartitionWrite: PartitionUpdate {
 
     func rowKeys() throws(CQLError) -> [RowKey] {
         let keys = try keys()
-        try Self.check(rowCount: keys.count, of: table)
+        try Self.check(rowCount: keys.count + ranges.count, of: table)
         return keys.map { RowKey(table, $0) }
     }
 
