@@ -115,6 +115,8 @@ package struct BackupRecords: Codable, Sendable, Equatable {
     package var records: String = ""
     /// The same for those that are `isDefinition`, which tools of release 0.3.0 cannot read.
     package var definitions: String?
+    /// The earliest wall time, in microseconds, of a change in this page whose time in the history is much later.
+    package var postdated: Int64?
     /// The argument `from` of the next request; nil at the end.
     package var next: String?
     /// Whether the history no longer reaches back to `after`.

@@ -132,7 +132,7 @@ struct RestoreCommand: ConnectedCommand {
         let again = time.map { "Run the command again with --at \(ClusterTime.text($0))" } ?? "Run the command again"
         let outline = try RestoreOutline(names, at: time, problems: source.problems)
         if let backup, !allowOlder { try outline.requireNoLaterChanges(in: backup) }
-        var warnings = outline.warnings
+        var warnings = outline.warnings + ((source as? PastCluster)?.warnings ?? [])
         var selection = try RestoreSelection(names, from: source.schema, source: backup == nil ? "the history" : "the backup")
         if let newName { selection.rename(to: newName) { UUID(random: SystemRandom().next(), SystemRandom().next()) } }
         let tables = selection.saved.baseTables

@@ -55,7 +55,7 @@ extension DocumentService {
     ///   - position: the previous page's `next`.
     ///   - tables: the ids of those whose writes are wanted; nil for all. Changes of the catalog are always included.
     ///   - reader: gets a gap in place of each write that it may not see unmasked.
-    /// - Returns: nil if the history does not reach back to `start`, or cannot rebuild a document.
+    /// - Returns: nil if the history does not reach back to `start`, or cannot rebuild a document. See `BackupRecords.postdated`.
     package func records(
         in database: String,
         after start: Int64,
@@ -64,7 +64,7 @@ extension DocumentService {
         image: RecordImage,
         of tables: Set<UUID>?,
         for reader: Principal
-    ) async throws(DocumentError) -> (records: [BackupRecord], next: [UInt8]?)? {
+    ) async throws(DocumentError) -> (records: [BackupRecord], next: [UInt8]?, postdated: Int64?)? {
         guard let history = history(of: database, reaching: start) else { return nil }
         let page: (records: [HistoryRecord], next: [UInt8]?)
         do throws(DocumentError) {
@@ -91,7 +91,9 @@ extension DocumentService {
                     record.isRow ? Self.rows(of: record, image, in: history) : [Self.document(of: record, image, in: history)]
             }
         }
-        return (records, page.next)
+        // A restart or a small offset between the nodes puts the hybrid clock less far ahead.
+        let postdated = page.records.filter { $0.time - $0.wallTime * 1000 > 10 * HybridClock.offsetMax }
+        return (records, page.next, postdated.map { ($0.wallTime + 1) * 1000 }.min())
     }
 
     /// Counts the changes of a database, or of one collection in it, by second. The arguments are those of `records`.
