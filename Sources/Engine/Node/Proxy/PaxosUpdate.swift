@@ -347,7 +347,7 @@ extension PaxosUpdate {
         // The versions and the history of a tracked CQL table are made for one write at a time.
         guard ordered == nil, !update.managesLocks, update.table.collection != nil || !update.table.options.isTracked,
             proxy.deadline > clock.monotonicNanoseconds() + Self.sharedTimeMin,
-            !proxy.expectsLargeRows(in: update.table, on: shard),
+            update.ranges.isEmpty, !proxy.expectsLargeRows(in: update.table, on: shard),
             let rows = try? update.rowKeys(), rows.count <= Self.membersMax
         else { return nil }
         return rows
