@@ -59,6 +59,7 @@ const columns = [
   ["CPU", figure((now, { processors }) => outOf(percent(now.cpu_cores / processors), plural(processors, "core"))), "number"],
   ["Memory", figure((now, report) => space(now.memory_bytes, report.memory_limit_bytes)), "number"],
   ["Disk", figure((now, report) => space(now.disk_used_bytes, report.disk_size_bytes)), "number"],
+  ["Free", (node) => space(node.report?.disk_free_bytes), "number wide-only"],
 ];
 
 export function nodeCards(signal) {

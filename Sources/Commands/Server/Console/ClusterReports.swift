@@ -26,6 +26,7 @@ final class ClusterReports: Sendable {
         let processors: Int
         let memoryLimitBytes: Int?
         let diskSizeBytes: Int?
+        let diskFreeBytes: Int?
         /// Of the backups through this node; nil if there was none.
         let backupAgeSeconds: Int64?
         let followerLagSeconds: Int64?
@@ -168,6 +169,7 @@ final class ClusterReports: Sendable {
                 processors: ProcessLimits.processorCount,
                 memoryLimitBytes: context.node.options.memory,
                 diskSizeBytes: MachineLimits.diskSize(at: context.node.options.dataDirectory),
+                diskFreeBytes: try? context.node.environment.fileSystem.freeSpace(context.node.options.dataDirectory),
                 backupAgeSeconds: context.lastBackup.age,
                 followerLagSeconds: context.followedBackup.age,
                 latest: history.latest,
