@@ -3,6 +3,8 @@
 
 import datetime
 import os
+import pathlib
+import shutil
 
 import pytest
 from command_line import Tools
@@ -115,11 +117,11 @@ def test_times_are_read_as_people_type_them(node, db):
 def test_a_snapshot_names_the_columns_and_files_that_it_cannot_give(node, db, table_tools):
     db.a.insert_one({})
     table_tools.query("CREATE TABLE t (k int PRIMARY KEY)")
-    admin(node, "snapshot", "-t", "monday", db.name)
+    admin(node, "snapshot", "-t", "monday")
     table_tools.query("ALTER TABLE t ADD v int; INSERT INTO t (k, v) VALUES (1, 2)")
     admin(node, "snapshot", "-t", "tuesday", db.name)
     table_tools.query("DROP TABLE t")
-    admin(node, "restoresnapshot", "-t", "monday")
+    assert "system.paxos" not in admin(node, "restoresnapshot", "-t", "monday")["tables"]
     assert "lacks the saved column v" in admin(node, "restoresnapshot", "-t", "tuesday", code=1)
     table_tools.query("ALTER TABLE t ADD other text; ALTER TABLE t ADD v int")
     admin(node, "restoresnapshot", "-t", "tuesday")
@@ -131,6 +133,19 @@ def test_a_snapshot_names_the_columns_and_files_that_it_cannot_give(node, db, ta
         file.unlink()
     assert "were missing" in node.admin("snapshot", "-t", "partial", db.name)
     assert "were missing" in node.admin("restoresnapshot", "-t", "partial", "--dry-run")
+
+
+def test_stored_definitions_and_origins_are_read(node, client):
+    here, db = pathlib.Path(__file__).parent, client.defined
+    admin(node, "restore", "--at", "2026-12-31T01:10:09.807914Z", here / "backup-4/defined")
+    assert "kept_1" in db.a.index_information() and list(db.v.find()) == [{"_id": 1}]
+    db.a.drop()
+    origin = shutil.copytree(here / "snapshot-origin-1", node.data / "data/defined/a-0/snapshots/kept") / "origin.bin"
+    admin(node, "restoresnapshot", "-t", "kept", db.name)
+    assert list(db.a.find()) == [{"_id": 1}]
+    origin.write_bytes(origin.read_bytes()[:-16])
+    assert "is damaged" in admin(node, "restoresnapshot", "-t", "kept", db.name, code=1)
+    client.drop_database(db)
 
 
 def test_a_snapshot_of_the_cluster_reaches_the_present_replicas(cluster, tmp_path):

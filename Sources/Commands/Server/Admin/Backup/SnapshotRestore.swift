@@ -31,9 +31,10 @@ struct SnapshotRestore: Sendable {
 
     /// Reads and verifies the snapshots, one for each table.
     init(_ request: Request, _ context: AdminContext) async throws(AdminFailure) {
+        // Old batches and rounds of Paxos would be completed again, so the keyspace system comes back only if it is named.
         let named = try await context.snapshots().filter {
             ($0.name == request.name || $0.isAutomatic && request.automatic.contains($0.tableFolderName))
-                && (request.keyspaces.isEmpty || request.keyspaces.contains($0.keyspace))
+                && (request.keyspaces.isEmpty ? $0.keyspace != "system" : request.keyspaces.contains($0.keyspace))
         }
         // A table that was truncated since may have another of that name: the last one is meant.
         let latest = Dictionary(named.map { ("\($0.keyspace).\($0.table)", $0) }) {
