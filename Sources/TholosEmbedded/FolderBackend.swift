@@ -16,20 +16,19 @@ final class FolderBackend: SessionBackend, DocumentTransport {
     private struct State {
         /// Nil once it is closed, so that a session which is still referenced holds no files or memory.
         var embedded: EmbeddedDatabase?
+        var log: (@Sendable (String) -> Void)?
         var keyspace: String?
         var requestCount: Int = 0
     }
 
     private let folder: String
-    private let log: @Sendable (String) -> Void
     private let state: Mutex<State>
     /// Completed when it is closed and has no more requests.
     private let drained: Promise<Void> = Promise()
 
     init(_ embedded: EmbeddedDatabase, log: @escaping @Sendable (String) -> Void) {
-        state = Mutex(State(embedded: embedded))
+        state = Mutex(State(embedded: embedded, log: log))
         folder = embedded.folder
-        self.log = log
     }
 
     var keyspace: String? { state.withLock { $0.keyspace } }
@@ -110,13 +109,13 @@ final class FolderBackend: SessionBackend, DocumentTransport {
 
     /// Refuses further requests, and closes the folder after the last one. The session calls it for documents and again for CQL.
     func close() async {
-        let embedded = state.withLock { state in
+        let (embedded, log) = state.withLock { state in
             if state.requestCount == 0 { drained.complete(.success(())) }
-            return state.embedded.take()
+            return (state.embedded.take(), state.log.take())
         }
         guard let embedded else { return }
         try? await drained.value()
         // The commit log has all acknowledged writes, so the next start only takes longer.
-        do { try await embedded.close() } catch { log(error.description) }
+        do { try await embedded.close() } catch { log?(error.description) }
     }
 }

@@ -4,6 +4,7 @@ package import CQL
 package import CQLProtocol
 internal import Documents
 package import Environment
+internal import Model
 internal import Node
 internal import Storage
 
@@ -78,6 +79,20 @@ package final class EmbeddedDatabase: Sendable {
         try await recover()
         database.documents.indexMaintenance.start(database.documents, notice: notice)
         await withCheckedContinuation { continuation in database.batches.start { continuation.resume() } }
+        startCompactions()
+    }
+
+    /// Each close adds SSTables, and a short program ends before the periodic check would compact them.
+    private func startCompactions() {
+        for shard in database.node.shards {
+            shard.run { shard in
+                for schema in shard.schema.tables {
+                    if let table = shard.store.table(storageID: schema.storageID) {
+                        shard.store.setCompaction(of: table, isOn: true)
+                    }
+                }
+            }
+        }
     }
 
     private init(
