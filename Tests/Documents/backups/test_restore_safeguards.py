@@ -62,7 +62,11 @@ def test_older_rows_need_consent(node, db, table_tools, tmp_path):
 def test_definitions_are_of_that_time_but_later_masks_stay(node, db, table_tools):
     db.a.insert_one({})
     table_tools.query("CREATE TABLE t (k int PRIMARY KEY, v int) WITH cdc = true")
+    db.command("create", "recent", viewOn="a", pipeline=[])
     time = now(db)
+    db.recent.drop()
+    admin(node, "restore", "--at", time, f"{db.name}.recent")
+    assert db.recent.count_documents({}) == 1
     db.a.create_index("at", expireAfterSeconds=1)
     table_tools.query("ALTER TABLE t ALTER v MASKED WITH DEFAULT")
     admin(node, "restore", "--at", time, f"{db.name}.t", "--as", f"{db.name}.old")

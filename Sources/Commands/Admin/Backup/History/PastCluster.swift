@@ -85,6 +85,7 @@ final class PastCluster: RestoreSource {
     }
 
     func rows(of table: TableSchema) -> Blocks {
+        guard !table.isDocumentView else { return { nil } }
         // A page may have writes from after the overlay was last completed.
         let stored = client.rows(of: present.table(id: table.id) ?? table) { [self] in try await catchUp(table.keyspace) }
         return Entry.blocks(of: overlay.applied(to: Entry.entries(of: stored), of: table), table: table)
