@@ -54,7 +54,8 @@ def test_both_shells_load_each_others_files(node, session, shell, tmp_path, seed
     values = VALUES | {"text": VALUES["text"] + ["''"] * bool(null)}
     names = chance.sample([*"abdexyz", '"Z"', '"a b"', "a_1"], 8)
     types = dict(zip(names, ["text", "text", *chance.sample(list(values), 6)], strict=True))
-    columns = "".join(f"{name} {kind} {'STATIC' * (name in names[1:4])}, " for name, kind in types.items())
+    statics = [name for name in names[1:4] if not types[name].startswith("list")]
+    columns = "".join(f"{name} {kind} {'STATIC' * (name in statics)}, " for name, kind in types.items())
     for table in ("t", "ours", "theirs"):
         session.execute(f"CREATE TABLE {table} (p int, c int, {columns} PRIMARY KEY (p, c))")
     for number in range(12):

@@ -9,8 +9,7 @@ struct ExportJSON: JSONValueWriter {
     let isExtended: Bool
     var strings: JSONString { .plain }
     var isSpaced: Bool { false }
-    /// With nulls added, a short tuple would be another partition key.
-    var padsTuples: Bool { false }
+    var padsTuples: Bool = true
 
     func append(_ value: ByteView?, _ type: CQLType, to out: inout ByteWriter) throws(MalformedBytes) {
         guard let value else { return out.append(utf8: "null") }
@@ -23,7 +22,7 @@ struct ExportJSON: JSONValueWriter {
     }
 
     func appendKey(_ key: ByteView?, _ type: CQLType, to out: inout ByteWriter) throws(MalformedBytes) {
-        try ExportJSON(isExtended: false).appendQuotedJSON(key, type, to: &out)
+        try ExportJSON(isExtended: false, padsTuples: padsTuples).appendQuotedJSON(key, type, to: &out)
     }
 
     func report(_ damage: MalformedBytes, in type: CQLType) throws(MalformedBytes) { throw damage }

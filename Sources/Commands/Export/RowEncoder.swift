@@ -16,6 +16,8 @@ struct RowEncoder: Sendable {
     private let contents: [CSVWriter.Content]
     /// Nil for other formats than Parquet.
     let parquetColumns: [ParquetType.Field]?
+    /// The fields of the partition key that may hold tuples. With nulls added, a short tuple would be another key.
+    var composedKeyFields: [Int] = []
 
     init(names: [String], types: [CQLType], style: ExportStyle, parquetColumns: [ParquetType.Field]?) {
         self.parquetColumns = parquetColumns
@@ -44,7 +46,11 @@ struct RowEncoder: Sendable {
                 while cells.left > 0 {
                     for index in row.indices { row[index] = cells.next() }
                     statics?.apply(to: &row)
-                    if csv.style.format == .csv { appendCSV(row, through: &field, to: &out) } else { try appendJSON(row, to: &out) }
+                    if csv.style.format == .csv {
+                        try appendCSV(row, through: &field, to: &out)
+                    } else {
+                        try appendJSON(row, to: &out)
+                    }
                     out.append(0x0A)
                 }
             }
@@ -55,7 +61,7 @@ struct RowEncoder: Sendable {
         field.removeAll()
     }
 
-    private func appendCSV(_ row: [ByteView?], through field: inout ByteWriter, to out: inout ByteWriter) {
+    private func appendCSV(_ row: [ByteView?], through field: inout ByteWriter, to out: inout ByteWriter) throws {
         for index in types.indices {
             if index > 0 { out.append(csv.style.delimiter) }
             guard let value = row[index] else {
@@ -63,20 +69,31 @@ struct RowEncoder: Sendable {
                 continue
             }
             field.removeAll()
-            ValueWriter.append(value, types[index], isShellStyle: csv.style.isShellStyle, to: &field)
+            if composedKeyFields.contains(index), let json = try Self.jsonOfShortTuples(value.array, types[index]) {
+                field.append(json)
+            } else {
+                ValueWriter.append(value, types[index], isShellStyle: csv.style.isShellStyle, to: &field)
+            }
             csv.append(field.view, contents[index], to: &out)
         }
+    }
+
+    /// Nil unless the value has a short tuple, which its literal would pad.
+    private static func jsonOfShortTuples(_ value: [UInt8], _ type: CQLType) throws -> [UInt8]? {
+        let exact = try ExportJSON(isExtended: false, padsTuples: false).json(value, type)
+        return try ExportJSON(isExtended: false).json(value, type) == exact ? nil : exact
     }
 
     private func appendJSON(_ row: [ByteView?], to out: inout ByteWriter) throws {
         // The rows of SELECT JSON are objects already.
         guard parquetColumns != nil || names.count > 1 || names.first != "[json]" else { return out.append(row[0] ?? .empty) }
-        let json = ExportJSON(isExtended: csv.style.format == .extendedJSON)
+        var json = ExportJSON(isExtended: csv.style.format == .extendedJSON)
         for index in types.indices {
             out.append(keys[index])
             if let parquetColumns {
                 try ParquetRows.append(row[index], types[index], as: parquetColumns[index].type, to: &out)
             } else {
+                json.padsTuples = !composedKeyFields.contains(index)
                 try json.append(row[index], types[index], to: &out)
             }
         }

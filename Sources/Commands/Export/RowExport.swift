@@ -105,6 +105,8 @@ package struct RowExport: Sendable {
                 return try await fetch(text.replacing(plan.statement, with: plan.statementWithoutLiveness), size, state)
             }
         }
+        var encoder = encoder
+        encoder.composedKeyFields = plan.keyFields.filter { plan.types[$0].isComposed }
         try await export.scan(plan, encoder, tokens: tokens, write: write)
     }
 

@@ -23,7 +23,7 @@ LITERALS = {
     "set<decimal>": ["{1.50, 100}"],
     "map<decimal, text>": ["{0.10: '', 2: 'NA'}"],
     "map<text, int>": ["{'$date': 0}"],
-    "tuple<int, text, int>": ["(0, 'NA')", "(null, '', 1)"],
+    "tuple<int, text, int>": ["(0, 'NA', null)", "(null, '', 1)"],
     "frozen<list<text>>": ["[]", "['', 'null']"],
 }
 OPERATORS = [{"$regex": "^a", "$options": "i"}, {"$date": 5}, {"$numberLong": "5"}, {"$oid": 1, "$gt": 2}, {"$code": "x"}]
@@ -104,6 +104,15 @@ def test_a_collection_is_equal_after_any_route(db, remote, embedded, seed):
     move(chance, chance.choice(forms), remote, embedded, "@.c", "--documents", "@.c")
     move(chance, chance.choice(forms), embedded, remote, "@.c", "--documents", "@.d")
     assert [repr(each) for each in db.d.find().sort("_id")] == [repr(each) for each in db.c.find().sort("_id")]
+
+
+@pytest.mark.parametrize("file", ["t.csv", "t.json"])
+def test_a_short_tuple_stays_a_partition_key_of_its_own(remote, file):
+    inserts = "INSERT INTO t (p) VALUES (('a')); INSERT INTO t (p) VALUES (('a', null));"
+    remote.cql("".join(f"CREATE TABLE {name} (p tuple<text, int> PRIMARY KEY);" for name in "tu") + inserts)
+    remote("export", "@.t", file)
+    remote("import", "@.u", file)
+    assert set(remote.cql("SELECT * FROM u").splitlines()) == {'{"p": ["a"]}', '{"p": ["a", null]}'}
 
 
 def test_quotes_around_every_field_do_not_hide_a_null(db, remote):
