@@ -31,7 +31,7 @@ import Testing
     @Test func allPagesGoBehindWhatTheFileHas() async throws {
         let found = try await capture(behind: "before\n", as: "capture")
         #expect(found.text == "before\nid\n1\n2\n")
-        #expect(found.errors.isEmpty)
+        #expect(found.errors.hasPrefix("Output format is CSV\n") && found.errors.hasSuffix("CAPTURE OFF ends it.\n"))
     }
 
     @Test func whatIsCapturedIsInTheFileWhenTheNextLineIsRead() async throws {
