@@ -125,6 +125,7 @@ private struct VersionedUpdate<Value: Sendable>: PartitionUpdate {
     let clock: (any Clock)?
     var expiryTime: Int64?
     var isDeletion: Bool = true
+    var ranges: [KeyBounds] = []
     let body: Decide
 
     var table: TableSchema { target.table }
@@ -215,6 +216,7 @@ extension StorageProxy {
                 }
             }
             (versioned.expiryTime, versioned.isDeletion) = (update.expiryTime, update.isDeletion)
+            versioned.ranges = update.ranges
             let outcome: Result<UpdateResult<Update.Value>, ProxyError> = await run([versioned], options: options)[0]
             guard case .failure(let error) = outcome, error.kind == .staleSchema, attempt < 20 else { return try outcome.get() }
             attempt += 1
