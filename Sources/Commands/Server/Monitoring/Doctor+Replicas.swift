@@ -2,6 +2,7 @@
 
 import AdminProtocol
 internal import Cluster
+internal import Environment
 import Model
 internal import Node
 import Storage
@@ -25,6 +26,21 @@ extension Doctor {
                 + " because a replica that was down may lack them.",
             "Start or remove the nodes that are down. The next repair, or 'tholos admin repair', lets compaction purge them."
         )
+    }
+
+    mutating func checkLastCopySnapshots(_ node: Node) async {
+        let snapshots: [SnapshotFacts] = await withCheckedContinuation { continuation in
+            node.environment.reading.execute { continuation.resume(returning: (try? node.snapshots.list()) ?? []) }
+        }
+        for name in Set(snapshots.map(\.name)).sorted() where name.hasPrefix(ClusterMember.lastCopiesPrefix) {
+            add(
+                "last_copy_snapshot",
+                .warning,
+                "The snapshot \(name) has rows of ranges that this node has given up, which their new owners may not have received.",
+                "If no rows are missing, run 'tholos admin clearsnapshot -t \(name)'. Otherwise first run"
+                    + " 'tholos admin restoresnapshot -t \(name)', which can also bring deleted rows back."
+            )
+        }
     }
 
     mutating func check(_ finding: LeftoverFinding) {

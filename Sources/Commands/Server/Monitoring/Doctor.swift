@@ -41,6 +41,7 @@ struct Doctor {
         let state: NodeCondition = await NodeCondition(context)
         var doctor: Doctor = Doctor(state)
         await doctor.checkService(context)
+        await doctor.checkLastCopySnapshots(context.node)
         doctor.checkInternodeEncryption(state, context)
         doctor.checkCertificates(context.certificateExpiries, now: context.node.environment.clock.secondsSinceEpoch())
         await doctor.checkFutureRows(context.node, for: privileges)

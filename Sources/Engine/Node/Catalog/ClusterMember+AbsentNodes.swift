@@ -33,12 +33,14 @@ extension ClusterMember {
     /// Why a change cannot be made without some nodes; nil if it can.
     func refusal(of edits: [SchemaEdit], of schema: Schema, without absent: [NodeID]) -> String? {
         guard !absent.isEmpty else { return nil }
-        for (table, isReplaced) in schema.tablesRemoved(by: edits) where !table.takesLateWrites {
+        let hasLineage = node.proxy.isEnabled(.tableLineage)
+        let losesWrites = { (table: TableSchema) in !hasLineage || !table.takesLateWrites }
+        for (table, isReplaced) in schema.tablesRemoved(by: edits) where losesWrites(table) {
             // An insert creates its collection, so a dropped one has a successor too.
             guard isReplaced || table.collection != nil else { continue }
             if let reason = refusal(to: "remove the data of", table, without: absent) { return reason }
         }
-        for case .putTable(let table) in edits where table.isWrittenByClients && table.collection == nil && !table.takesLateWrites {
+        for case .putTable(let table) in edits where table.isWrittenByClients && table.collection == nil && losesWrites(table) {
             guard schema.table(table.keyspace, table.name) == nil, let drop = node.predecessors.lastDropped(namedAs: table) else {
                 continue
             }

@@ -44,6 +44,8 @@ extension ClusterMember {
     private static let stalePeersMax: Int = 24
     /// A peer that has served for so many ticks has heard of its missed purges, and accepts them.
     private static let acceptanceTicks: Int = 10
+    /// How far apart two nodes may date the start of one partition, in microseconds.
+    private static let partitionSkew: Int64 = 5_000_000
     private static let hintSamplesMax: Int = 256
 
     /// Call it before the node takes requests.
@@ -101,11 +103,12 @@ extension ClusterMember {
         let states = coordinator.view.replicaPeers.compactMap { gossip.gossiper.state(of: $0) }
         let entries = states.flatMap { $0[.missedPurges]?.split(separator: ",") ?? [] }.filter { $0.hasPrefix("\(id)=") }
         if let time = entries.compactMap({ Int64($0.drop { $0 != "=" }.dropFirst()) }).max(), time > absences.purges.own {
-            // The two sides of a partition say the same of each other, and must not both stop.
-            if time >= absences.startedAt, membership.isReady, !absences.purges.isStale {
+            if time >= absences.startedAt, membership.isReady, !absences.purges.isStale,
+                settings.acceptsMissedDeletions || prevails(inPartitionAt: time)
+            {
                 absences.purges.accepted = time
                 LogLevel.error.write(
-                    "While this node was cut off, it missed deletions whose tombstones are purged; replace it",
+                    "Nodes that were cut off from this one have purged tombstones that it missed; repeat the deletions that they took",
                     to: notice
                 )
             }
@@ -118,12 +121,27 @@ extension ClusterMember {
         coordinator.acceptRequests()
     }
 
+    /// Whether this node serves on after a partition. Both sides may have missed tombstones, and one node must not stop a cluster.
+    ///
+    /// The larger side prevails. Of equal sides that have both purged, that with the lowest host id does.
+    private func prevails(inPartitionAt time: Int64) -> Bool {
+        let peers = coordinator.view.replicaPeers
+        let far = peers.filter { peer in
+            absences.absences.gaps[peer].map { $0.missedSince - Self.partitionSkew <= time && time < $0.end } == true
+        }
+        let near = peers.filter { !far.contains($0) } + [id]
+        // A suspended process may have noticed no partition.
+        guard let lowest = far.min() else { return false }
+        guard near.count == far.count else { return near.count > far.count }
+        return near.contains { $0 < lowest } && near.contains { gossip.gossiper.state(of: $0)?[.missedPurges]?.isEmpty == false }
+    }
+
     /// Whether this node must stop because it would bring deleted rows back, which is reported once.
     func isStale() -> Bool {
         guard absences.purges.isStale else { return false }
         gossip.stop(self)
         membership.whenTooOld.take()?(
-            "This node was down for longer than gc_grace_seconds, and its peers have purged tombstones that it missed. It serves nothing,"
+            "This node was away for longer than gc_grace_seconds, and its peers have purged tombstones that it missed. It serves nothing,"
                 + " because deleted rows would return (accept_missed_deletions: true allows that). To replace it, start it with an empty"
                 + " data folder and replace_address_first_boot: \(settings.address), or run 'tholos admin removenode \(id)' on another node"
         )

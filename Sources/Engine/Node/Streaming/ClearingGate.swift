@@ -29,6 +29,8 @@ final class ClearingGate: Sendable {
     /// Whether any write may have to wait. It takes no lock, since every write asks.
     var isClosed: Bool { hasRanges.load(ordering: .acquiring) }
 
+    func ranges(of keyspace: String) -> [TokenRange] { state.withLock { $0.ranges[keyspace] ?? [] } }
+
     /// Replaces the ranges, by keyspace, and retries the waiting writes in the order of their arrival.
     func close(over ranges: [String: [TokenRange]]) {
         let waiting = state.withLock { state -> [(shard: Shard, retry: @Sendable () -> Void)] in

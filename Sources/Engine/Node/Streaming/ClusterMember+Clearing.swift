@@ -90,6 +90,7 @@ extension ClusterMember {
             guard isKept else { return control.schedule(after: Self.noteDelay) { [self] in noteBeginning(of: task, then: body) } }
             membership.uncleared.removeAll { .movement($0.number) == task }
             holdWrites(for: coordinator.view)
+            leftovers.lookAgain()
             body()
         }
     }

@@ -34,6 +34,7 @@ package enum LastCopyChoice: String, Sendable {
 
 /// Refuses the operations that would lose the last copy of rows, or let leftovers count, unless an operator has chosen that.
 extension ClusterMember {
+    package static let lastCopiesPrefix: String = "last-copies-"
     private static let findingBytesMax: Int = 512
 
     func announce(_ findings: [LeftoverFinding.Kind: Set<UUID>]) {
@@ -78,11 +79,15 @@ extension ClusterMember {
             + " --keep-last-copies HOST-ID'. To give it up, first run 'tholos admin cleanup --last-copies discard' on those nodes"
     }
 
-    /// A node that is down cannot clear the ranges that a forced removal gives it.
-    func lastCopyObstacle(toForcing lost: NodeRecord) -> String? {
-        let receivers = Movement.node(lost).receivers(in: coordinator.view).filter { !coordinator.isAlive($0) }
+    /// A forced removal must not give a node ranges that it has yet to clear.
+    ///
+    /// - Parameter cleared: the receivers that are known to have done so.
+    func lastCopyObstacle(toForcing lost: NodeRecord, cleared: [NodeID]) -> String? {
+        let receivers = Movement.node(lost).receivers(in: coordinator.view).filter { !cleared.contains($0) }
         return findings.first { $0.kind == .leftover && receivers.contains($0.node.id) }.map {
-            "node \($0.node.id) is down, and has outdated rows that would count again; start or remove it first"
+            coordinator.isAlive($0.node.id)
+                ? "node \($0.node.id) has yet to delete outdated rows that would count again; try again, or read its log"
+                : "node \($0.node.id) is down, and has outdated rows that would count again; start or remove it first"
         }
     }
 
@@ -98,7 +103,9 @@ extension ClusterMember {
             for table in tables {
                 if let obstacle = await settleLastCopy(of: table, by: choice) { return obstacle }
             }
-            return nil
+            guard choice != .discard, let error = await setUnprovenRowsAside(of: tables) else { return nil }
+            return
+                "rows that may be the last copy cannot be kept in a snapshot: \(error). Pass --last-copies discard to delete them"
         }.value
     }
 
@@ -119,28 +126,50 @@ extension ClusterMember {
         } catch {
             return "the rows of \(table.qualifiedName) were not restored: \(error)"
         }
+        leftovers.settle(ranges, of: table.storageID)
         leftovers.release(table)
         return nil
     }
 
     /// Keeps last copies in a snapshot before a movement clears their ranges, since a movement cannot wait for an operator.
     func setLastCopiesAside(in cleared: [UUID: [TokenRange]], done: @escaping @Sendable (AdministrationError?) -> Void) {
-        let tables = cleared.keys.sorted().filter { !leftovers.lastCopies(of: $0).isEmpty }.compactMap {
-            node.schema.table(storageID: $0)
+        var doubtful: [UUID: [TokenRange]] = [:]
+        for (table, ranges) in cleared {
+            doubtful[table] = leftovers.lastCopies(of: table).reduce(leftovers.unprovenRanges(of: table), TokenRange.union)
+                .common(with: ranges)
         }
-        guard !tables.isEmpty else { return done(nil) }
-        Task(executorPreference: control) { [self] in
-            var parts: [Snapshots.Table] = []
-            for table in tables {
-                var part = Snapshots.Table(schema: table, statements: node.options.autoSnapshots?.statements(table) ?? "")
-                part.ranges = leftovers.lastCopies(of: table.storageID).common(with: cleared[table.storageID] ?? [])
-                if await hasRows(of: table, in: part.ranges) { parts.append(part) }
-            }
-            guard !parts.isEmpty else { return done(nil) }
-            let name = "last-copies-\(wallTime / 1000)"
-            notice("Old rows in the ranges that this node gains may be the last copy, so they go into the snapshot \(name)")
-            node.takeSnapshot(name, of: parts, omitsLeftovers: false, done: done)
+        guard doubtful.values.contains(where: { !$0.isEmpty }) else { return done(nil) }
+        Task(executorPreference: control) { [self, doubtful] in done(await setAside(doubtful)) }
+    }
+
+    /// Keeps those leftovers in a snapshot that their owners may never have received. Call it before a cleanup.
+    func setUnprovenRowsAside(of tables: [TableSchema]) async -> AdministrationError? {
+        var doubtful: [UUID: [TokenRange]] = [:]
+        for table in tables {
+            let foreign = coordinator.view.foreignRanges(of: table.keyspace)
+            doubtful[table.storageID] = leftovers.unprovenRanges(of: table.storageID).common(with: foreign)
         }
+        return await setAside(doubtful)
+    }
+
+    /// - Parameter ranges: by storage id.
+    private func setAside(_ ranges: [UUID: [TokenRange]]) async -> AdministrationError? {
+        var parts: [Snapshots.Table] = []
+        for table in node.schema.tables where table.view == nil && !table.name.hasPrefix("$") {
+            guard let taken = ranges[table.storageID], await hasRows(of: table, in: taken) else { continue }
+            var part = Snapshots.Table(schema: table, statements: node.options.autoSnapshots?.statements(table) ?? "")
+            part.ranges = taken
+            // No ring has this placement, so a restore writes the rows to their present replicas.
+            part.origin = SnapshotOrigin(placement: 1, nodeCount: 1, owned: taken)
+            parts.append(part)
+        }
+        guard !parts.isEmpty else { return nil }
+        let name = "\(Self.lastCopiesPrefix)\(wallTime / 1000)"
+        let error: AdministrationError? = await completion { node.takeSnapshot(name, of: parts, omitsLeftovers: false, done: $0) }
+        if let error { return error }
+        notice("Rows of ranges that this node has given up may be the last copy, so they are kept in the snapshot \(name)")
+        for part in parts { leftovers.settle(part.ranges, of: part.schema.storageID) }
+        return nil
     }
 
     /// Sends this node's rows of ranges without replicas to the replicas that a change of the replication gives them.

@@ -81,7 +81,12 @@ extension ClusterMember {
         }
     }
 
+    /// In microseconds since 1970, rounded up.
+    var foundedAt: Int64 { Int64(group.metadata.foundingTime + 1) * 1_000_000 }
+
     /// Whether other replicas have no trace of a quarter of a sample of this node's live rows.
+    ///
+    /// Rows from before the cluster get a sample of their own, because later ones may far outnumber them.
     func replicasLackRows(of table: TableSchema, in ranges: [TokenRange]) async throws -> Bool {
         // Most rows of hidden tables are short-lived, so the other tables of the keyspace decide for them.
         if table.name.hasPrefix("$") {
@@ -90,14 +95,30 @@ extension ClusterMember {
             }
             return false
         }
+        if try await replicasLackRows(of: table, in: ranges, writtenBefore: .max, among: 4) { return true }
+        return try await replicasLackRows(of: table, in: ranges, writtenBefore: foundedAt, among: 500)
+    }
+
+    /// - Parameter rowsMax: how many rows of each range are searched for the sample.
+    private func replicasLackRows(
+        of table: TableSchema,
+        in ranges: [TokenRange],
+        writtenBefore limit: Int64,
+        among rowsMax: Int
+    ) async throws -> Bool {
         let view = coordinator.view
         var sampled = 0
         var missing = 0
         for part in ranges.flatMap({ view.placement(of: table.keyspace)?.map.ranges(in: $0) ?? [] }) where sampled < 100 {
             let replicas = part.replicas.natural.filter { $0 != id }
-            guard !replicas.isEmpty, let page = try await page(of: table, in: part.range, rowsMax: 4) else { continue }
+            guard !replicas.isEmpty, let page = try await page(of: table, in: part.range, rowsMax: rowsMax) else { continue }
             var keys: [[UInt8]] = []
-            try MutationReader.forEachEntry(of: page.mutation) { _, key, _ in if !Key.isMarker(key) { keys.append(key.array) } }
+            try MutationReader.forEachEntry(of: page.mutation) { (_, key, value) throws(MalformedBytes) in
+                guard value[0] & (EntryHeader.marker | EntryHeader.partitionDeletion) == 0 else { return }
+                var row = try RowFragment(value)
+                let timestamp = try row.nextCell()?.timestamp ?? row.liveness?.timestamp ?? .max
+                if timestamp < limit { keys.append(key.array) }
+            }
             for key in keys.suffix(4) {
                 let bounds = KeyBounds(lower: key, upper: key + [0])
                 guard try await readLocally(bounds, of: table, rowsMax: 1)?.rowCount == 1 else { continue }

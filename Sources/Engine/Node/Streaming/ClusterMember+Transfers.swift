@@ -28,6 +28,9 @@ struct Handover {
     /// Who doesn't have all rows, as far as is known.
     var missing: [NodeID] { receivers.filter { answers[$0]?.isDone != true } }
 
+    /// Who has begun to stream, and so has cleared the ranges that it gains.
+    var cleared: [NodeID] { receivers.filter { answers[$0].map { $0.isDone || $0.progress.rangesTotal > 0 } == true } }
+
     /// Of all who have answered.
     var progress: TransferProgress {
         receivers.compactMap { answers[$0]?.progress }.reduce(TransferProgress()) { $0.joined(with: $1) }
@@ -271,6 +274,7 @@ extension ClusterMember {
         package let progress: TransferProgress
         /// Those who get rows of it and don't have all.
         package let missing: [NodeID]
+        let cleared: [NodeID]
     }
 
     /// How long those who get rows have to say how far they are, in nanoseconds.
@@ -287,7 +291,8 @@ extension ClusterMember {
                     return Removal(
                         node: node,
                         progress: handover?.progress ?? TransferProgress(),
-                        missing: node.isHandedOver ? [] : handover?.missing ?? []
+                        missing: node.isHandedOver ? [] : handover?.missing ?? [],
+                        cleared: handover?.cleared ?? []
                     )
                 }
                 // Else this node would go on telling of answers that it doesn't ask for.
@@ -309,14 +314,22 @@ extension ClusterMember {
     package func forceRemoval(done: @escaping @Sendable (String?) -> Void) {
         control.execute { [self] in
             guard let lost = underRemoval.first else { return done("there is no removal in progress to force") }
-            if let obstacle = lastCopyObstacle(toForcing: lost) { return done(obstacle) }
-            let keepsHorizons: Bool = node.environment.planted.contains(.keepHorizonAfterForce)
-            restartHistories(of: keepsHorizons ? [] : node.schema.keyspaceNames) { [self] failure in
-                if let failure { return done(failure) }
-                remove(lost.id, by: .handOver(lost.id, movement: lost.movement)) { [self] failure in
-                    noteLostRows()
-                    done(failure)
-                }
+            guard lastCopyObstacle(toForcing: lost, cleared: []) != nil else { return force(lost, done) }
+            removals { [self] removals in
+                guard let removal = removals.first(where: { $0.node.id == lost.id }) else { return done(nil) }
+                if let obstacle = lastCopyObstacle(toForcing: lost, cleared: removal.cleared) { return done(obstacle) }
+                force(lost, done)
+            }
+        }
+    }
+
+    private func force(_ lost: NodeRecord, _ done: @escaping @Sendable (String?) -> Void) {
+        let keepsHorizons = node.environment.planted.contains(.keepHorizonAfterForce)
+        restartHistories(of: keepsHorizons ? [] : node.schema.keyspaceNames) { [self] failure in
+            if let failure { return done(failure) }
+            remove(lost.id, by: .handOver(lost.id, movement: lost.movement)) { [self] failure in
+                noteLostRows()
+                done(failure)
             }
         }
     }

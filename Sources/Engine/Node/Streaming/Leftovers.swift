@@ -11,8 +11,7 @@ import Synchronization
 ///
 /// They get no deletions any more, so they must never count again. But those that may be the last copy stay until an operator
 /// decides: their owners are lost, or an earlier release has changed the replication without copying them.
-///
-///     DATA/cluster/leftovers: a `CheckedFile` of the format byte 1, the unverified tables, and the ranges of the last copies
+/// Those of a handover that this process has not seen go into a snapshot first. The file is specified in docs/formats/replica-notes.md.
 final class Leftovers: @unchecked Sendable {  // Owner: the member's control executor; `shared`: its lock.
     private struct Shared {
         /// By keyspace. A dropped one stays, for the snapshots that its tables leave behind.
@@ -31,6 +30,10 @@ final class Leftovers: @unchecked Sendable {  // Owner: the member's control exe
     private var saved: [UInt8] = []
     /// By storage id.
     private var findings: [LeftoverFinding.Kind: Set<UUID>] = [:]
+    /// By storage id, the ranges that may have changed owners without this node's rows: before this start, or while it was cut off.
+    private var unproven: [UUID: [TokenRange]] = [:]
+    private var isCutOff: Bool = false
+    private var lastTick: Int64?
     private var placementEpoch: UInt64 = 0
     private var changedAt: Int64 = 0
     /// `Int64.max` if there is nothing to do until the ring changes.
@@ -53,6 +56,7 @@ final class Leftovers: @unchecked Sendable {  // Owner: the member's control exe
         }
         if let failure { notice("\(failure): the rows outside of this node's ranges are examined again") }
         shared = Mutex(state)
+        if wasMember { doubt(node.schema.tables.map(\.storageID)) }
     }
 
     /// Returns whether the file is up to date.
@@ -91,7 +95,7 @@ final class Leftovers: @unchecked Sendable {  // Owner: the member's control exe
         guard hasMoved else { return }
         placementEpoch = view.placementEpoch
         changedAt = member.now
-        nextLook = 0
+        doubt(findings[.underCopied] ?? [])
         let lost = view.nodes.filter(\.isLost).map(\.id) + view.nodes.compactMap(\.replaces)
         for table in findings[.leftover, default: []].compactMap({ member.node.schema.table(storageID: $0) }) {
             let orphaned = view.ranges(of: table.keyspace, ownedOnlyBy: lost.contains)
@@ -112,7 +116,31 @@ final class Leftovers: @unchecked Sendable {  // Owner: the member's control exe
 
     func lookAgain() { nextLook = 0 }
 
+    private func doubt(_ tables: some Sequence<UUID>) {
+        for table in tables { unproven[table] = [.all] }
+        lookAgain()
+    }
+
+    /// The ranges in which a table's leftovers must go into a snapshot before they are deleted.
+    func unprovenRanges(of storageID: UUID) -> [TokenRange] { unproven[storageID] ?? [] }
+
+    /// Takes note that some leftovers need no further snapshot.
+    func settle(_ ranges: [TokenRange], of storageID: UUID) {
+        unproven[storageID] = unproven[storageID].map { TokenRange.subtract($0, ranges) }
+    }
+
+    /// A join goes on without a former owner that does not answer.
+    private func checkContact(_ member: ClusterMember) {
+        let peers = member.coordinator.view.nodes.filter { $0.id != member.id && $0.state.ownsTokens && !$0.isLost }
+        let wasCutOff = isCutOff
+        let wasSuspended = member.now - (lastTick ?? member.now) > Self.pause
+        lastTick = member.now
+        isCutOff = wasSuspended || 2 * peers.count { member.coordinator.isReachable($0.id) } < peers.count
+        if isCutOff != wasCutOff { doubt(member.node.schema.tables.map(\.storageID)) }
+    }
+
     func tick(_ member: ClusterMember) {
+        checkContact(member)
         guard !isLooking, member.now >= nextLook, member.membership.isReady, !member.membership.hasLeft else { return }
         isLooking = true
         let retryTime = member.now + Self.pause
@@ -141,6 +169,9 @@ final class Leftovers: @unchecked Sendable {  // Owner: the member's control exe
             return state.unverified.isEmpty
         }
         guard save(), wasSteady, isSteady(view, member) else { return false }
+        if !isCutOff, member.adoption.ofOthers.values.allSatisfy({ $0 <= view.epoch }) {
+            unproven = unproven.filter { found[.leftover]?.contains($0.key) == true }
+        }
         if member.node.environment.planted.contains(.keepLeftovers) { return true }
         let deletable = found[.leftover, default: []].filter { lastCopies(of: $0).isEmpty }.sorted()
         guard deletable.isEmpty else {
@@ -150,10 +181,15 @@ final class Leftovers: @unchecked Sendable {  // Owner: the member's control exe
             guard responsive.count == view.replicaPeers.count, isSteady(view, member) else { return false }
             // A cleanup makes this node look again at once, which must not start the next one.
             changedAt = member.now
+            if let error = await member.setUnprovenRowsAside(of: tables.filter { deletable.contains($0.storageID) }) {
+                member.node.tasks.tell("Cannot keep the rows outside of this node's ranges in a snapshot; will retry: \(error)")
+                return false
+            }
+            guard isSteady(view, member) else { return false }
             _ = await completion { member.node.cleanUp(deletable, merges: false, done: $0) }
             return false
         }
-        return reclaim(tables, member) && found.isEmpty && isVerified
+        return reclaim(tables, member) && found.isEmpty && isVerified && unproven.isEmpty
     }
 
     /// While a node is down, leftovers may yet turn out to be the last copy. Releases 0.1.0 change the replication without copying.
@@ -168,7 +204,8 @@ final class Leftovers: @unchecked Sendable {  // Owner: the member's control exe
         let foreign = view.foreignRanges(of: table.keyspace)
         if await verify(table, in: view, member) == false { kinds.append(.underCopied) }
         if await member.hasRows(of: table, in: view.unownedRanges(of: table.keyspace)) { kinds.append(.unowned) }
-        if await member.hasRows(of: table, in: foreign) { kinds.append(.leftover) }
+        let uncleared = member.coordinator.replica.clearing.ranges(of: table.keyspace)
+        if await member.hasRows(of: table, in: foreign + uncleared) { kinds.append(.leftover) }
         guard let marked = shared.withLock({ $0.lastCopies[table.storageID] }), !marked.isEmpty else { return kinds }
         if await member.hasRows(of: table, in: marked.common(with: foreign)) { return kinds + [.lastCopy] }
         if isSteady(view, member) { release(table) }
@@ -181,8 +218,7 @@ final class Leftovers: @unchecked Sendable {  // Owner: the member's control exe
     @discardableResult
     func verify(_ table: TableSchema, in view: ClusterView, _ member: ClusterMember) async -> Bool? {
         guard shared.withLock({ $0.unverified.contains(table.storageID) }) else { return true }
-        let foundedAt = Int64(member.group.metadata.foundingTime + 1) * 1_000_000
-        let predatesCluster = await member.node.sstableStatistics(of: [table]).contains { $0.minTimestamp < foundedAt }
+        let predatesCluster = await member.node.sstableStatistics(of: [table]).contains { $0.minTimestamp < member.foundedAt }
         // A lone node has this data center by default.
         if let map = view.placement(of: table.keyspace)?.map, case .networkTopology = map.strategy,
             predatesCluster || view.localDataCenter != "datacenter1"
