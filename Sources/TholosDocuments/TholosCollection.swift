@@ -156,12 +156,30 @@ public struct TholosCollection<Element: Codable & Sendable>: Sendable {
     }
 
     func run(_ command: DocumentSession.Command) async throws(TholosError) -> Document {
-        if let transaction = try activeTransaction() { return try await transaction.run(command).document }
-        return try await session.documentSession.run(command).document
+        try await withActiveTransaction { (transaction) async throws(TholosError) in
+            if let transaction { return try await transaction.run(command).document }
+            return try await session.documentSession.run(command).document
+        }
     }
 
     func cursor(_ command: DocumentSession.Command) async throws(TholosError) -> ServerCursor {
-        try await ServerCursor(command, in: session.documentSession, transaction: activeTransaction())
+        try await withActiveTransaction { (transaction) async throws(TholosError) in
+            try await ServerCursor(command, in: session.documentSession, transaction: transaction)
+        }
+    }
+
+    /// A task that the body has started may get its turn only after the commit. Its request then runs outside, as a later one would.
+    private func withActiveTransaction<Output>(
+        _ request: (TholosTransaction?) async throws(TholosError) -> Output
+    ) async throws(TholosError) -> Output {
+        while true {
+            let active = try activeTransaction()
+            do {
+                return try await request(active)
+            } catch {
+                guard transaction == nil, active?.hasReachedCommit == true else { throw error }
+            }
+        }
     }
 
     /// The same collection, in a transaction only by `in(_:)`. It is for schema changes and caches, which one cannot contain.

@@ -59,6 +59,7 @@ public final class TholosTransaction: Sendable {
         /// What has ended it without a commit.
         var failure: TholosError?
         var hasEnded: Bool = false
+        var hasReachedCommit: Bool = false
         var statements: Set<Task<Result<DocumentSession.Reply, TholosError>, Never>> = []
     }
 
@@ -80,6 +81,9 @@ public final class TholosTransaction: Sendable {
     fileprivate var mayRunAgain: Bool {
         state.withLock { $0.failure.map { $0.isTransient || $0.labels.contains(Self.transientLabel) } ?? false }
     }
+
+    /// Whether its commit has begun. All statements that were sent have then succeeded.
+    var hasReachedCommit: Bool { state.withLock { $0.hasReachedCommit } }
 
     /// The open transaction of a session whose body the current task is in.
     static func current(of session: DocumentSession) -> TholosTransaction? {
@@ -146,6 +150,7 @@ public final class TholosTransaction: Sendable {
             if let failure = state.failure { throw failure }
             if Task.isCancelled { throw .cancelled }
             state.hasEnded = true
+            state.hasReachedCommit = true
             return state
         }
         guard var node = known.node else { return session.giveBack(lease) }

@@ -72,6 +72,22 @@ import TholosEmbedded
         }
     }
 
+    @Test func aTaskThatOutlivesItsTransactionLosesNoWrite() async throws {
+        try await withSession(on: .folder) { session in
+            let items = session.collection("items", in: "shop", of: Item.self)
+            try await items.insert(Item(id: "first", stock: 1))
+            let tasks = try await session.transaction { _ in
+                let tasks = (0..<4).map { task in
+                    Task { for n in 0..<5 { try await items.insert(Item(id: "\(task).\(n)", stock: 1)) } }
+                }
+                while try await items.count() == 1 {}
+                return tasks
+            }
+            for task in tasks { try await task.value }
+            #expect(try await items.count() == 21)
+        }
+    }
+
     @Test func aStreamGetsPastBadDocumentsAndReportsItsEnd() async throws {
         try await withSession(on: .folder) { session in
             let items = session.collection("items", in: "shop", of: Item.self)
