@@ -35,7 +35,14 @@ package struct ParquetReader {
     private let settings: String
 
     /// Decodes the whole file once, so that damage is found before any row is used.
-    package init(_ file: OpenFile, interruption: Interruption, destination: (String) -> Destination) throws(ParquetError) {
+    ///
+    /// `isTaken` tells whether the place of a pandas index already gets other values, given the names of the file's columns.
+    package init(
+        _ file: OpenFile,
+        interruption: Interruption,
+        destination: (String) -> Destination,
+        isTaken: (String, [String]) -> Bool
+    ) throws(ParquetError) {
         self.interruption = interruption
         let statements = """
             SELECT json_group_array(column_type) FROM (DESCRIBE FROM read_parquet('\(file.path)'));
@@ -59,12 +66,16 @@ package struct ParquetReader {
             columns[index].refuse(reason)
         }
         try decode(file)
-        applyMetadata(of: footer, destination: destination)
+        applyMetadata(of: footer, destination: destination, isTaken: isTaken)
     }
 
     // MARK: Metadata
 
-    private mutating func applyMetadata(of footer: ParquetFooter, destination: (String) -> Destination) {
+    private mutating func applyMetadata(
+        of footer: ParquetFooter,
+        destination: (String) -> Destination,
+        isTaken: (String, [String]) -> Bool
+    ) {
         func parsed<Result>(_ key: String, _ parse: (String) -> Result?) -> Result? {
             guard let text = footer.metadata(key) else { return nil }
             let result = parse(text)
@@ -96,6 +107,8 @@ package struct ParquetReader {
                 warnings.append(leftOut + "it has \(index.count) values for \(rowCount) rows; to_parquet(index=True) stores it")
             } else if destination(name) == .missing {
                 warnings.append(leftOut + "the table has no column for it; see --map")
+            } else if isTaken(name, columns.map(\.field.name)) {
+                warnings.append(leftOut + "another field takes its place; see --map and --row-number")
             } else {
                 let source = "(\(index.start) + file_row_number::HUGEINT * (\(index.step)))::BIGINT"
                 columns.append(ParquetColumn(.init(name, .scalar(.int64)), source: source))

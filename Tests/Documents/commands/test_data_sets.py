@@ -59,8 +59,13 @@ def test_a_table_format_is_refused_from_any_path_inside_it(load, db, tmp_path, n
     assert list(db.t.find()) == [{"_id": 1, "day": 1}]
     (tmp_path / "link").symlink_to("lake/data")
     shutil.make_archive(tmp_path / "packed", "zip", tmp_path / "lake")
-    for path in ["lake", "lake/data", "l?ke/**/a.json", "lake/data/day=1/a.json", "link"] + ["packed.zip"] * (name != "Hudi"):
+    for path in ["lake", "lake/data", "l?ke/**/a.json", "lake/data/day=1/a.json", "link", "packed.zip"]:
         assert name in load(f"--documents {path}", code=2)
+    for number, path in enumerate([tmp_path / "lake" / log, tmp_path / "lake/data/day=1/a.json", tmp_path / "lake/data/day=1"]):
+        path.symlink_to(path.rename(tmp_path / f"cached{number}"))
+    for path in ["lake", "link/day=1/a.json"]:
+        assert name in load(f"--documents {path}", code=2)
+    load("--documents lake/../beside.json", {"beside.json": "{}"})
 
 
 def test_a_column_of_documents_has_one_type_in_all_files(load, db):

@@ -181,6 +181,13 @@ def test_an_index_and_durations_are_kept_where_the_target_has_a_place(run, table
     assert table_tools.query("SELECT wait FROM old WHERE id = 1") == [{"wait": 3600 * 10**6}]
 
 
+def test_an_index_gives_way_to_another_field(run, table_tools, tmp_path):
+    pd.DataFrame({"N": [5]}, pd.RangeIndex(9, 10, name="n")).to_parquet(tmp_path / "in.parquet")
+    for options in ["--create --key n --map N=n", "", "--row-number n --map N=-"]:
+        assert '"n" is left out' in run(f"import {options} @.t in.parquet")
+    assert sorted(row["n"] for row in table_tools.query("SELECT n FROM t")) == [1, 5]
+
+
 def test_a_lost_meaning_is_named(run, tmp_path):
     frame = pd.DataFrame({"month": pd.period_range("2024-01", periods=2, freq="M")}, pd.RangeIndex(2, name="n"))
     pq.write_table(pa.table(frame).slice(1), tmp_path / "a.parquet")

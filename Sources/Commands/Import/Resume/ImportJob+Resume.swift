@@ -49,13 +49,14 @@ extension ImportJob {
                 ? "with other options for reading, such as --columns or --null" : "into \(place)"
             throw .usage("\(options.state) belongs to another import, \(difference); \(advice)")
         }
-        guard state.files == files.compactMap(\.identity), state.position.file < files.count else {
+        let hasSameFiles = state.files == files.compactMap(\.savedIdentity) || state.files == files.compactMap(\.identity)
+        guard hasSameFiles, state.position.file < files.count else {
             throw .usage(
                 "the files differ from those that \(options.state) remembers "
                     + "(\(state.files.map(\.path).joined(separator: ", "))); \(advice)"
             )
         }
-        let position = state.position
+        var position = state.position
         guard let table, table.identity == state.table else {
             output.line(
                 "the \(position.written.grouped) \(options.unit) written before are gone with the "
@@ -73,6 +74,7 @@ extension ImportJob {
                 + "\(position.written.grouped) \(options.unit) were written and "
                 + "\(position.rejected.grouped) rejected before"
         )
+        position.offset = try files[position.file].offset(of: position, environment)
         return position
     }
 

@@ -116,7 +116,7 @@ final class ImportLedger {
         let state = ImportState(
             arguments: job.stateArguments,
             table: identity,
-            files: files.compactMap(\.identity),
+            files: files.compactMap(\.savedIdentity),
             position: reached,
             // A file that was moved away meanwhile must not stop the import.
             digest: try? digest.value(at: reached)

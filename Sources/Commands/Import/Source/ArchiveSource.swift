@@ -19,6 +19,8 @@ final class ArchiveSource: ByteSource {
     private var sourceError: ImportError?
     /// The entry that was chosen from a listing; progress then counts its decompressed bytes.
     private var listed: Entry?
+    /// The folders and hidden files that `nextEntry` has passed.
+    private var skippedNames: [String] = []
     private var produced: Int = 0
     private var isAtEnd: Bool = false
     /// How many bytes were read from `source`, and how many of them precede its trailing zeros.
@@ -69,12 +71,12 @@ final class ArchiveSource: ByteSource {
         input.deallocate()
     }
 
-    /// The files in a zip archive, in its order.
-    static func entries(of source: any ByteSource) throws(ImportError) -> [Entry] {
+    /// The files in a zip archive, in its order, and the names of its folders and hidden files.
+    static func entries(of source: any ByteSource) throws(ImportError) -> (entries: [Entry], otherNames: [String]) {
         let archive = try ArchiveSource(source, packing: .zip)
         var entries: [Entry] = []
         while let entry = try archive.nextEntry() { entries.append(entry) }
-        return entries
+        return (entries, archive.skippedNames)
     }
 
     var name: String { listed.map { "\(source.name)/\($0.name)" } ?? source.name }
@@ -115,7 +117,10 @@ final class ArchiveSource: ByteSource {
             if status == ARCHIVE_EOF { return nil }
             guard status >= ARCHIVE_WARN else { throw failure }
             let name = archive_entry_pathname(entry).map { String(cString: $0) } ?? "unnamed"
-            guard archive_entry_is_regular_file(entry) != 0, !InputFinder.isHidden(name) else { continue }
+            guard archive_entry_is_regular_file(entry) != 0, !InputFinder.isHidden(name) else {
+                skippedNames.append(name)
+                continue
+            }
             if name == "[Content_Types].xml" || name == "META-INF/manifest.xml" || name.hasPrefix("xl/worksheets/") {
                 throw .usage("\(source.name) is a spreadsheet or office document; save it as CSV (UTF-8) first")
             }

@@ -28,6 +28,8 @@ struct InputFile {
     private(set) var undecodedLine: Int?
     /// Whether the file has nothing but blanks.
     private(set) var isBlank: Bool = false
+    /// Whether release 0.3.0 would find other records at its offsets, although it gives the file the same identity.
+    private var hasNewOffsets: Bool = false
     /// Where the first record begins.
     private var start = (offset: 0, line: 1)
 
@@ -38,6 +40,8 @@ struct InputFile {
     var delimiter: UInt8? { header == nil || parquetFields != nil ? nil : dialect.delimiter }
     var origin: (path: String, isVerbatim: Bool)? { bytes.origin }
     var identity: FileIdentity? { bytes.identity }
+    /// The identity for the state of an import.
+    var savedIdentity: FileIdentity? { hasNewOffsets ? identity?.inverted : identity }
     /// A pipe is read once, and cannot be resumed.
     var isPipe: Bool { identity == nil }
 
@@ -62,6 +66,7 @@ struct InputFile {
         let fields = reader.columns.map(\.field)
         self.bytes = rows
         parquetFields = fields
+        hasNewOffsets = job.options.isDocuments && reader.mayEscapeNames && !reader.usesMetadata
         notes = ParquetSource.warnings(of: reader, table: table, options: job.options)
         needsDownload = InputStore.isInS3(bytes.path) && !copies.keeps(bytes)
         rowNumber = job.options.rowNumber
@@ -247,6 +252,19 @@ struct InputFile {
         reader.rowNumber = rowNumber
         reader.rowNumber?.value += position.read
         return reader
+    }
+
+    /// The offset of a saved position. The text of Parquet rows varies with the versions of Tholos and DuckDB, but their lines do not.
+    func offset(of position: ImportPosition, _ environment: Environment) throws(ImportError) -> Int {
+        guard parquetFields != nil, position.offset > 0 else { return position.offset }
+        if format == .csv {
+            let reader = try records(environment)
+            while try reader.next() != .end, reader.line < position.line {}
+            return reader.offset
+        }
+        let splitter = try jsonRecords(environment, again: false, at: ImportPosition())
+        while try splitter.next() != nil, splitter.line < position.line {}
+        return splitter.offset
     }
 
     /// A splitter of a JSON file at `position`.

@@ -89,7 +89,17 @@ struct InputFinder {
 
     // MARK: Folders
 
-    private func admits(_ path: String) throws(ImportError) -> Bool { try tables.admits(InputStore.resolved(path)) }
+    /// Any part of the path may be a link into a table, or out of one: DVC and Hugging Face keep the files in a cache.
+    private func admits(_ path: String) throws(ImportError) -> Bool {
+        guard try tables.admits(InputStore.resolved(path)) else { return false }
+        guard !InputStore.isInS3(path) else { return true }
+        var parts = path.split(separator: "/")
+        while let name = parts.popLast(), name != ".." {
+            let folder = InputStore.resolved((path.hasPrefix("/") ? "/" : "./") + parts.joined(separator: "/"))
+            guard try tables.admits(InputStore.join(folder, String(name))) else { return false }
+        }
+        return true
+    }
 
     /// The files that a folder or a pattern stands for; nil for any other path.
     private func listedFiles(_ path: String) throws(ImportError) -> [String]? {
@@ -175,9 +185,9 @@ struct InputFinder {
         guard let identity = bytes.identity, Packing(head: try bytes.head(job.environment)) == .zip else {
             return try open(bytes, isListed: isListed)
         }
-        let entries = try ArchiveSource.entries(of: try bytes.open(job.environment, true))
+        let (entries, otherNames) = try ArchiveSource.entries(of: try bytes.open(job.environment, true))
         var files: [InputFile] = []
-        let folders = Dictionary(grouping: entries.map(\.name)) { FilePath.parent(of: $0) ?? "" }
+        let folders = Dictionary(grouping: entries.map(\.name) + otherNames) { FilePath.parent(of: $0) ?? "" }
         let tables = TableFormatFinder(takesRawFiles: job.options.takesRawFiles) { folder in
             folders[folder]?.map { FilePath.name(of: $0) }
         }

@@ -58,10 +58,11 @@ final class ParquetSource: ByteSource {
         job: ImportJob
     ) throws(ImportError) -> (reader: ParquetReader, rows: InputBytes) {
         let destination = try destinations(in: table, options: job.options)
+        let isTaken = try collisions(in: table, options: job.options)
         let reader: ParquetReader
         do {
             let file = try copies.file(of: try bytes.open(job.environment, false), bytes, job)
-            reader = try ParquetReader(file, interruption: job.interruption, destination: destination)
+            reader = try ParquetReader(file, interruption: job.interruption, destination: destination, isTaken: isTaken)
         } catch ParquetError.failure(let reason) {
             throw .usage("\(bytes.path) cannot be read as Parquet: \(reason)")
         } catch {
@@ -81,11 +82,26 @@ final class ParquetSource: ByteSource {
                 throw ImportError(error, reading: bytes.path)
             }
         }
-        // Release 0.3.0 made other text of such files, so its offsets must not be resumed.
-        if reader.usesMetadata || job.options.isDocuments && reader.mayEscapeNames {
-            rows.identity = rows.identity.map { FileIdentity(path: $0.path, size: $0.size, checksum: ~$0.checksum) }
-        }
+        // The rows that release 0.3.0 has stored of such a file lack an index or a unit, so its import must not be resumed.
+        if reader.usesMetadata { rows.identity = rows.identity?.inverted }
         return (reader, rows)
+    }
+
+    /// Tells whether a field would go where the row number or one of some other fields goes.
+    private static func collisions(in table: ImportTable?, options: ImportOptions) throws(ImportError) -> (String, [String]) -> Bool
+    {
+        let renames = options.values.fieldColumns
+        var mapping: FieldMapping?
+        if let table, !options.isDocuments { mapping = try FieldMapping(table, renames: renames) }
+        return { name, others in
+            (others + [options.rowNumber?.name].compactMap { $0 }).contains { other in
+                if let mapping {
+                    mapping.target(other) == mapping.target(name)
+                } else {
+                    renames[other] ?? other == renames[name] ?? name
+                }
+            }
+        }
     }
 
     /// Tells where a field goes. Durations stay numbers in a document, in a key, and in a column of another type.
@@ -140,6 +156,11 @@ final class ParquetSource: ByteSource {
     }
 
     func skip(to offset: Int) throws(ImportError) { try skipByReading(offset) }
+}
+
+extension FileIdentity {
+    /// An identity that release 0.3.0 takes for that of another file.
+    var inverted: FileIdentity { FileIdentity(path: path, size: size, checksum: ~checksum) }
 }
 
 extension ImportError {
