@@ -137,6 +137,7 @@ package final class Node: Sendable {
         )
         node.deferredStart?.wait(node)
         node.serveViews()
+        node.recallDroppedTables()
         node.clearExpiredSnapshots()
         return node
     }

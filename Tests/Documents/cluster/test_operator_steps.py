@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """No step of an operator loses rows or brings deleted ones back."""
 
+import re
 import subprocess
 import time
 
@@ -112,6 +113,22 @@ def test_a_grown_node_copies_its_rows_and_an_absence_revives_none(pair):
     assert count(first, "shop.timed") == len(KEYS)
 
 
+def test_rows_of_an_unproven_handover_can_be_restored(pair):
+    first, second = pair
+    cql(first, f"CREATE KEYSPACE lowered {replication(2)}")
+    fill(first, "lowered.rows")
+    cql(first, f"ALTER KEYSPACE lowered {replication(1)}")
+    wait_for(lambda: all("Not sending any" in node.admin("netstats") for node in pair))
+    first.terminate()
+    wait_until_up(first.start(), second)
+    first.admin("cleanup", "lowered")
+    name = re.search(r"restoresnapshot\s+-t\s+(last-copies-\d+)", failure(first, "doctor"))[1]
+    cql(first, "TRUNCATE lowered.rows")
+    first.admin("restoresnapshot", "-t", name)
+    assert 0 < count(second, "lowered.rows") < len(KEYS)
+    cql(first, "DROP KEYSPACE lowered")
+
+
 def test_removenode_revives_no_rows_of_former_owners(pair, new_node):
     first, second = pair
     fill(first, "shop.notes")
@@ -136,3 +153,19 @@ def test_the_simulator_finds_only_planted_bugs(bug, seed):
     command = [BINARY, "simulate", "--operator-steps", "--seed", str(seed), "--failures", "1", *options]
     done = subprocess.run(command, capture_output=True, text=True, check=False)
     assert (done.returncode, "deleted ones are back" in done.stdout) == ((1, True) if bug else (0, False)), done.stdout
+
+
+def test_a_table_that_is_recreated_after_a_restart_gives_statements_a_new_id(new_node):
+    node = new_node(**SETTINGS, **PATIENT).start()
+    cql(node, f"CREATE KEYSPACE shop {replication(1)}")
+
+    def statement_id(kind):
+        cql(node, f"CREATE TABLE shop.prices (id int PRIMARY KEY, price {kind})", "INSERT INTO shop.prices (id) VALUES (1)")
+        with Cluster(["127.0.0.1"], port=node.cql_port, protocol_version=4, schema_metadata_enabled=False) as cluster:
+            return cluster.connect().prepare("UPDATE shop.prices SET price = ? WHERE id = 1").query_id
+
+    old = statement_id("int")
+    cql(node, "DROP TABLE shop.prices")
+    node.terminate()
+    node.start()
+    assert statement_id("float") != old

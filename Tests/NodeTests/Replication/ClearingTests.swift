@@ -148,6 +148,17 @@ import Testing
         #expect(outcome.value == .success && isPromised.value)
     }
 
+    @Test func aForcedRemovalDoesNotOvertakeTheClearing() throws {
+        let scene = try Scene(.removal)
+        try scene.receiver.node.write(Self.insert(scene.gained[0]))
+        scene.receiver.member.leftovers.lookAgain()
+        scene.cluster.run(seconds: 5)
+        let answers = Box<[String?]>([])
+        scene.cluster.members[0].member.forceRemoval { answers.value.append($0) }
+        try scene.cluster.run("an answer") { !answers.value.isEmpty }
+        #expect(answers.value[0]?.contains("has yet to delete outdated rows") == true)
+    }
+
     @Test func anAbortEndsTheWait() throws {
         let scene = try Scene(.leave)
         let isAcknowledged = scene.send(scene.gained[0])

@@ -7,6 +7,9 @@ import Model
 import Storage
 import Testing
 
+import struct Foundation.Data
+import struct Foundation.URL
+
 @testable import ModelTest
 @testable import Node
 
@@ -68,6 +71,53 @@ import Testing
         #expect(counts[1] > 0 && counts[0] + counts[1] == Self.rowCount)
         #expect(try ask(cluster) { await $0.node.sstableStatistics(of: [Self.table]) }.map(\.rowCount).reduce(0, +) == counts[0])
         #expect(try findings(cluster) == [])
+    }
+
+    @Test(arguments: [true, false]) func onlyAnUnprovenHandoverLeavesASnapshot(restarts: Bool) throws {
+        let cluster = try grownCluster()
+        if restarts { try cluster.restart(0) }
+        cluster.run(seconds: 40)
+        #expect(try rowCounts(cluster).reduce(0, +) == Self.rowCount)
+        #expect(try cluster.members[0].node.node.snapshots.list().count == (restarts ? 1 : 0))
+    }
+
+    @Test func theFilesOfVersion1AreRead() throws {
+        let disk = MemoryFileSystem()
+        let test = try TestNode(disk)
+        let folder = URL(fileURLWithPath: #filePath).deletingLastPathComponent().deletingLastPathComponent()
+        for name in ["absences", "leftovers"] {
+            let bytes = [UInt8](try Data(contentsOf: folder.appendingPathComponent("fixtures/\(name)-1")))
+            try disk.setContents("\(test.node.options.dataDirectory)/cluster/\(name)", bytes)
+        }
+        let first = UUID(high: 0, low: 1)
+        let second = UUID(high: 0, low: 2)
+        let range = TokenRange(Token(Int64(-5)), Token(Int64(5)))
+        let leftovers = Leftovers(test.node, wasMember: true) { Issue.record("\($0)") }
+        #expect(leftovers.lastCopies(of: first) == [.all] && leftovers.lastCopies(of: second) == [range])
+        let tracker = AbsenceTracker(test.node) { Issue.record("\($0)") }
+        #expect(tracker.absences.lastHeard == [NodeID(first): 300])
+        #expect(tracker.absences.gaps.values.map { [$0.start, $0.end, $0.missedSince] } == [[100, .max, 200]])
+        #expect(tracker.absences.repairs.provenTime(second, range) == 50)
+        #expect(tracker.purges.byPeer == [NodeID(first): 250])
+        #expect([tracker.purges.own, tracker.purges.accepted] == [20, 10])
+    }
+
+    @Test(arguments: [2, 3]) func oneSideOfAPartitionStopsIfBothHavePurged(count: Int) throws {
+        let cluster = try TestCluster(count: count)
+        cluster.run(seconds: 5)
+        let lone = cluster.members[count - 1]
+        cluster.network.lost = [lone.address]
+        cluster.run(seconds: 40)
+        let time = cluster.clock.microsecondsSinceEpoch()
+        for other in cluster.members.dropLast() {
+            other.member.absences.purges.byPeer[lone.member.id] = time
+            lone.member.absences.purges.byPeer[other.member.id] = time
+        }
+        cluster.run(seconds: 2)
+        cluster.network.lost = []
+        cluster.run(seconds: 10)
+        let stopped = cluster.members.map(\.member).filter(\.absences.purges.isStale).map(\.id)
+        #expect(stopped == [count == 2 ? max(lone.member.id, cluster.members[0].member.id) : lone.member.id])
     }
 
     @Test func aSnapshotOmitsThem() throws {

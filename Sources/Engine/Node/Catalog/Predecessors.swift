@@ -5,7 +5,7 @@ import Synchronization
 
 /// Gives new definitions of CQL tables their `TableLineage`, and remembers the latest dropped tables for that.
 final class Predecessors: Sendable {
-    private static let droppedMax: Int = 1024
+    static let droppedMax: Int = 1024
 
     /// A table, and the cluster's epoch when this node dropped it.
     typealias Dropped = (table: TableSchema, epoch: UInt64)
@@ -14,6 +14,10 @@ final class Predecessors: Sendable {
 
     func note(from old: Schema, to new: Schema, epoch: UInt64) {
         let gone = new.changes(since: old).old.filter { $0.collection == nil && new.table($0.keyspace, $0.name) == nil }
+        note(gone, epoch: epoch)
+    }
+
+    func note(_ gone: [TableSchema], epoch: UInt64) {
         dropped.withLock { tables in
             tables += gone.map { ($0, epoch) }
             tables.removeFirst(max(tables.count - Self.droppedMax, 0))
