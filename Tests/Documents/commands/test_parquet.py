@@ -250,6 +250,23 @@ def wrap_duckdb(monkeypatch, tmp_path, commands):
     monkeypatch.setenv("THOLOS_DUCKDB", str(program))
 
 
+@pytest.mark.parametrize("options", ["", "--documents"])
+def test_an_import_resumes_at_its_row_when_the_text_has_changed(run, tmp_path, monkeypatch, options):
+    table = pa.table({"id": range(1500), "list": [[1]] * 1500, "text": ["a\r\nb\n" + "c" * 900] * 1500})
+    pq.write_table(table, tmp_path / "in.parquet")
+    if not options:
+        pq.write_table(table.slice(0, 1), tmp_path / "first.parquet")
+        run("import --create --key id @.t first.parquet")
+    padded = r"""grep -q COPY "$script" || { duck "$@"; exit; }; duck "$@" | sed 's/]/    ]/' | head -n -3; exit 1"""
+    wrap_duckdb(monkeypatch, tmp_path, padded)
+    run(f"import {options} @.t in.parquet", code=3)
+    monkeypatch.setenv("THOLOS_DUCKDB", DUCKDB)
+    said = run(f"import {options} @.t in.parquet")
+    assert "resuming" in said and "in.parquet:1:" not in said and "read 1,500 = written 1,500" in said
+    run(f"export {options} @.t out.parquet")
+    assert pq.read_table(tmp_path / "out.parquet", columns=table.column_names).sort_by("id").to_pylist() == table.to_pylist()
+
+
 def test_names_paths_and_values_stay_out_of_the_script(run, db, tmp_path, monkeypatch):
     wrap_duckdb(monkeypatch, tmp_path, 'cat "$script" >> scripts; duck "$@"')
     names = ["a\n\x03\n.print MARK\n", "MARK'\u0301\"\u0301;\n--", "MARK\u00a0\u200b", "n0", "n1", "f0", "key"]
