@@ -4,7 +4,7 @@ internal import Bytes
 
 /// Writes the fields of CSV records (RFC 4180, with LF line ends).
 ///
-/// Null is never quoted, and text that looks like null always is.
+/// Null is quoted only if it would break the record, and text that looks like null always is.
 struct CSVWriter: Sendable {
     /// What a spreadsheet must not misread.
     enum Content: Sendable { case text, number, other }
@@ -16,12 +16,14 @@ struct CSVWriter: Sendable {
 
     let style: ExportStyle
     private let null: [UInt8]
+    private let quotesNull: Bool
     /// Indexed by byte: whether a field that contains it is quoted.
     private let forcesQuotes: [Bool]
 
     init(_ style: ExportStyle) {
         self.style = style
         null = Array(style.null.utf8)
+        quotesNull = style.quotesNull
         // Readers that detect the delimiter could split at the other common ones.
         let others = style.isShellStyle && !style.isForSpreadsheet ? "" : ",;\t|"
         let special = [style.delimiter, style.quote, 0x0A, 0x0D] + others.utf8
@@ -39,7 +41,11 @@ struct CSVWriter: Sendable {
         return out.array
     }
 
-    func appendNull(to out: inout ByteWriter) { if !null.isEmpty { out.append(null) } }
+    func appendNull(to out: inout ByteWriter) {
+        // A number gets no mark for spreadsheets.
+        if quotesNull { return null.withView { append($0, .number, to: &out) } }
+        if !null.isEmpty { out.append(null) }
+    }
 
     func append(_ field: ByteView, _ content: Content, to out: inout ByteWriter) {
         let isMarked =
@@ -75,4 +81,8 @@ struct CSVWriter: Sendable {
     private static func isFormula(_ field: ByteView) -> Bool {
         field.buffer.first { $0 > 0x20 }.map("=+-@".utf8.contains) ?? false
     }
+}
+
+extension ExportStyle {
+    package var quotesNull: Bool { null.utf8.contains(where: [delimiter, 0x0A, 0x0D].contains) }
 }

@@ -128,7 +128,7 @@ struct ExportRun {
         guard command.parts == nil else { throw .usage("--parts is for tables; export a collection to one file") }
         let filter: Value
         do {
-            filter = try ExtendedJSON.parse(command.query ?? "{}")
+            filter = LegacyRegex.restored(in: try ExtendedJSON.parse(command.query ?? "{}"))
         } catch {
             throw .usage("--query: \(error.message)")
         }

@@ -16,8 +16,9 @@ struct RowEncoder: Sendable {
     private let contents: [CSVWriter.Content]
     /// Nil for other formats than Parquet.
     let parquetColumns: [ParquetType.Field]?
-    /// The fields of the partition key that may hold tuples. With nulls added, a short tuple would be another key.
-    var composedKeyFields: [Int] = []
+    /// The fields of the partition key that may hold tuples.
+    var tupleKeyFields: [Int] = []
+    private let shortTuples: ShortTuples = ShortTuples()
 
     init(names: [String], types: [CQLType], style: ExportStyle, parquetColumns: [ParquetType.Field]?) {
         self.parquetColumns = parquetColumns
@@ -69,19 +70,14 @@ struct RowEncoder: Sendable {
                 continue
             }
             field.removeAll()
-            if composedKeyFields.contains(index), let json = try Self.jsonOfShortTuples(value.array, types[index]) {
-                field.append(json)
+            if tupleKeyFields.contains(index), try ShortTuples.occur(in: value, types[index]) {
+                // Its literal would be padded.
+                try ExportJSON(isExtended: false, padsTuples: false).append(value, types[index], to: &field)
             } else {
                 ValueWriter.append(value, types[index], isShellStyle: csv.style.isShellStyle, to: &field)
             }
             csv.append(field.view, contents[index], to: &out)
         }
-    }
-
-    /// Nil unless the value has a short tuple, which its literal would pad.
-    private static func jsonOfShortTuples(_ value: [UInt8], _ type: CQLType) throws -> [UInt8]? {
-        let exact = try ExportJSON(isExtended: false, padsTuples: false).json(value, type)
-        return try ExportJSON(isExtended: false).json(value, type) == exact ? nil : exact
     }
 
     private func appendJSON(_ row: [ByteView?], to out: inout ByteWriter) throws {
@@ -91,9 +87,12 @@ struct RowEncoder: Sendable {
         for index in types.indices {
             out.append(keys[index])
             if let parquetColumns {
+                if tupleKeyFields.contains(index), let value = row[index], try ShortTuples.occur(in: value, types[index]) {
+                    shortTuples.warnOfPadding(in: names[index])
+                }
                 try ParquetRows.append(row[index], types[index], as: parquetColumns[index].type, to: &out)
             } else {
-                json.padsTuples = !composedKeyFields.contains(index)
+                json.padsTuples = !tupleKeyFields.contains(index)
                 try json.append(row[index], types[index], to: &out)
             }
         }

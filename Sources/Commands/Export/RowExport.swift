@@ -58,7 +58,8 @@ package struct RowExport: Sendable {
             first = try await fetch(query, pageSize, nil)
         }
         let columns = first.metadata.columns.columns
-        let encoder = try await encoder(names: columns.map(\.name), types: columns.map(\.type), statement: { _ in query }, write)
+        var encoder = try await encoder(names: columns.map(\.name), types: columns.map(\.type), statement: { _ in query }, write)
+        encoder.tupleKeyFields = try await TablePlan.tupleKeyFields(among: columns, fetch: fetch)
         try await run(query: query, encoder, write)
     }
 
@@ -106,7 +107,7 @@ package struct RowExport: Sendable {
             }
         }
         var encoder = encoder
-        encoder.composedKeyFields = plan.keyFields.filter { plan.types[$0].isComposed }
+        encoder.tupleKeyFields = plan.tupleKeyFields
         try await export.scan(plan, encoder, tokens: tokens, write: write)
     }
 

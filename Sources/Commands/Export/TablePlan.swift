@@ -34,6 +34,7 @@ struct TablePlan: Sendable {
     let types: [CQLType]
     /// `token(…)` of the partition key; nil for a table that is not read by token.
     let token: String?
+    let tupleKeyFields: [Int]
     /// The fields of the partition key, and those of static columns and their times.
     private(set) var keyFields: [Int] = []
     private(set) var staticFields: [Int] = []
@@ -56,6 +57,7 @@ struct TablePlan: Sendable {
         let columns = try await fetch(select(selection.columns) + " LIMIT 1", 1, nil).metadata.columns.columns
         guard let first = columns.first else { throw .failure("\(selection.table) has no columns") }
         let schema = try await Self.columns(besides: first, fetch: fetch)
+        tupleKeyFields = try await Self.tupleKeyFields(among: columns, fetch: fetch)
         let partition = schema.filter { $0.kind == "partition_key" }.sorted { $0.position < $1.position }.map(\.name)
         let keys = Set(schema.filter(\.isKey).map(\.name))
         let statics = Set(schema.filter { $0.kind == "static" }.map(\.name))
@@ -92,6 +94,14 @@ struct TablePlan: Sendable {
         guard partition.allSatisfy(subjects.contains) else { return }
         keyFields = partition.compactMap(subjects.firstIndex)
         staticFields = subjects.indices.filter { statics.contains(subjects[$0]) }
+    }
+
+    /// The fields of a result that have tuples and may be of the partition key, as one with an alias may.
+    static func tupleKeyFields(among fields: [ColumnSpecification], fetch: RowExport.Fetch) async throws(ExportError) -> [Int] {
+        let withTuples = fields.indices.filter { ShortTuples.mayOccur(in: fields[$0].type) }
+        guard !withTuples.isEmpty else { return [] }
+        let others = try await columns(besides: fields[0], fetch: fetch).filter { $0.kind != "partition_key" }.map(\.name)
+        return withTuples.filter { !others.contains(fields[$0].name) }
     }
 
     /// The columns of a column's table; none if `system_schema` does not list it.

@@ -242,6 +242,14 @@ def test_large_rows_are_read_in_slices_or_refused_by_column(table_tools, db, tmp
     assert (tmp_path / "last").read_text().count("COPY") == 2
 
 
+def test_an_export_warns_once_of_short_tuples_in_the_partition_key(run):
+    run("shell -e", "CREATE KEYSPACE IF NOT EXISTS @ WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1}")
+    run("shell -e", "CREATE TABLE @.t (p frozen<list<tuple<int, int>>> PRIMARY KEY, v tuple<int, int>)")
+    for keys, count in [(["(1, null)"], 0), (["(1)", "(2)"], 1)]:
+        run("shell -e", "".join(f"INSERT INTO @.t (p, v) VALUES ([{key}], (1));" for key in keys))
+        assert run(f"export @.t {count}.parquet").count("short tuples") == count
+
+
 def wrap_duckdb(monkeypatch, tmp_path, commands):
     """Runs shell commands in place of DuckDB. `duck` runs the real one, and `$script` is the path of its script."""
     program = tmp_path / "wrapped"

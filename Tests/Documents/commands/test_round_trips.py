@@ -3,13 +3,14 @@
 
 import datetime
 import gzip
+import json
 import os
 import random
 import subprocess
 
 import bson
 import pytest
-from nodes import BINARY
+from nodes import BINARY, ROOT
 
 SEEDS = range(int(os.environ.get("ROUND_TRIP_SEEDS", "2")))
 TEXTS = ["", "NA", "0", "\\N", " a,b;\t", 'say "hi"', "one\r\ntwo", "C:\\temp\\new", "# 名前"]
@@ -107,10 +108,11 @@ def test_a_collection_is_equal_after_any_route(db, remote, embedded, seed):
 
 
 @pytest.mark.parametrize("file", ["t.csv", "t.json"])
-def test_a_short_tuple_stays_a_partition_key_of_its_own(remote, file):
+@pytest.mark.parametrize("source", ["@.t", "--query=SELECT p FROM @.t"])
+def test_a_short_tuple_stays_a_partition_key_of_its_own(remote, source, file):
     inserts = "INSERT INTO t (p) VALUES (('a')); INSERT INTO t (p) VALUES (('a', null));"
     remote.cql("".join(f"CREATE TABLE {name} (p tuple<text, int> PRIMARY KEY);" for name in "tu") + inserts)
-    remote("export", "@.t", file)
+    remote("export", source, file)
     remote("import", "@.u", file)
     assert set(remote.cql("SELECT * FROM u").splitlines()) == {'{"p": ["a"]}', '{"p": ["a", null]}'}
 
@@ -179,6 +181,50 @@ def test_parts_are_completed_only_from_their_own_database(remote, embedded, tmp_
     (tmp_path / "out/_SUCCESS").unlink()
     assert b"another database" in embedded("export", "--parts", "2", "@.t", "out", code=2)
     remote("export", "--parts", "2", "@.t", "out")
+
+
+def test_the_manifest_of_each_version_is_resumed(embedded, tmp_path):
+    embedded.cql(
+        "CREATE KEYSPACE k WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1};"
+        "CREATE TABLE k.t (id int PRIMARY KEY, v text) WITH id = 969fb6c8-ef69-4def-98ad-f2b8355ab4cb"
+    )
+    for name in ("manifest-1", "manifest-2"):
+        folder = tmp_path / name
+        folder.mkdir()
+        (folder / ".tholos-export").write_bytes((ROOT / "Tests/Documents/exports" / name).read_bytes())
+        (folder / "part-00000.csv").write_text("id,v\n1,kept\n")
+        embedded("export", "--parts", "2", "k.t", name)
+        assert [part.read_text() for part in sorted(folder.glob("part-*"))] == ["id,v\n1,kept\n", "id,v\n"]
+
+
+def test_a_legacy_regex_works_in_filters_and_is_a_document_in_data(db, remote, tmp_path):
+    regex = OPERATORS[0]
+    db.c.insert_many([{"s": "Ab"}, {"s": "x"}])
+    for query in ({"s": regex}, {"s": {"$in": [regex]}}, {"$expr": {"$regexMatch": {"input": "$s", "regex": regex}}}):
+        assert remote("export", "--documents", "--columns", "s", "--query", json.dumps(query), "@.c") == b'{"s":"Ab"}\n'
+    said = remote("import", "--documents", "@.d", "-", data=json.dumps({"v": [regex]}).encode())
+    assert b"is stored as a document" in said
+    assert db.d.find_one()["v"] == [regex]
+    dump = tmp_path / "dump" / db.name
+    dump.mkdir(parents=True)
+    (dump / "e.bson").touch()
+    (dump / "e.metadata.json").write_text(json.dumps({"options": {"validator": {"a": regex, "b": {"$nin": [regex]}}}}))
+    Place(remote.tools, remote.document_flags)("import", "dump")
+    assert db.e.options()["validator"] == {"a": regex, "b": {"$nin": [bson.Regex("^a", "i")]}}
+
+
+@pytest.mark.parametrize("null", ["n,a", "n\na"])
+def test_copy_quotes_a_null_that_would_break_its_record(remote, null):
+    tables = "".join(f"CREATE TABLE {name} (id int PRIMARY KEY, n int, v text);" for name in "tu")
+    remote.cql(f"{tables} INSERT INTO t (id) VALUES (1); COPY t TO 'file' WITH NULL = '{null}'")
+    assert remote.cql(f"COPY u FROM 'file' WITH NULL = '{null}'; SELECT * FROM u") == '{"id": 1, "n": null, "v": null}\n'
+
+
+def test_a_stored_number_goes_to_the_key_with_its_spelling(db, remote):
+    db.c.insert_one({"_id": 1.1})
+    said = remote("import", "--documents", "--mode", "upsert", "@.c", "-", data=b"_id,v\n1.10,a\n1.1,b\nx,c\n")
+    assert b"also matches a stored key 1.1" in said
+    assert {each["_id"]: each["v"] for each in db.c.find()} == {"1.10": "a", 1.1: "b", "x": "c"}
 
 
 def test_a_vector_that_its_index_refuses_is_one_reject(remote, embedded):

@@ -58,7 +58,7 @@ enum ParquetRows {
     }
 
     /// The types of the values inside one, which follow each other in turn.
-    private static func partTypes(_ type: CQLType) -> [CQLType] {
+    static func partTypes(_ type: CQLType) -> [CQLType] {
         switch type {
         case .list(let element, _), .set(let element, _), .vector(let element, _): [element]
         case .map(let key, let value, _): [key, value]
@@ -66,7 +66,7 @@ enum ParquetRows {
         }
     }
 
-    private static func reader(_ value: ByteView, _ type: CQLType) throws(MalformedBytes) -> ElementReader {
+    static func reader(_ value: ByteView, _ type: CQLType) throws(MalformedBytes) -> ElementReader {
         switch type {
         case .list, .set: try ElementReader(collection: value)
         case .map: try ElementReader(map: value)

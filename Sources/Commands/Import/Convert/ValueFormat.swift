@@ -76,7 +76,7 @@ struct NullTexts: Sendable {
     /// - Parameter delimiter: nil unless the record is CSV.
     func isEscaped(_ slot: Int, in fields: borrowing FieldList, delimiter: UInt8?) -> Bool {
         guard areChosen, let delimiter, fields.isQuoted(slot), isListed(fields.view(slot)),
-            fields.view(slot).firstIndex(of: delimiter) == nil
+            !fields.view(slot).buffer.contains(where: { $0 == delimiter || $0 == 0x0A || $0 == 0x0D })
         else { return false }
         // Quotes mean nothing from a program that puts them around every field, also around plain words and numbers.
         var hasNeedlessQuotes = false

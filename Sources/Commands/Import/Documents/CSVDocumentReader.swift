@@ -181,6 +181,8 @@ final class CSVDocumentReader: DocumentReader {
                 let other = columns[index].otherValue(of: reader.fields.pointee.view(index), besides: own)
             else { continue }
             record.otherKeys.append((path, other))
+            guard case .double(let number) = other else { continue }
+            columns[index].converter?.watchKey(reader.fields.pointee.view(index), matching: number, line: record.line)
         }
         return record
     }

@@ -14,9 +14,9 @@ extension CollectionWriter {
         let others = readings.flatMap { $0.dropFirst() }
         guard try await !stored(among: others, fields: fields).isEmpty else { return }
         let stored = try await stored(among: Array(readings.joined()), fields: fields)
-        // "1.1" and "1.10" are two keys, so only one of them takes the place of the number.
+        // "1.1" and "1.10" are two keys, so only the shorter one takes the place of the number.
         var owners: [[UInt8]: [UInt8]] = [:]
-        for (index, keys) in readings.enumerated() {
+        for (index, keys) in readings.enumerated().sorted(by: { ($0.element.first?.size ?? 0) < ($1.element.first?.size ?? 0) }) {
             let identities = keys.map { Self.identity(of: $0, fields: fields) }
             guard let found = identities.firstIndex(where: stored.contains), found > 0,
                 owners[identities[found], default: identities[0]] == identities[0]

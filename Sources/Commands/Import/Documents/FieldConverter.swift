@@ -74,6 +74,14 @@ final class FieldConverter {
         return value
     }
 
+    /// Warns once of a key that is a string here, and shares its number with another spelling.
+    func watchKey(_ field: ByteView, matching number: Double, line: Int) {
+        guard watchesSpelling, isRespelled(field.trimmed) else { return }
+        watchesSpelling = false
+        let option = "--type " + TableProposal.argument("\(name)=string")
+        warnings.append((line, "\(field.quoted) also matches a stored key \(number); \(option) keeps them apart"))
+    }
+
     private func isRespelled(_ field: ByteView) -> Bool {
         guard let decimal = format.decimal else { return TypeInference.isRespelled(field) }
         return DecimalText.normalized(field, decimal: decimal)?.withView(TypeInference.isRespelled) == true

@@ -2,6 +2,7 @@
 
 internal import BSON
 internal import Bytes
+internal import ToolSupport
 
 /// Reads the records of a JSON file as Extended JSON, or in the syntax of MongoDB's shell.
 final class JSONDocumentReader: DocumentReader {
@@ -12,6 +13,7 @@ final class JSONDocumentReader: DocumentReader {
     private var warnings: [(line: Int, text: String)] = []
     /// Names may be data, so that each is a new one.
     private var warningsLeft: Int = 20
+    private var watchesRegexes: Bool = true
 
     init(_ splitter: JSONSplitter, syntax: ShellSyntax, typedFields: [String] = []) {
         self.splitter = splitter
@@ -30,6 +32,9 @@ final class JSONDocumentReader: DocumentReader {
             value.asDocument.map { .success($0) } ?? .rejected("expected a JSON object, got a value of type \(value.type.name)")
         }
         if case .success = content, Self.mayBeRounded(record.text) { watchRounding(record) }
+        if watchesRegexes, case .success(let document) = content, Self.hasOptions(record.text) {
+            watchRegexes(in: document, line: record.line)
+        }
         return DocumentRecord(line: record.line, text: record.text.array, content: content)
     }
 
@@ -50,6 +55,23 @@ final class JSONDocumentReader: DocumentReader {
                 throw strict.message.hasSuffix(error.message.drop { $0 != ":" }) ? strict : error
             }
         }
+    }
+
+    private static func hasOptions(_ text: ByteView) -> Bool {
+        var rest = text
+        while let at = rest.firstIndex(of: UInt8(ascii: "$")) {
+            rest = rest.dropFirst(at + 1)
+            if rest.buffer.starts(with: "options".utf8) { return true }
+        }
+        return false
+    }
+
+    /// A file does not tell its version of Extended JSON, and releases before 0.4.0 assumed the first.
+    private func watchRegexes(in document: Document, line: Int) {
+        guard LegacyRegex.occurs(in: .document(document)) else { return }
+        watchesRegexes = false
+        let form = #"{"$regularExpression": {"pattern": …, "options": …}}"#
+        warnings.append((line, "{$regex, $options} is stored as a document; for a regular expression, write \(form)"))
     }
 
     /// Whether a text has a number of 19 characters, or seconds with four decimals. Few records need a closer look.

@@ -36,7 +36,7 @@ struct DumpContents {
     ) throws(ImportError) -> CollectionDefinition {
         let parsed: Value
         do { parsed = try ExtendedJSON.parse(text) } catch { throw .usage("\(path) is damaged: \(error.message)") }
-        guard let fields = parsed.asDocument, let options = (fields["options"] ?? [:]).asDocument,
+        guard let fields = LegacyRegex.restored(in: parsed).asDocument, let options = (fields["options"] ?? [:]).asDocument,
             let indexes = (fields["indexes"] ?? []).asArray, indexes.allSatisfy({ $0.type == .document })
         else { throw .usage("\(path) is damaged: expected an object with options and indexes") }
         let isAmbiguous: Bool = name.collection.contains { $0 == "$" || $0 == "+" } && !name.isInternal

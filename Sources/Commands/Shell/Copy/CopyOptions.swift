@@ -94,9 +94,6 @@ struct CopyOptions {
         (export.style.hasHeader, export.style.isForSpreadsheet) = (try flag("HEADER"), try flag("SPREADSHEET"))
         (export.style.delimiter, export.style.quote) = (try character("DELIMITER", ","), try character("QUOTE", "\""))
         export.style.null = values["NULL"] ?? ""
-        guard !export.style.null.utf8.contains(where: [export.style.delimiter, 0x0A, 0x0D].contains) else {
-            throw InputError("NULL must not contain the delimiter or a line end")
-        }
         export.pageSize = max(1, try limit("PAGESIZE") ?? export.pageSize)
         export.parallelism = min(max(1, try limit("MAXREQUESTS") ?? export.parallelism), 256)
         // As in cqlsh, the range excludes its beginning.

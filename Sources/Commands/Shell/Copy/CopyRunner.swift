@@ -76,6 +76,9 @@ final class CopyRunner {
         var selection = TableSelection(table: command.table)
         selection.columns = (command.columns.isEmpty ? all.names : command.columns).map(CQLIdentifier.quoted)
         try options.apply(to: &export, &selection)
+        if export.style.quotesNull {
+            shell.warn("NULL has the delimiter or a line end and needs quotes, so a value with the same text reads back as null.")
+        }
         let path = try command.path.map(HomeFolder.localPath)
         shell.console.flush()
         let file = try path.map { try ExportFile(path: $0) }
