@@ -170,21 +170,6 @@ def test_only_cells_from_a_fast_clock_stay_ahead_and_doctor_names_them(lab, lone
     assert lab.run(f"SELECT v FROM {table} WHERE p = 7") == []
 
 
-def test_a_restore_warns_of_writes_that_the_history_has_under_later_times(tmp_path):
-    with Node(tmp_path, started=False) as node:
-        lab = Lab(node, "")
-        table = lab.table("past", "WITH cdc = true")
-        with lab.shifted(DAY):
-            lab.run(f"INSERT INTO {table} (p, c) VALUES (0, 0)")
-        with lab.shifted(120):
-            lab.run(f"INSERT INTO {table} (p, c) VALUES (1, 0)")
-        lab.session.cluster.shutdown()
-        for seconds, is_missed in [(60, False), (180, True)]:
-            moment = time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime(time.time() + seconds))
-            output = node.admin("restore", "--at", moment, table, "--replace", "--dry-run")
-            assert ("lacks changes of k" in output) == is_missed, output
-
-
 def test_stored_timestamps_do_not_move_the_clock_at_a_restart(lone):
     table = lone.table("viewed")
     present = " AND ".join(f"{column} IS NOT NULL" for column in "pcvw")

@@ -87,6 +87,9 @@ extension AdminCommand {
         @Flag(help: "Only check the files and tables, and print the plan.")
         var dryRun: Bool = false
 
+        @Flag(help: "Go on although rows may be missing, or deleted ones may return.")
+        var allowInexact: Bool = false
+
         @Argument(help: ArgumentHelp("Keyspaces. (default: all)", valueName: "keyspace"))
         var keyspaces: [String] = []
 
@@ -98,6 +101,7 @@ extension AdminCommand {
 
         var request: AdminRequest {
             var request = AdminRequest(command: "restoresnapshot", arguments: ["name": .text(tag)])
+            if allowInexact { request.arguments["allow_inexact"] = .flag(true) }
             if dryRun { request.arguments["dry_run"] = .flag(true) }
             if !keyspaces.isEmpty { request.arguments["keyspaces"] = .texts(keyspaces) }
             if cluster { request.arguments["cluster"] = .flag(true) }

@@ -81,6 +81,8 @@ package struct BackupTime: Codable, Sendable, Equatable {
     package var cluster: ClusterIdentity?
     /// Whether the histories record earlier definitions.
     package var hasDefinitions: Bool?
+    /// The node's wall clock when it picked `time`; nil before release 0.4.0.
+    package var wallTime: Int64?
 
     package init(time: Int64, databases: [String]) { (self.time, self.databases) = (time, databases) }
 }
@@ -115,8 +117,8 @@ package struct BackupRecords: Codable, Sendable, Equatable {
     package var records: String = ""
     /// The same for those that are `isDefinition`, which tools of release 0.3.0 cannot read.
     package var definitions: String?
-    /// The earliest wall time, in microseconds, of a change in this page whose time in the history is much later.
-    package var postdated: Int64?
+    /// Of the changes of all tables in this page: the first, the postdated ones, and each that follows a postdated one.
+    package var times: [ChangeTime]?
     /// The argument `from` of the next request; nil at the end.
     package var next: String?
     /// Whether the history no longer reaches back to `after`.

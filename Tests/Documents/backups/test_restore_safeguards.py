@@ -136,7 +136,8 @@ def test_a_snapshot_names_the_columns_and_files_that_it_cannot_give(node, db, ta
     for file in node.data.glob(f"data/{db.name}/a-*/*.sst"):
         file.unlink()
     assert "were missing" in node.admin("snapshot", "-t", "partial", db.name)
-    assert "were missing" in node.admin("restoresnapshot", "-t", "partial", "--dry-run")
+    assert "--allow-inexact" in admin(node, "restoresnapshot", "-t", "partial", code=1)
+    assert "were missing" in node.admin("restoresnapshot", "-t", "partial", "--allow-inexact", "--dry-run")
 
 
 def test_stored_definitions_and_origins_are_read(node, client):

@@ -51,7 +51,7 @@ extension AdminClient {
         _ times: (after: Int64, until: Int64),
         image: String,
         tables: [Model.UUID]?,
-        notePostdated: ((Int64) -> Void)? = nil,
+        noteTime: (ChangeTime) -> Void = { _ in },
         _ body: ([BackupRecord]) throws -> Void
     ) async throws -> Bool {
         var arguments: [String: AdminRequest.Value] = [
@@ -61,7 +61,7 @@ extension AdminClient {
         repeat {
             let page: BackupRecords = try await call("backuprecords", arguments)
             if page.isLost { return false }
-            if let time = page.postdated { notePostdated?(time) }
+            for time in page.times ?? [] { noteTime(time) }
             try body(BackupRecord.decoded(Self.bytes(page.records) + Self.bytes(page.definitions ?? "")))
             arguments["from"] = page.next.map { .text($0) }
         } while arguments["from"] != nil

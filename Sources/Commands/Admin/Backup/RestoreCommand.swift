@@ -69,6 +69,9 @@ struct RestoreCommand: ConnectedCommand {
     )
     var at: Int64?
 
+    @Flag(help: "Take --at as a time of the history, like a change event's clusterTime. It differs after a clock was wrong.")
+    var clusterTime: Bool = false
+
     @Flag(help: "Go on although some data is older than the wanted time, than the backup's history, or than its TTL index.")
     var allowOlder: Bool = false
 
@@ -84,6 +87,7 @@ struct RestoreCommand: ConnectedCommand {
     /// Nil if the history in the cluster is read.
     private var folder: String? { first.flatMap { at == nil || BackupLocation.isLocation($0) ? $0 : nil } }
     private var names: [String] { (folder == nil ? [first].compactMap { $0 } : []) + rest }
+    private var keyspaces: [String] { Set(names.map { RestoreSelection.split($0).keyspace }).sorted() }
 
     func validate() throws {
         if first == nil, at == nil { throw ValidationError("Missing expected argument '<folder>'") }
@@ -93,6 +97,7 @@ struct RestoreCommand: ConnectedCommand {
             }
         }
         if at == Self.latest, folder == nil { throw ValidationError("--at latest needs the folder of a followed backup") }
+        if clusterTime, at == nil { throw ValidationError("--cluster-time needs --at") }
         if merge, replace { throw ValidationError("--merge and --replace exclude each other") }
         if merge, at != nil {
             throw ValidationError("--merge would let the later writes win over those of --at; pass --replace or --as")
@@ -128,11 +133,13 @@ struct RestoreCommand: ConnectedCommand {
         let backup = try folder.map { try Backup(BackupFolder(store: BackupLocation.open($0))) }
         progress.value = "Reading the history"
         let time = at == Self.latest ? try Self.end(of: backup) : at
-        let source = try await open(backup, at: time, client)
-        let again = time.map { "Run the command again with --at \(ClusterTime.text($0))" } ?? "Run the command again"
+        let cut = try await historyTime(of: time, in: backup, client)
+        let source = try await open(backup, at: cut, client)
+        let options = cut == time ? "--at" : "--cluster-time --at"
+        let again = cut.map { "Run the command again with \(options) \(ClusterTime.text($0))" } ?? "Run the command again"
         let outline = try RestoreOutline(names, at: time, problems: source.problems)
         if let backup, !allowOlder { try outline.requireNoLaterChanges(in: backup) }
-        var warnings = outline.warnings + ((source as? PastCluster)?.warnings ?? [])
+        var warnings = outline.warnings
         var selection = try RestoreSelection(names, from: source.schema, source: backup == nil ? "the history" : "the backup")
         if let newName { selection.rename(to: newName) { UUID(random: SystemRandom().next(), SystemRandom().next()) } }
         let tables = selection.saved.baseTables
@@ -140,7 +147,7 @@ struct RestoreCommand: ConnectedCommand {
             backup.map { BackupReport($0.manifest, selection.saved, restoredAs: selection.restored, folder: folder ?? "") }
             ?? BackupReport(selection.restored, folder: "the history", created: ClusterTime.text(time ?? 0))
         report.time = time.map(ClusterTime.text)
-        var common: [String: AdminRequest.Value] = ["id": .text(mark(of: backup, at: time))]
+        var common: [String: AdminRequest.Value] = ["id": .text(mark(of: backup, at: cut))]
         if replace { common["replace"] = .flag(true) }
         let identity = common.merging(["schema": .encoded { $0.append(selection.restored.encoded) }]) { $1 }
         func begin(isDryRun: Bool) async throws -> RestoreStep {
@@ -198,9 +205,15 @@ struct RestoreCommand: ConnectedCommand {
         return log?.hole == nil ? log?.range?.upperBound ?? latest : latest
     }
 
+    private func historyTime(of time: Int64?, in backup: Backup?, _ client: AdminClient) async throws -> Int64? {
+        guard let time, at != Self.latest, !clusterTime else { return time }
+        guard let backup else { return try await HistoryCut(at: time, of: keyspaces, client).time() }
+        return try backup.history().map { try HistoryCut(at: time, in: $0).time() } ?? time
+    }
+
     private func open(_ backup: Backup?, at time: Int64?, _ client: AdminClient) async throws -> any RestoreSource {
         if let backup { return try time.map { try ReplayedBackup(backup, at: $0) as any RestoreSource } ?? backup }
-        return try await PastCluster(at: time ?? 0, of: Set(names.map { RestoreSelection.split($0).keyspace }).sorted(), client)
+        return try await PastCluster(at: time ?? 0, of: keyspaces, client)
     }
 
     /// The id that marks the tables of an unfinished restore. Another source must not continue it.

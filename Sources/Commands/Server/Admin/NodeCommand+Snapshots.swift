@@ -39,7 +39,10 @@ extension NodeCommand {
             "restoresnapshot",
             .change,
             "Restore a snapshot of this node.",
-            [.init("name", .text, "The snapshot's name."), keyspaces, onCluster, .init("dry_run", .flag, "Only check.")],
+            [
+                .init("name", .text, "The snapshot's name."), keyspaces, onCluster, .init("dry_run", .flag, "Only check."),
+                .init("allow_inexact", .flag, "Go on although rows may be missing, or deleted ones may return."),
+            ],
             needs: restoring
         ) { (arguments, context) throws(AdminFailure) in try await restore(arguments, context) },
         NodeCommand(
@@ -174,7 +177,8 @@ extension NodeCommand {
         let begin = context.node.environment.clock.monotonicNanoseconds()
         let name = arguments.text("name") ?? ""
         let keyspaces = Set(arguments.texts("keyspaces"))
-        let request = SnapshotRestore.Request(name: name, keyspaces: keyspaces, isDryRun: arguments.flag("dry_run", default: false))
+        var request = SnapshotRestore.Request(name: name, keyspaces: keyspaces, isDryRun: arguments.flag("dry_run", default: false))
+        request.allowsInexact = arguments.flag("allow_inexact", default: false)
         var restored =
             arguments.flag("cluster", default: false)
             ? try await ClusterSnapshots(context).restore(request) : try await SnapshotRestore(request, context).run()

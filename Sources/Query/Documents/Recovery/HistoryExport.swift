@@ -33,10 +33,12 @@ extension DocumentService {
             let histories: [History] = histories(among: keyspaces)
             // Whoever has read the schema must find the events of all changes that it shows.
             for history in histories { try? await CatalogEvents.finish(in: history.database, catalog) }
+            let wallTime = node.wallTime
             var time: Int64 = node.clock.now()
             for history in histories { time = max(time, history.horizon, try await history.currentTime(operation)) }
             for history in histories { try await history.close(time, operation) }
             var closed = BackupTime(time: time, databases: histories.map(\.database))
+            closed.wallTime = wallTime
             closed.horizons = histories.map(\.horizon)
             closed.hasDefinitions = node.proxy.isEnabled(.exactRestores)
             // A transaction before that time may have written to a database whose history has just started.
@@ -55,7 +57,7 @@ extension DocumentService {
     ///   - position: the previous page's `next`.
     ///   - tables: the ids of those whose writes are wanted; nil for all. Changes of the catalog are always included.
     ///   - reader: gets a gap in place of each write that it may not see unmasked.
-    /// - Returns: nil if the history does not reach back to `start`, or cannot rebuild a document. See `BackupRecords.postdated`.
+    /// - Returns: nil if the history does not reach back to `start`, or cannot rebuild a document. See `BackupRecords.times`.
     package func records(
         in database: String,
         after start: Int64,
@@ -64,7 +66,7 @@ extension DocumentService {
         image: RecordImage,
         of tables: Set<UUID>?,
         for reader: Principal
-    ) async throws(DocumentError) -> (records: [BackupRecord], next: [UInt8]?, postdated: Int64?)? {
+    ) async throws(DocumentError) -> (records: [BackupRecord], next: [UInt8]?, times: [ChangeTime])? {
         guard let history = history(of: database, reaching: start) else { return nil }
         let page: (records: [HistoryRecord], next: [UInt8]?)
         do throws(DocumentError) {
@@ -91,9 +93,11 @@ extension DocumentService {
                     record.isRow ? Self.rows(of: record, image, in: history) : [Self.document(of: record, image, in: history)]
             }
         }
-        // A restart or a small offset between the nodes puts the hybrid clock less far ahead.
-        let postdated = page.records.filter { $0.time - $0.wallTime * 1000 > 10 * HybridClock.offsetMax }
-        return (records, page.next, postdated.map { ($0.wallTime + 1) * 1000 }.min())
+        var times: [ChangeTime] = []
+        for time in page.records.map(Self.time) where time != times.last && (time.isPostdated || times.last?.isPostdated != false) {
+            times.append(time)
+        }
+        return (records, page.next, times)
     }
 
     /// Counts the changes of a database, or of one collection in it, by second. The arguments are those of `records`.
@@ -109,7 +113,8 @@ extension DocumentService {
         guard self.history(of: database, reaching: start) != nil else { return nil }
         var seconds: [ChangeCounts.Interval] = []
         for record in page.records where ChangeLog.Entry(database: database, record: record).concerns(collection) {
-            if seconds.last?.time != record.time / 1_000_000 { seconds.append(.init(time: record.time / 1_000_000)) }
+            let second = Self.time(of: record).wallTime / 1_000_000
+            if seconds.last?.time != second { seconds.append(.init(time: second)) }
             let last = seconds.count - 1
             switch record.kind {
             case .insert: seconds[last].inserts += 1
@@ -121,6 +126,11 @@ extension DocumentService {
             }
         }
         return (seconds, page.next)
+    }
+
+    /// It takes the end of the record's millisecond, so that no later change counts as earlier.
+    private static func time(of record: HistoryRecord) -> ChangeTime {
+        ChangeTime(time: record.time, wallTime: record.wallTime * 1000 + 999)
     }
 
     private func history(of database: String, reaching time: Int64) -> History? {

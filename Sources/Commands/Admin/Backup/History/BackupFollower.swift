@@ -18,6 +18,8 @@ final class BackupFollower {
     /// So many segments are joined into one, unless they have more than so many bytes.
     private static let joinedCount: Int = 20
     private static let joinedSizeMax: Int = 32 << 20
+    /// A round with more postdated changes keeps a summary of them.
+    private static let postdatedMax: Int = 100_000
 
     private let client: AdminClient
     private let backup: Backup
@@ -28,6 +30,7 @@ final class BackupFollower {
     private var reached: Int64
     /// Nil before the first round of a backup.
     private var tables: Tables?
+    private var lastWrite: HistoryLog.Seal.Write?
     private var savedSchema: [UInt8]?
     private var recent: [(segment: HistoryLog.Segment, size: Int)] = []
     /// They are removed only at the next join, since a restore may be reading them.
@@ -44,7 +47,7 @@ final class BackupFollower {
         let saved = BackupOrigin(backup.manifest.cluster, backup.schema)
         let expected = try saved.cluster == nil ? listed.origin() ?? saved : saved
         // Before it takes the history from the right cluster's follower.
-        origin = try await Self.check(client, against: expected, of: backup)
+        origin = try await Self.check(client, against: expected, listed.lastSeal()?.lastWrite, of: backup)
         _ = try listed.store.begin()
         // Another follower may have written until now.
         guard let current = try backup.history() else { throw unfit }
@@ -55,18 +58,36 @@ final class BackupFollower {
         keyspaces = backup.manifest.keyspaces ?? []
         reached = current.segments.last?.end ?? current.times.start
         superseded = current.superseded
-        try current.read(current.segments.suffix(1)) { block in
-            if case .seal(let seal) = block { tables = seal.tables }
-            return true
-        }
+        let seal = try current.lastSeal()
+        tables = seal?.tables
+        lastWrite = seal?.lastWrite
     }
 
-    /// Returns the node's cluster, unless it is another one.
-    private static func check(_ client: AdminClient, against origin: BackupOrigin, of backup: Backup) async throws -> BackupOrigin {
+    /// Returns the node's cluster, unless it is another one, or a copy whose history lacks a saved write.
+    private static func check(
+        _ client: AdminClient,
+        against origin: BackupOrigin,
+        _ write: HistoryLog.Seal.Write?,
+        of backup: Backup
+    ) async throws -> BackupOrigin {
         let keyspaces = backup.manifest.keyspaces ?? []
         let schema = try await client.existingSchema(of: keyspaces, hidden: true).schema
         let present = BackupOrigin(try await client.closedTime(of: keyspaces).cluster, schema)
         guard origin.matches(present) else { throw BackupError.otherCluster(backup.folder.store.path) }
+        guard let write, present.cluster != nil,
+            let table = schema.tables.first(where: { $0.storageID.description == write.storageID })
+        else { return present }
+        var isFound = false
+        let times = (write.time - 1, write.time)
+        let isCovered = try await client.readRecords(
+            of: table.keyspace,
+            times,
+            image: "after",
+            tables: [],
+            noteTime: { _ in isFound = true },
+            { _ in }
+        )
+        guard isFound || !isCovered else { throw BackupError.otherCluster(backup.folder.store.path) }
         return present
     }
 
@@ -77,7 +98,7 @@ final class BackupFollower {
         while true {
             let start = clock.monotonicNanoseconds()
             do {
-                if lastProblem?.isEmpty == false { origin = try await Self.check(client, against: origin, of: backup) }
+                if lastProblem?.isEmpty == false { origin = try await Self.check(client, against: origin, lastWrite, of: backup) }
                 try await addRound(report)
                 if lastProblem != nil { report("Following: the history is saved up to \(ClusterTime.text(reached))") }
                 lastProblem = nil
@@ -133,8 +154,26 @@ final class BackupFollower {
             }
             try save(followed.map { BackupRecord(.follow, time: reached, table: $0.id, name: $0.title) })
         }
+        var postdated: [ChangeTime] = []
+        func note(_ time: ChangeTime) {
+            if time.isPostdated { postdated.append(time) }
+            if postdated.count > Self.postdatedMax { postdated = ChangeTime.summary(of: postdated) }
+        }
+        var newest = lastWrite
         for database in continued.sorted() {
-            let isWhole = try await client.readRecords(of: database, (reached, closed.time), image: "after", tables: nil, save)
+            let isWhole = try await client.readRecords(
+                of: database,
+                (reached, closed.time),
+                image: "after",
+                tables: nil,
+                noteTime: note
+            ) { records in
+                try save(records)
+                guard let write = records.last(where: \.isWrite), write.time > newest?.time ?? .min,
+                    let table = schema.table(id: write.table)
+                else { return }
+                newest = HistoryLog.Seal.Write(time: write.time, storageID: table.storageID.description)
+            }
             if !isWhole { continued.remove(database) }
         }
         for (text, table) in known where !continued.contains(RestoreSelection.split(table.title).keyspace) {
@@ -157,10 +196,14 @@ final class BackupFollower {
         if !definitions.isEmpty { seal.definitions = Data(BackupRecord.encoded(definitions)) }
         if closed.hasDefinitions == true { seal.defined = continued.sorted() }
         seal.cluster = closed.cluster ?? origin.cluster
+        seal.wallTime = closed.wallTime
+        if !postdated.isEmpty { seal.postdated = postdated }
+        seal.lastWrite = newest
         try append(.seal(seal))
         recent.append((segment, try writer.finish().bytes))
         reached = segment.end
         tables = known
+        lastWrite = newest
         savedSchema = schema.encoded
         origin = BackupOrigin(seal.cluster, schema)
     }
@@ -230,6 +273,7 @@ final class BackupFollower {
             if case .seal(var seal) = block, seal.end < last.end {
                 seal.tables = [:]
                 seal.cluster = nil
+                seal.lastWrite = nil
                 block = .seal(seal)
             }
             try writer.append(block.encoded())

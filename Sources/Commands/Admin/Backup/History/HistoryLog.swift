@@ -26,6 +26,12 @@ struct HistoryLog {
             var isCovered: Bool
         }
 
+        /// A saved write, which an earlier copy of the cluster's data folders lacks.
+        struct Write: Codable {
+            let time: Int64
+            let storageID: String
+        }
+
         /// The id of the backup.
         let backup: String
         let start: Int64
@@ -38,6 +44,11 @@ struct HistoryLog {
         var definitions: Data?
         /// The databases for which these have the earlier definitions.
         var defined: [String]?
+        /// The wall time of `end`, and the changes that were made while the hybrid clock was ahead.
+        var wallTime: Int64?
+        var postdated: [ChangeTime]?
+        /// For the follower that resumes here.
+        var lastWrite: Write?
     }
 
     enum Block {
@@ -102,6 +113,15 @@ struct HistoryLog {
 
     /// The times that can be restored; nil if there are none.
     var range: ClosedRange<Int64>? { segments.last.flatMap { $0.end >= times.end ? times.end...$0.end : nil } }
+
+    func lastSeal() throws -> Seal? {
+        var last: Seal?
+        try read(segments.suffix(1)) { block in
+            if case .seal(let seal) = block { last = seal }
+            return true
+        }
+        return last
+    }
 
     /// The cluster that the last round was read from; nil if there is no round.
     func origin() throws -> BackupOrigin? {

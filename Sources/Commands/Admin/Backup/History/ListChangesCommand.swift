@@ -81,29 +81,44 @@ struct ListChangesCommand: ConnectedCommand {
                 "\(database) has no history, which starts with enablehistory, backup --follow, a change stream or a transaction"
             )
         }
-        let end = min(to ?? .max, closed.time)
         let start = max((from ?? 0) - 1, horizon)
+        let end = max(start, min(to ?? .max, closed.time))
+        var lines: [Int64: Line] = [:]
+        func add(_ second: ChangeCounts.Interval) {
+            guard second.time >= (from ?? 0) / 1_000_000 else { return }
+            let time = (second.time - (by == .minute ? second.time % 60 : 0)) * 1_000_000
+            var line = lines[time] ?? Line(time: ClusterTime.text(time))
+            line.inserts += second.inserts
+            line.updates += second.updates
+            line.deletes += second.deletes
+            for event in second.events where !line.events.contains(event) { line.events.append(event) }
+            lines[time] = line
+        }
+        try await readCounts((start, end), client, add)
+        // While the hybrid clock is ahead, the history gets changes under later times.
+        if let to, end < closed.time {
+            try await readCounts((end, closed.time), client) { if $0.time < to / 1_000_000 { add($0) } }
+        }
+        if lines.isEmpty, collection != nil { try await requireKnown(in: database, (horizon, max(horizon, closed.time)), client) }
+        return (lines.values.sorted { $0.time < $1.time }, horizon...max(horizon, closed.time))
+    }
+
+    private func readCounts(
+        _ times: (after: Int64, until: Int64),
+        _ client: AdminClient,
+        _ body: (ChangeCounts.Interval) -> Void
+    ) async throws {
+        let (database, collection) = RestoreSelection.split(name)
         var arguments: [String: AdminRequest.Value] = [
-            "keyspace": .text(database), "after": .text(String(start)), "until": .text(String(max(start, end))),
+            "keyspace": .text(database), "after": .text(String(times.after)), "until": .text(String(times.until)),
         ]
         arguments["collection"] = collection.map { .text($0) }
-        var lines: [Line] = []
         repeat {
             let page: ChangeCounts = try await client.call("countchanges", arguments)
             guard !page.isLost else { throw AdminFailure(.failed, "the history was trimmed meanwhile; run the command again") }
-            for second in page.seconds {
-                let time = ClusterTime.text((second.time - (by == .minute ? second.time % 60 : 0)) * 1_000_000)
-                var line = (lines.last?.time == time ? lines.popLast() : nil) ?? Line(time: time)
-                line.inserts += second.inserts
-                line.updates += second.updates
-                line.deletes += second.deletes
-                for event in second.events where !line.events.contains(event) { line.events.append(event) }
-                lines.append(line)
-            }
+            for second in page.seconds { body(second) }
             arguments["from"] = page.next.map { .text($0) }
         } while arguments["from"] != nil
-        if lines.isEmpty, collection != nil { try await requireKnown(in: database, (horizon, max(horizon, closed.time)), client) }
-        return (lines, horizon...max(horizon, closed.time))
     }
 
     /// Otherwise a mistyped name, or a table whose writes are not recorded, would seem to have no changes.

@@ -18,15 +18,6 @@ final class PastCluster: RestoreSource {
     private var tables: [Model.UUID: TableSchema] = [:]
     /// By database: up to when the overlay has its writes.
     private var reached: [String: Int64] = [:]
-    /// By database: the earliest `BackupRecords.postdated` that is before the chosen time.
-    private var postdated: [String: Int64] = [:]
-
-    var warnings: [String] {
-        postdated.sorted { $0.key < $1.key }.map { database, start in
-            "the result lacks changes of \(database) from \(ClusterTime.text(start)) on: a clock was wrong, so the history has them"
-                + " under later times; see listchanges"
-        }
-    }
 
     /// - Parameters:
     ///   - keyspaces: empty for all that have a history.
@@ -172,10 +163,7 @@ final class PastCluster: RestoreSource {
         of tables: [Model.UUID],
         _ body: ([BackupRecord]) throws -> Void
     ) async throws {
-        let note = { [self] (wallTime: Int64) in
-            if wallTime < postdated[database] ?? time { postdated[database] = wallTime }
-        }
-        guard try await client.readRecords(of: database, times, image: "before", tables: tables, notePostdated: note, body) else {
+        guard try await client.readRecords(of: database, times, image: "before", tables: tables, body) else {
             let start = ClusterTime.text(times.after)
             throw AdminFailure(.failed, "the history of \(database) can no longer give the data of \(start); restore a backup")
         }

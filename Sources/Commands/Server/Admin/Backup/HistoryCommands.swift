@@ -42,7 +42,7 @@ enum HistoryCommands {
             _ image: RecordImage,
             of tables: Set<Model.UUID>?,
             _ context: AdminContext
-        ) async throws(AdminFailure) -> (records: [BackupRecord], next: [UInt8]?, postdated: Int64?)? {
+        ) async throws(AdminFailure) -> (records: [BackupRecord], next: [UInt8]?, times: [ChangeTime])? {
             try await retrying(context) { () async throws(DocumentError) in
                 try await context.documents.records(
                     in: database,
@@ -138,7 +138,7 @@ enum HistoryCommands {
         }
         let page = try await Span(arguments).records(image, of: arguments.flag("all", default: false) ? nil : Set(ids), context)
         var answer = BackupRecords()
-        answer.postdated = page?.postdated
+        answer.times = page?.times
         answer.isLost = page == nil
         answer.next = page?.next.map { Data($0).base64EncodedString() }
         let records = page?.records ?? []

@@ -17,6 +17,8 @@ struct SnapshotRestore: Sendable {
         /// Empty for all.
         let keyspaces: Set<String>
         var isDryRun: Bool
+        /// Whether to go on although rows may be missing, or deleted ones may return.
+        var allowsInexact: Bool = false
         /// The names of tables' folders whose automatic snapshot is meant too. Each node names it after its own clock.
         var automatic: [String] = []
         /// The tables of which some replica has no snapshot to link.
@@ -129,7 +131,9 @@ struct SnapshotRestore: Sendable {
                 }
             }
             warnings += translation.dropWarnings
-            warnings += [contents.missingFilesWarning, try await ownershipWarning(contents, translation)].compactMap { $0 }
+            let risks = [contents.missingFilesWarning, try await ownershipWarning(contents, translation)].compactMap { $0 }
+            warnings += risks
+            if !request.allowsInexact { conflicts += risks.map { "\($0); pass --allow-inexact to accept that" } }
             let source = "the snapshot" + (facts.createdAt.map { " as of \(NodeCommand.timeText($0))" } ?? "")
             let action: PlannedRestore.Action = schema.table(id: table.id) == nil ? .create : .merge
             restored.plan?.append(PlannedRestore(table: table.qualifiedName, action: action, data: source, definition: source))
