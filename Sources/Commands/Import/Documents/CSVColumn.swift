@@ -118,6 +118,11 @@ struct CSVColumn {
         return inferredType(of: field).flatMap { FieldConverter(name, type: $0, format: format).inferred(field, line: 0) }
     }
 
+    mutating func watchKey(_ field: ByteView, matching number: Double, line: Int) {
+        converter = converter ?? FieldConverter(name, type: type, format: format)
+        converter?.watchKey(field, matching: number, line: line)
+    }
+
     private func inferredType(of field: ByteView) -> FieldType? {
         // Unless the user has said how dates are written, a date is a string.
         if !format.patterns.isEmpty, TimeConverter(format: format).recognize(field.trimmed) != nil { return .date }

@@ -182,7 +182,7 @@ final class CSVDocumentReader: DocumentReader {
             else { continue }
             record.otherKeys.append((path, other))
             guard case .double(let number) = other else { continue }
-            columns[index].converter?.watchKey(reader.fields.pointee.view(index), matching: number, line: record.line)
+            columns[index].watchKey(reader.fields.pointee.view(index), matching: number, line: record.line)
         }
         return record
     }
