@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import BSON
+package import BSON
 
 /// Gives the documents of a `NearSearch` by ascending distance.
 ///
@@ -24,6 +24,8 @@ package struct NearestScan: Sendable {
         guard search.metric == .plane, case .plane(let range) = index else { return .pi * NearSearch.earthRadius }
         return (range.upperBound - range.lowerBound) * 2.squareRoot()
     }
+
+    package func distance(of document: Document) throws(DocumentError) -> Double? { try search.nearest(in: document)?.distance }
 
     /// On the globe it reaches about 150 m.
     var firstRing: Ring {
