@@ -90,6 +90,7 @@ package struct ImportJob: Sendable {
             try await self.target?.begin(table, columns: columns, consistency: options.writes.consistency, timer: environment.background)
         }
         let run = try ImportRun(self, files: files, table: table, columns: columns, from: position)
+        defer { if let warning = target?.warning { output.line("warning: \(warning)") } }
         return try await run.run()
     }
 

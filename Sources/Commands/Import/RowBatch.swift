@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
 package import Bytes
-package import Model
 
 /// Some hundreds of rows as serialized CQL values in one flat buffer: nothing is allocated per cell.
 ///
@@ -63,11 +62,14 @@ package struct RowWrite: Equatable {
     package var mode: Mode = .insert
     /// Its number among the rows that one record became.
     package var part: UInt32 = 0
-    /// Set if it appends a part of a list with write times.
-    package var listRun: ListRun?
+    /// Set if it appends a part of a list with write times. The newest part has the whole list, and the others an empty one.
+    var list: WholeList?
 
-    /// Where the elements of its non-frozen lists go; nil if the import chooses the write time.
-    var listPosition: ListRun? { listRun ?? timestamp.map { ListRun(whole: $0) } }
+    /// What a target that takes an `ImportedList` writes instead of the parts.
+    struct WholeList: Equatable {
+        var value: [UInt8] = []
+        var times: [UInt8] = []
+    }
 }
 
 /// A value to be written.

@@ -3,6 +3,7 @@
 internal import Bytes
 internal import Environment
 internal import Model
+internal import Node
 internal import Storage
 
 /// Which cells of a row go where in the engine's keys and row fragments.
@@ -113,7 +114,7 @@ final class RowMutationEncoder {
     /// The keys of the encoded rows that have lists with write times.
     private(set) var listKeys: Set<[UInt8]> = []
     /// The stored elements of those rows, by key and column.
-    private var stored: [[UInt8]: [UInt32: [ListRun.Stored]]] = [:]
+    private var stored: [[UInt8]: [UInt32: [ImportedList.Stored]]] = [:]
 
     /// `now` is in seconds since 1970, for expiry and deletions.
     init(_ plan: RowMutationPlan, now: Int64, random: any RandomSource) {
@@ -126,7 +127,7 @@ final class RowMutationEncoder {
     /// The mutations of all rows: (shard, bytes).
     func encode(_ batch: RowBatch) -> [(shard: Int, bytes: [UInt8])] {
         var done: [(shard: Int, bytes: [UInt8])] = []
-        for row in 0..<batch.rowCount {
+        for row in 0..<batch.rowCount where batch.write(row: row).list?.value.isEmpty != true {
             let timestamp = batch.timestamp(row: row)
             write = batch.write(row: row)
             timeToLive = write.timeToLive.map { UInt32($0) } ?? plan.timeToLive
@@ -157,7 +158,7 @@ final class RowMutationEncoder {
         return done
     }
 
-    /// Makes the next `encode` leave out the list elements that a stored row has.
+    /// Makes the next `encode` compare its lists with those of a stored row.
     func noteStored(_ fragment: ByteView, at key: [UInt8]) throws(MalformedBytes) {
         var row = try RowFragment(fragment)
         while let cell = try row.nextCell() {
@@ -276,6 +277,25 @@ final class RowMutationEncoder {
         RowEncoder.append(cell, base: base ?? timestamp, to: &value)
     }
 
+    private func putList(_ whole: RowWrite.WholeList, _ column: ValueColumn, _ base: Int64) {
+        let list = whole.value.withView { view in
+            let values = CollectionElements(view, type: column.type)?.sorted.map(\.value) ?? []
+            return whole.times.withView { ImportedList(values, times: $0, timestamp: base, timeToLive: timeToLive) }
+        }
+        guard let list else { invariantFailure("the times of a list of our own are malformed") }
+        listKeys.insert(key.array)
+        let ofRow = timeToLive
+        defer { timeToLive = ofRow }
+        for change in list.changes(to: stored[key.array]?[column.id] ?? []) {
+            var flags = Cell.Flags.path
+            if change.value == nil { flags.add(.tombstone) }
+            timeToLive = change.timeToLive
+            change.path.withView { path in
+                (change.value ?? []).withView { put(column.id, flags, change.timestamp, path: path, value: $0, base: base) }
+            }
+        }
+    }
+
     /// Replaces a collection or a user-defined type: what it had before is deleted, then come its elements or fields.
     private func putElements(
         _ view: ByteView,
@@ -296,12 +316,8 @@ final class RowMutationEncoder {
         guard let elements = CollectionElements(view, type: column.type) else {
             invariantFailure("a collection of our own is malformed")
         }
-        if case .list = column.type, let position = write.listPosition {
-            let row = key.array
-            listKeys.insert(row)
-            return position.place(elements.sorted.map(\.value), at: timestamp, among: stored[row]?[column.id] ?? []) {
-                put(column.id, .path, timestamp, path: $0, value: $1)
-            }
+        if case .list = column.type, write.timestamp != nil {
+            return putList(write.list ?? RowWrite.WholeList(value: view.array), column, timestamp)
         }
         let list = ListPath(appendedAt: timestamp, sequence: salt)
         for (index, element) in elements.sorted.enumerated() {

@@ -35,8 +35,10 @@ final class RemoteRowWriter: Sendable {
     private let firstClustering: Int?
     /// The columns that are non-frozen lists.
     private let lists: [Int]
-    /// False for a server that cannot add elements at a `ListRun`, such as one of an earlier release.
+    /// False if a node does not take an `ImportedList`, such as one of an earlier release.
     private let placesLists: Atomic<Bool> = Atomic(true)
+    /// Whether it has written a list with write times to such a cluster.
+    let hasAppendedLists: Atomic<Bool> = Atomic(false)
     private let statements: Mutex<[WriteStatement.Kind: (WriteStatement, PreparedStatement)]> = Mutex([:])
 
     /// Prepares the usual statement, so that a table which cannot be written is refused before any row is read.
@@ -62,7 +64,7 @@ final class RemoteRowWriter: Sendable {
         lists = columns.indices.filter { if case .list = columns[$0].type { columns[$0].type.isMultiCell } else { false } }
         _ = try await statement(WriteStatement.Kind(isStatic: false, mode: hasCounters ? .append : .insert))
         do throws(ClientError) {
-            if let list = lists.first { _ = try await statement(placing: list) }
+            if let list = lists.first { try await client.prepareOnEachNode(statement(placing: list).0.text) }
         } catch {
             guard case .syntax? = error.serverError?.kind else { throw error }
             placesLists.store(false, ordering: .relaxed)
@@ -75,8 +77,11 @@ final class RemoteRowWriter: Sendable {
 
     /// The lists of a row that have a write time. Each takes a statement of its own, which changes nothing if it is repeated.
     private func timedLists(of row: Int, in batch: RowBatch) -> [Int] {
-        guard batch.write(row: row).timestamp != nil, placesLists.load(ordering: .relaxed) else { return [] }
-        return lists.filter { if case .value = batch.cell(row: row, column: $0) { true } else { false } }
+        guard batch.write(row: row).timestamp != nil else { return [] }
+        let timed = lists.filter { if case .value = batch.cell(row: row, column: $0) { true } else { false } }
+        if timed.isEmpty || placesLists.load(ordering: .relaxed) { return timed }
+        hasAppendedLists.store(true, ordering: .relaxed)
+        return []
     }
 
     private func statement(_ kind: WriteStatement.Kind) async throws(ClientError) -> (WriteStatement, PreparedStatement) {
@@ -126,7 +131,7 @@ final class RemoteRowWriter: Sendable {
             if timed.isEmpty || kind.mode != .append {
                 record.append(BoundStatement(last.prepared, last.statement.bind(batch, row: row, emptied: timed, with: &builder)))
             }
-            for list in timed {
+            for list in timed where batch.write(row: row).list?.value.isEmpty != true {
                 let (statement, prepared) = try await statement(placing: list)
                 record.append(BoundStatement(prepared, statement.bind(batch, row: row, with: &builder)))
             }

@@ -12,7 +12,7 @@ struct WriteStatement: Sendable {
         let isStatic: Bool
         /// Counters are appended to.
         let mode: RowWrite.Mode
-        /// If set, it only adds the elements of this column at their `ListRun`.
+        /// If set, it only writes this column, as an `ImportedList`.
         var list: Int?
     }
 
@@ -20,7 +20,8 @@ struct WriteStatement: Sendable {
         case cell(Int)
         /// A field of the user-defined type in a cell.
         case field(Int, place: Int)
-        case listPosition
+        case list(Int)
+        case listTimes
         case timestamp
         case timeToLive
     }
@@ -52,13 +53,13 @@ struct WriteStatement: Sendable {
                 assignments.append(("\(names[index]).\(CQLIdentifier.quotedIfNeeded(field.name)) = ?", .field(index, place: place)))
             }
         }
-        if let list = kind.list { assignments = [("\(names[list]) += ? AT ?", .cell(list))] }
-        let position: [Marker] = kind.list == nil ? [] : [.listPosition]
+        if let list = kind.list { assignments = [("\(names[list]) += ? AT ?", .list(list))] }
+        let listTimes: [Marker] = kind.list == nil ? [] : [.listTimes]
         let key = used.filter { columns[$0].role.isKey }
         text =
             "UPDATE \(table.name.cql)\(using) SET \(assignments.map(\.text).joined(separator: ", ")) WHERE "
             + key.map { "\(names[$0]) = ?" }.joined(separator: " AND ")
-        markers = times + assignments.map(\.marker) + position + key.map(Marker.cell)
+        markers = times + assignments.map(\.marker) + listTimes + key.map(Marker.cell)
     }
 
     /// - Parameter emptied: the columns that get null instead of their values.
@@ -66,8 +67,9 @@ struct WriteStatement: Sendable {
         for marker in markers {
             switch marker {
             case .cell(let column) where emptied.contains(column): builder.appendNull()
-            case .listPosition: builder.append(batch.write(row: row).listPosition?.bytes ?? [])
-            case .cell(let column):
+            case .listTimes: builder.append(batch.write(row: row).list?.times ?? [])
+            case .list where batch.write(row: row).list != nil: builder.append(batch.write(row: row).list?.value ?? [])
+            case .cell(let column), .list(let column):
                 switch batch.cell(row: row, column: column) {
                 case .unset: builder.appendUnset()
                 case .null: builder.appendNull()

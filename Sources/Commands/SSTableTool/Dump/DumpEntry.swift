@@ -180,7 +180,7 @@ struct DumpCell {
         if cell.flags.contains(.path) {
             switch type {
             case .list(let element, _):
-                path = (cell.path.array, CQLType.timeuuid)
+                path = (cell.path.array, cell.path.count == 16 ? CQLType.timeuuid : .blob)
                 valueType = element
             case .set(let element, _):
                 path = originalKey.map { ($0.array, element) } ?? DumpCell.decode(cell.path, element)

@@ -226,6 +226,17 @@ package final class ClusterClient: Sendable {
         throw failure
     }
 
+    /// Throws if a connected node refuses a statement, as one of an earlier release may.
+    package func prepareOnEachNode(_ text: String) async throws(ClientError) {
+        for way in ways(nil, mayHedge: false).ways {
+            do throws(ClientError) {
+                _ = try await way.client.prepare(text, keyspace: nil)
+            } catch {
+                guard error.mayBeRetried(isIdempotent: true) else { throw error }
+            }
+        }
+    }
+
     /// Executes a prepared statement, on a replica of its partition.
     ///
     /// - Parameter isIdempotent: whether it may be executed twice; nil for whether it only reads.

@@ -15,8 +15,8 @@ struct CellChange: Sendable {
         case add(Expression)
         /// `c = […] + c`: elements at a list's start.
         case prepend(Expression)
-        /// `c += […] AT position`: those elements of a `ListRun` that the list lacks.
-        case place(Expression, position: Expression)
+        /// `c += […] AT times`: the changes that an `ImportedList` makes.
+        case place(Expression, times: Expression)
         /// `c = c - {…}`: elements of a set, keys of a map, values of a list.
         case remove(Expression)
         /// `c[k] = v`, and `c.f = v`, of which the key is the path of the field's cell.

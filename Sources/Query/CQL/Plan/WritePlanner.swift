@@ -205,11 +205,11 @@ struct WritePlanner {
         case .prepend(let term):
             try requireList(column, "\(name) = \(SelectorName.of(term)) + \(name)")
             return .prepend(try compiler.compile(term, as: column.type, for: name))
-        case .place(let term, let position):
-            try requireList(column, "\(name) += \(SelectorName.of(term)) AT \(SelectorName.of(position))")
+        case .place(let term, let times):
+            try requireList(column, "\(name) += \(SelectorName.of(term)) AT \(SelectorName.of(times))")
             return .place(
                 try compiler.compile(term, as: column.type, for: name),
-                position: try compiler.compile(position, as: .blob, for: "position(\(name))")
+                times: try compiler.compile(times, as: .blob, for: "times(\(name))")
             )
         case .subtract(let term):
             if compiler.references != nil, column.type.isNumeric {

@@ -44,8 +44,8 @@ package struct UpdateStatement: Sendable {
             case add(Term)
             /// `c = t + c`.
             case prepend(Term)
-            /// `c += t AT position`, which only `tholos import` sends. The position is a `ListRun`.
-            case place(Term, position: Term)
+            /// `c += t AT times`, by which `tholos import` sends an `ImportedList`.
+            case place(Term, times: Term)
             /// `c = c - t` or `c -= t`.
             case subtract(Term)
             /// `c[k] = t`.

@@ -3,6 +3,7 @@
 internal import Bytes
 internal import CQLProtocol
 internal import Model
+internal import Node
 
 /// The time and time to live that a write gives its cells.
 struct WriteTime {
@@ -96,16 +97,10 @@ struct CellAppender {
             try expression.evaluate(bindings).withView { (view) throws(CQLError) in
                 if let view { try appendElements(view, column, isPrepended: true, to: &writer) }
             }
-        case .place(let expression, let position):
-            guard let run = try position.evaluate(bindings).withView({ $0.flatMap { ListRun($0) } }) else {
-                throw .invalid("Invalid position in list \(column.name); AT is reserved for tholos import")
-            }
-            let stored: [ListRun.Stored] = row?.elements(of: column).map { ($0.path, $0.value, $0.timestamp) } ?? []
+        case .place(let expression, let times):
+            let times = try times.evaluate(bindings).array ?? []
             try expression.evaluate(bindings).withView { (view) throws(CQLError) in
-                guard let view else { return }
-                let values = try CQLType.elements(of: view)
-                try charge(8 * (values.count + stored.count))
-                run.place(values, at: time.timestamp, among: stored) { put(time.cell(column.id, path: $0, $1), to: &writer) }
+                if let view { try appendImported(view, times: times, column, row, to: &writer) }
             }
         case .remove(let expression):
             try expression.evaluate(bindings).withView { (view) throws(CQLError) in
@@ -121,6 +116,29 @@ struct CellAppender {
             try appendElement(key, value, column, bindings, list, to: &writer)
         case .deleteElement(let key):
             try appendElement(key, nil, column, bindings, list, to: &writer)
+        }
+    }
+
+    private func appendImported(
+        _ collection: ByteView,
+        times: [UInt8],
+        _ column: ColumnSchema,
+        _ row: RowImage?,
+        to writer: inout ByteWriter
+    ) throws(CQLError) {
+        let stored: [ImportedList.Stored] = row?.elements(of: column).map { ($0.path, $0.value, $0.timestamp) } ?? []
+        let values = try CQLType.elements(of: collection)
+        try charge(16 * (values.count + stored.count))
+        let list = times.withView { ImportedList(values, times: $0, timestamp: time.timestamp, timeToLive: time.timeToLive) }
+        guard let list, list.lifetimes.allSatisfy({ $0 <= WriteTime.timeToLiveMax }) else {
+            throw .invalid("Invalid times for list \(column.name); AT is reserved for tholos import")
+        }
+        for change in list.changes(to: stored) {
+            let own = WriteTime(timestamp: change.timestamp, now: time.now, timeToLive: change.timeToLive, arrival: time.arrival)
+            change.path.withView { path in
+                guard let value = change.value else { return put(own.tombstone(column.id, path: path), to: &writer) }
+                value.withView { put(own.cell(column.id, path: path, $0), to: &writer) }
+            }
         }
     }
 

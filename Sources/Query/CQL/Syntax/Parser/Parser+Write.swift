@@ -113,9 +113,9 @@ extension Parser {
         case .plusEqual:
             try advance()
             let added = try term()
-            let hasPosition = token.end - token.start == 2 && rawText.lowercased() == "at"
-            if hasPosition { try advance() }
-            change = hasPosition ? .place(added, position: try term()) : .add(added)
+            let hasTimes = token.end - token.start == 2 && rawText.lowercased() == "at"
+            if hasTimes { try advance() }
+            change = hasTimes ? .place(added, times: try term()) : .add(added)
         case .minusEqual:
             try advance()
             change = .subtract(try term())
