@@ -40,7 +40,7 @@ extension NodeCommand {
         ) { (arguments, context) throws(AdminFailure) in
             let member = try participant(context)
             let force = arguments.flag("force", default: false)
-            await context.documents.removeDroppedDatabases(all: true)
+            await context.documents.removeDroppedDatabases(isLeaving: true)
             return try await change(context, context.system.hostID) { done in
                 member.decommission(force: force, done: done)
             }

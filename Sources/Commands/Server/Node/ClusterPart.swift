@@ -398,6 +398,9 @@ extension SchemaNotice {
         edits.compactMap { edit -> SchemaNotice? in
             switch edit {
             case .putKeyspace(let name, _, _):
+                // Only the receipts of a dropped database move, unless their table is changed too.
+                let changesTable = edits.contains { if case .putTable = $0 { true } else { false } }
+                if old.keyspaces[name]?.dropTime != nil, !changesTable { return nil }
                 return SchemaNotice(old.hasKeyspace(name) ? .updated : .created, keyspace: name, target: .keyspace)
             case .dropKeyspace(let name): return SchemaNotice(.dropped, keyspace: name, target: .keyspace)
             case .putTable(let table) where table.databaseDropTime != nil:

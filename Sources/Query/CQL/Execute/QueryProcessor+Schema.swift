@@ -20,7 +20,7 @@ extension QueryProcessor {
         case .access(let access):
             try RoleExecution(processor: self, statement: access, origin: origin, completion: completion).start()
         case .use(let name):
-            guard node.schema.hasKeyspace(name.name) else {
+            guard node.schema.usableKeyspace(name.name) != nil else {
                 // The driver for C++ knows the error by these words, and by nothing before them.
                 return completion(StatementOutcome(.failure(.invalid("Keyspace '\(name.name)' does not exist"))))
             }

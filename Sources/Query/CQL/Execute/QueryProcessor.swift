@@ -313,7 +313,7 @@ package final class QueryProcessor: Sendable {
     /// The request's has to be there even if no name of its statement needs it.
     private func defaultKeyspace(_ named: String?, _ origin: StatementOrigin) throws(CQLError) -> String? {
         guard let named else { return origin.keyspace }
-        guard schema(origin).hasKeyspace(named) else { throw .invalid("Keyspace '\(named)' does not exist") }
+        guard schema(origin).usableKeyspace(named) != nil else { throw .invalid("Keyspace '\(named)' does not exist") }
         return named
     }
 

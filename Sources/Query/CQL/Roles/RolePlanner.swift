@@ -109,7 +109,7 @@ struct RolePlanner {
             switch resource {
             case .table(let keyspace, let name): schema.table(keyspace, name)?.isHiddenFromCQL == false
             case .role(let name): schema.roles[name] != nil
-            default: resource.keyspace.map { schema.hasKeyspace($0) } ?? true
+            default: resource.keyspace.map { schema.usableKeyspace($0) != nil } ?? true
             }
         guard exists else { throw .invalid("Resource \(resource) doesn't exist") }
         return resource

@@ -2,6 +2,7 @@
 
 internal import CQLProtocol
 internal import Model
+internal import Node
 internal import Storage
 
 /// Keyspaces.
@@ -50,7 +51,7 @@ extension SchemaPlanner {
         try protect(name, "ALTER", "<keyspace \(name)>")
         try Self.checkKeyspaceName(name)
         let properties = try Self.properties(statement.properties)
-        guard let old = schema.visibleKeyspaces[name] else {
+        guard let old = schema.usableKeyspace(name) else {
             if statement.ifExists { return .nothing }
             throw .missing(keyspace: name)
         }
@@ -98,7 +99,7 @@ extension SchemaPlanner {
     func drop(_ statement: DropKeyspaceStatement) throws(CQLError) -> SchemaPlan {
         let name = statement.keyspace.name
         try protect(name, "DROP", "<keyspace \(name)>")
-        guard schema.hasKeyspace(name) else {
+        guard schema.usableKeyspace(name) != nil else {
             if statement.ifExists { return .nothing }
             throw .missing(keyspace: name)
         }

@@ -2,6 +2,7 @@
 
 internal import CQLProtocol
 internal import Model
+internal import Node
 internal import Storage
 
 /// User-defined types.
@@ -10,7 +11,7 @@ extension SchemaPlanner {
         let keyspace = try keyspaceName(of: statement.name)
         let name = statement.name.name.name
         try protect(keyspace, "CREATE", "<keyspace \(keyspace)>")
-        guard let existing = schema.visibleKeyspaces[keyspace] else { throw .missing(keyspace: keyspace) }
+        guard let existing = schema.usableKeyspace(keyspace) else { throw .missing(keyspace: keyspace) }
         if existing.types[name] != nil {
             if statement.ifNotExists { return .nothing }
             throw .invalid("A user type with name '\(name)' already exists")

@@ -2,6 +2,7 @@
 
 package import CQLProtocol
 package import Model
+internal import Node
 internal import Storage
 
 /// Turns schema statements into edits of the schema: pure functions over a `Schema` value.
@@ -42,7 +43,12 @@ package struct SchemaPlanner {
         )
         var foreign = ForeignOptions()
         let plan = try Self.plan(try foreign.translate(statement), planner, newID)
-        return SchemaPlan(edits: plan.edits, change: plan.change, warnings: foreign.warnings + plan.warnings)
+        var edits = plan.edits
+        // A new table or type brings the keyspace of a dropped database back for good.
+        if let change = plan.change, change.target != .keyspace, !schema.hasKeyspace(change.keyspace) {
+            edits += schema.keyspaces[change.keyspace]?.endingPlaceholder ?? []
+        }
+        return SchemaPlan(edits: edits, change: plan.change, warnings: foreign.warnings + plan.warnings)
     }
 
     private static func plan(_ statement: Statement, _ planner: SchemaPlanner, _ newID: () -> UUID) throws(CQLError) -> SchemaPlan {
@@ -75,7 +81,7 @@ package struct SchemaPlanner {
         let keyspace = try keyspaceName(of: statement.table)
         let name = statement.table.name.name
         try protect(keyspace, "CREATE", "<keyspace \(keyspace)>")
-        guard let existing = schema.visibleKeyspaces[keyspace] else { throw .missing(keyspace: keyspace) }
+        guard let existing = schema.usableKeyspace(keyspace) else { throw .missing(keyspace: keyspace) }
         // Before the definition is looked at: it needn't be that of the table that is there.
         if existing.tables[name] != nil {
             if statement.ifNotExists { return .nothing }

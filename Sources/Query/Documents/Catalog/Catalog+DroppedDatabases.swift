@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import BSON
+internal import Cluster
 internal import Environment
 internal import Model
 internal import Node
@@ -10,48 +11,76 @@ extension Catalog {
     /// The edits of `dropDatabase`. `CatalogEvents` keeps the history and the receipts of a tracked database.
     func dropping(database keyspace: KeyspaceSchema, in schema: Schema) -> [SchemaEdit] {
         TrackedKeyspace(keyspace.name, in: schema) == nil
-            ? dropping(keyspace: keyspace, in: schema) : [.dropKeyspace(name: keyspace.name)]
+            ? dropping(keyspace: keyspace, in: schema, closesName: node.proxy.isAlone) : [.dropKeyspace(name: keyspace.name)]
     }
 
     /// The edits that drop everything in a keyspace but its receipts, which late attempts of writes must still find.
-    func dropping(keyspace: KeyspaceSchema, in schema: Schema) -> [SchemaEdit] {
+    func dropping(keyspace: KeyspaceSchema, in schema: Schema, closesName: Bool = true) -> [SchemaEdit] {
         let name = keyspace.name
         guard let receipts = keyspace.tables[CollectionTables.receiptsName], isReusable(keyspace) else {
             return [.dropKeyspace(name: name)]
         }
         var edits = CatalogEvents.revokingGrants(on: name, in: schema)
-        guard keyspace.dropTime == nil else { return edits }
+        guard keyspace.dropTime == nil || closesName && schema.usableKeyspace(name) != nil else { return edits }
         // Views go before their tables.
         let tables = keyspace.tables.values.sorted { ($0.view == nil ? 1 : 0, $0.name) < ($1.view == nil ? 1 : 0, $1.name) }
         for table in tables where table !== receipts { edits.append(.dropTable(keyspace: name, name: table.name)) }
         for type in keyspace.types.keys.sorted() { edits.append(.dropType(keyspace: name, name: type)) }
-        return edits + [.putTable(Self.marking(receipts, dropTime: node.environment.clock.secondsSinceEpoch()))]
+        // With the usual replication, the receipts outlast the loss of a node.
+        if keyspace.replication != newReplication, canMoveReceipts {
+            edits.append(.putKeyspace(name: name, replication: newReplication, durableWrites: true))
+        }
+        let now = node.environment.clock.secondsSinceEpoch()
+        return edits + [.putTable(Self.marking(receipts, dropTime: now, closesName: closesName))]
     }
 
     /// Either way the keyspace is a placeholder, which `CREATE KEYSPACE` may define while it is empty.
     ///
     /// - Parameter dropTime: nil when the database is created again.
-    static func marking(_ receipts: TableSchema, dropTime: Int64?) -> TableSchema {
+    static func marking(_ receipts: TableSchema, dropTime: Int64?, closesName: Bool = false) -> TableSchema {
         var options: TableOptions = receipts.options
         options.extensions[TableSchema.dropMark] = dropTime?.description
+        options.extensions[Schema.closedMark] = closesName ? "true" : nil
         options.comment = TableSchema.placeholderComment
         return receipts.changing(options: options)
     }
 
-    /// Whether a new database could take the keyspace over. Moving its receipts to other replicas would wait for a node that is down.
-    private func isReusable(_ keyspace: KeyspaceSchema) -> Bool {
-        if keyspace.replication == newReplication { return true }
-        let owners = node.proxy.otherOwners
-        let replicaCount = node.proxy.replicaCount(of: keyspace.name) ?? 1
-        return (1...owners.count + 1).contains(replicaCount) && owners.allSatisfy(node.proxy.isAlive)
+    private var canMoveReceipts: Bool {
+        let proxy = node.proxy
+        return !proxy.otherOwners.isEmpty && proxy.otherOwners.allSatisfy(proxy.isAlive) && proxy.isEnabled(.replicationChanges)
+            && proxy.members.allSatisfy { !$0.state.isUnderWay }
     }
 
-    /// Removes the keyspaces of dropped databases that are of no more use, or else all of them.
-    fileprivate func removeDroppedDatabases(all: Bool) async throws(DocumentError) {
-        let expiry: Int64 = all ? .max : node.environment.expiryClock.seconds(.short) - Int64(Attempt.lifetime)
+    /// Whether a new database could take the keyspace over. While a node is down, it must work with the replicas that the receipts have.
+    private func isReusable(_ keyspace: KeyspaceSchema) -> Bool {
+        guard let replicaCount = node.proxy.replicaCount(of: keyspace.name) else { return true }
+        let usual = newReplication
+        if keyspace.replication == usual, replicaCount == usual.values.compactMap({ Int($0) }).reduce(0, +) { return true }
+        let owners = node.proxy.otherOwners
+        let downCount = owners.count { !node.proxy.isAlive($0) }
+        return min(replicaCount, owners.count + 1) - downCount > replicaCount / 2
+    }
+
+    /// Gives the receipts of dropped databases a replication that does not need this node.
+    fileprivate func handOverReceipts() async throws(DocumentError) {
+        guard canMoveReceipts, node.schema.keyspaces.values.contains(where: { $0.dropTime != nil }) else { return }
+        let wanted = newReplication(without: node.hostID)
+        try await commit { schema in
+            schema.keyspaces.values.filter { $0.dropTime != nil && $0.replication != wanted }.map(\.name).sorted()
+                .map { SchemaEdit.putKeyspace(name: $0, replication: wanted, durableWrites: true) }
+        }
+    }
+
+    /// Removes the keyspaces of dropped databases that are of no more use, or that would keep this node from leaving.
+    fileprivate func removeDroppedDatabases(isLeaving: Bool) async throws(DocumentError) {
+        let expiry: Int64 = node.environment.expiryClock.seconds(.short) - Int64(Attempt.lifetime)
         let names: @Sendable (Schema) -> [String] = { [self] schema in
-            schema.keyspaces.values.filter { keyspace in keyspace.dropTime.map { $0 < expiry || !isReusable(keyspace) } == true }
-                .map(\.name).sorted()
+            let due = schema.keyspaces.values.filter { keyspace in
+                guard let time = keyspace.dropTime else { return false }
+                let isObstacle = isLeaving && keyspace.replication != newReplication(without: node.hostID)
+                return time < expiry || isObstacle || !isReusable(keyspace)
+            }
+            return due.map(\.name).sorted()
         }
         guard !names(node.schema).isEmpty else { return }
         try await commit { schema in
@@ -68,6 +97,9 @@ extension Catalog {
 extension DocumentService {
     /// Removes the keyspaces that drops have left for their receipts. If that fails, `IndexMaintenance` tries again.
     ///
-    /// - Parameter all: also those whose receipts have not expired, since their replication would keep a node from leaving.
-    package func removeDroppedDatabases(all: Bool) async { try? await catalog.removeDroppedDatabases(all: all) }
+    /// - Parameter isLeaving: whether this node is about to leave the cluster.
+    package func removeDroppedDatabases(isLeaving: Bool) async {
+        if isLeaving { try? await catalog.handOverReceipts() }
+        try? await catalog.removeDroppedDatabases(isLeaving: isLeaving)
+    }
 }

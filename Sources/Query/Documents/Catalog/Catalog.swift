@@ -338,9 +338,11 @@ final class Catalog: Sendable {
     func newID() -> UUID { UUID(random: node.environment.random.next(), node.environment.random.next()) }
 
     /// Up to `replicasMax` replicas in each data center.
-    var newReplication: [String: String] {
+    var newReplication: [String: String] { newReplication(without: nil) }
+
+    func newReplication(without leaver: UUID?) -> [String: String] {
         var nodes: [String: Int] = [:]
-        for record in node.proxy.members where record.state.ownsTokens {
+        for record in node.proxy.members where record.state.ownsTokens && record.id.uuid != leaver {
             nodes[record.location.dataCenter, default: 0] += 1
         }
         guard !nodes.isEmpty else { return ["class": "org.apache.cassandra.locator.SimpleStrategy", "replication_factor": "1"] }

@@ -87,7 +87,7 @@ package final class IndexMaintenance: Sendable {
     private static func runPass(_ host: Host) async {
         let (service, operation) = (host.service, Operation(host.service))
         service.indexMaintenance.catalog.wake(service)
-        if service.node.proxy.isFirstLiveNode { await service.removeDroppedDatabases(all: false) }
+        if service.node.proxy.isFirstLiveNode { await service.removeDroppedDatabases(isLeaving: false) }
         for table in service.node.schema.tables where table.collection != nil && !CollectionTables.isHidden(table) {
             guard table.indexes.count > 1, !Task.isCancelled else { continue }
             do throws(DocumentError) {
