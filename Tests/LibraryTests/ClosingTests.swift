@@ -55,15 +55,16 @@ import TholosEmbedded
 
     @Test func closingLeavesNoDescriptorsThreadsOrDatabases() async throws {
         try await withFolder { folder in
-            var sessions = [try await use("\(folder)/0", round: 1)]
+            var sessions = [try await use(folder, round: 1)]
             let descriptorCount = try descriptors().count
-            // Each round adds SSTables, so a new folder now and then keeps the rounds short.
-            for step in 1..<(isThorough ? 1000 : 6) {
-                sessions.append(try await use("\(folder)/\(step / 15)", round: step % 15 + 1))
-            }
+            for round in 2...(isThorough ? 1000 : 15) { sessions.append(try await use(folder, round: round)) }
             let open = try descriptors().filter { $0.hasPrefix(folder) }
             #expect(open.isEmpty)
             #expect(Witness.count.load(ordering: .relaxed) == 0)
+            // Each round adds at least four SSTables, unless they are compacted.
+            #expect(
+                try FileManager.default.subpathsOfDirectory(atPath: folder).count { $0.hasSuffix(".sst") } < (isThorough ? 200 : 60)
+            )
             // Only the thorough run has the process to itself.
             if isThorough {
                 #expect(try descriptors().count == descriptorCount)

@@ -69,6 +69,13 @@ package struct Levels: Sendable {
                 )
             }
         }
+        // Files of a few partitions rarely overlap, so they would pile up. One slice ensures that their number falls.
+        let chosen = Set(choices.flatMap(\.inputs))
+        let tiny = files.filter { !$0.isBusy && $0.size < settings.minSize / 8 && !chosen.contains($0.number) }
+        if tiny.count >= max(8, 2 * scaling(0).threshold) {
+            let inputs = tiny.sorted { ($0.size, $0.number) < ($1.size, $1.number) }.prefix(settings.runsMax)
+            choices.append(CompactionChoice(reason: .level(0), inputs: inputs.map(\.number), sliceCount: 1))
+        }
         return choices
     }
 
