@@ -68,11 +68,15 @@ private struct RoundTrips {
         #expect(throws: TholosError.self) { try TholosBSON.value("1").decode(Int.self) }
     }
 
-    @Test func aDateStaysInItsMillisecond() throws {
-        for (given, kept) in [
-            (1_798_761_599.9996, 1_798_761_599.999), (1_798_761_599.999999, 1_798_761_599.999), (-0.0004, -0.001),
-        ] {
-            #expect(try stored(Date(timeIntervalSince1970: given)) == Date(timeIntervalSince1970: kept))
+    @Test func aDateFindsTheKeyThatEarlierReleasesStored() async throws {
+        try await withSession(on: .folder) { session in
+            try await session.execute("CREATE TABLE t (at timestamp PRIMARY KEY)")
+            for (seconds, key) in [(1_700_000_000.1236, 1_700_000_000_124), (59.9996, 60_000), (-0.0004, 0)] {
+                let date = Date(timeIntervalSince1970: seconds)
+                try await session.execute("INSERT INTO t (at) VALUES (\(key))")
+                #expect(try await session.fetchOne(Int.self, "SELECT count(*) FROM t WHERE at = ?", arguments: [date]) == 1)
+                #expect(try stored(date) == Date(timeIntervalSince1970: Double(key) / 1000))
+            }
         }
         for milliseconds in 0..<1000 {
             let date = Date(timeIntervalSinceReferenceDate: 8e8 + Double(milliseconds) / 1000)

@@ -141,13 +141,8 @@ extension Date: DirectlyCoded {
         self = value
     }
 
-    /// The whole milliseconds since 1970, rounded down; nil if they exceed 64 bits.
-    package var storedMilliseconds: Int64? {
-        let seconds = timeIntervalSince1970
-        let nearest = (seconds * 1000).rounded()
-        // A Double may lie just below the millisecond that it stands for.
-        return Int64(exactly: nearest / 1000 - seconds > max(5e-7, seconds.ulp) ? nearest - 1 : nearest)
-    }
+    /// The nearest millisecond since 1970; nil if it exceeds 64 bits. Stored keys rely on this rounding, so it must never change.
+    package var storedMilliseconds: Int64? { Int64(exactly: (timeIntervalSince1970 * 1000).rounded()) }
 }
 
 extension URL: DirectlyCoded {
