@@ -71,6 +71,8 @@ extension TholosCollection {
     }
 
     /// Replaces the first document that matches a filter.
+    ///
+    /// A document whose key is its `id` moves to a new `id` in a transaction, unless the filter names `_id`.
     @discardableResult
     public func replaceOne(
         _ filter: TholosBSON,
@@ -82,13 +84,33 @@ extension TholosCollection {
             guard let name = document.first?.name, name.utf8.first == UInt8(ascii: "$") else { return document }
             throw TholosError(.invalidArgument, "a replacement cannot begin with the field \(name); use updateOne for operators")
         }
-        guard upsert, filter["_id"] == nil, Self.isKeyedByID, let id = document.plainID else {
+        guard filter["_id"] == nil, Self.isKeyedByID, let id = document.plainID else {
             return try await update(filter, .document(document), upsert: upsert, isMany: false)
+        }
+        if filter["id"] != TholosBSON(id), let key = try await derivedKey(matching: filter), key != id {
+            guard try activeTransaction() != nil else {
+                do {
+                    return try await session.transaction { try await self.in($0).replaceOne(filter, with: element, upsert: upsert) }
+                } catch {
+                    throw error as? TholosError ?? .cancelled
+                }
+            }
+            try await deleteOne(["_id": ["$eq": TholosBSON(key)]])
+            try await insert(element)
+            return TholosUpdateResult(matched: 1, modified: 1, upsertedID: nil)
         }
         // A stored document may have a generated `_id`, which cannot change. So only a new one gets the key.
         let result = try await update(filter, .document(document), upsert: false, isMany: false)
-        if result.matched > 0 { return result }
+        if result.matched > 0 || !upsert { return result }
         return try await update(filter, .document(document.identified(by: id)), upsert: true, isMany: false)
+    }
+
+    /// The `_id` of the first document that matches a filter, if it equals that document's `id`.
+    private func derivedKey(matching filter: TholosBSON) async throws(TholosError) -> Value? {
+        let query = Value.document(try checked(filter, as: "filter"))
+        let body: Document = ["find": .string(name), "filter": query, "projection": ["id": 1], "limit": 1]
+        let found = try await cursor(.init(body: body, database: database)).take()
+        return found?["_id"] == found?["id"] ? found?["_id"] : nil
     }
 
     /// Changes the first document that matches a filter, and returns it as the update left it; nil if none matches.

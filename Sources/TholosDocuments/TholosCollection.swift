@@ -189,7 +189,7 @@ public struct TholosCollection<Element: Codable & Sendable>: Sendable {
         return copy
     }
 
-    private func activeTransaction() throws(TholosError) -> TholosTransaction? {
+    func activeTransaction() throws(TholosError) -> TholosTransaction? {
         let own = try session.documentSession
         guard let transaction else { return joinsEnclosingTransaction ? .current(of: own) : nil }
         guard transaction.session !== own else { return transaction }

@@ -84,6 +84,11 @@ private struct RoundTrips {
         }
     }
 
+    @Test func aDocumentTellsNullFromAMissingField() throws {
+        struct Patch: Codable, Equatable { var note: String?? }
+        for patch in [Patch(note: .none), Patch(note: .some(nil)), Patch(note: "a")] { #expect(try stored(patch) == patch) }
+    }
+
     @Test func aFieldThatIsEncodedTwiceIsStoredOnce() {
         struct Twice: Encodable {
             enum Key: CodingKey { case a, b }

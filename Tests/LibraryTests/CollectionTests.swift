@@ -23,6 +23,15 @@ import TholosEmbedded
             #expect(try await users.replaceOne(["id": 4], with: User(id: 4), upsert: true).modified == 1)
             for id in 1...5 { #expect(try await users.findOne(id: id) == (id < 5 ? User(id: id) : nil)) }
 
+            #expect(await failure { try await users.replaceOne(["id": 1], with: User(id: 2)) }?.reason == .duplicateKey)
+            for id in [1, 4] {
+                #expect(try await users.replaceOne(["id": .value(id)], with: User(id: id + 10)).modified == 1)
+                #expect(try await users.findOne(id: id) == nil)
+                #expect(try await users.findOne(id: id + 10) == User(id: id + 10))
+            }
+            #expect(try await users.replaceOne(["id": 1], with: User(id: 6)).matched == 0)
+            #expect(try await users.count() == 4)
+
             let visits = session.collection("visits", in: "shop", of: Visit.self)
             try await visits.insert(contentsOf: [Visit(id: 1), Visit(id: 1)])
             #expect(try await visits.findOne(id: 1)?.id == 1)

@@ -142,6 +142,10 @@ private struct ValueDecoder: Decoder, SingleValueDecodingContainer {
     }
 }
 
+private protocol Nullable {}
+
+extension Optional: Nullable {}
+
 private struct FieldDecoder<Key: CodingKey>: KeyedDecodingContainerProtocol {
     private let parent: ValueDecoder
     private let fields: [CodedValue.Field]
@@ -181,6 +185,13 @@ private struct FieldDecoder<Key: CodingKey>: KeyedDecodingContainerProtocol {
     func decode<T: Decodable>(_ type: T.Type, forKey key: Key) throws -> T { try decoder(key, for: type).decode(type) }
     func superDecoder() throws -> any Decoder { try decoder(PathKey("super"), for: Any.self) }
     func superDecoder(forKey key: Key) throws -> any Decoder { try decoder(key, for: Any.self) }
+
+    /// A document has no field for nil, and null for `.some(nil)`.
+    func decodeIfPresent<T: Decodable>(_ type: T.Type, forKey key: Key) throws -> T? {
+        guard let position = position(of: key) else { return nil }
+        if fields[position].value.isNull, parent.isCQL || !(type is any Nullable.Type) { return nil }
+        return .some(try parent.child(fields[position].value, at: key).decode(type))
+    }
 
     // The defaults for 128 bits throw.
     func decode(_ type: Int128.Type, forKey key: Key) throws -> Int128 { try decoder(key, for: type).decode(type) }
