@@ -14,7 +14,7 @@ package enum ExtendedJSON {
 
     /// Reads one value in either mode.
     ///
-    /// It also takes the `$binary`, `$regex` and `$date` of version 1, and `$uuid`.
+    /// It also takes the `$binary` and `$date` of version 1, and `$uuid`.
     ///
     /// A whole number becomes an int32, an int64 or a double, whichever holds it first. Fields keep their order.
     package static func parse(_ text: ByteView) throws(DocumentError) -> Value {
