@@ -130,7 +130,7 @@ struct BackupCommand: ConnectedCommand {
             do {
                 let complete = try BackupSeries(beside: output.store, of: selection, in: BackupOrigin(manifest.cluster, schema))
                 if !incremental { report.warnings += complete.warnings }
-                try complete.prune(keeping: keep, deleted: &deleted)
+                try complete.prune(keeping: keep, from: manifest, deleted: &deleted)
             } catch {
                 report.warnings.append("the backup is complete, but older ones cannot be deleted: \(AdminError(error, state: nil))")
             }

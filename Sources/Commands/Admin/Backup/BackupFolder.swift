@@ -302,7 +302,12 @@ extension AdminError {
             case BackupError.damaged(let path, let text):
                 .refused(AdminFailure(.failed, "\(path) is damaged: \(text); copy the backup again"))
             case BackupError.otherCluster(let path):
-                .refused(AdminFailure(.failed, "the backup in \(path) is of another cluster; check --host, or name a new folder"))
+                .refused(
+                    AdminFailure(
+                        .failed,
+                        "the backup in \(path) is of another cluster, or has writes that this one lacks; check --host, or name a new folder"
+                    )
+                )
             case let failure as AdminFailure: .refused(failure)
             default: .refused(AdminFailure(.failed, "\(error)"))
             }

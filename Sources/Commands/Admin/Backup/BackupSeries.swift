@@ -76,17 +76,18 @@ struct BackupSeries {
     }
 
     /// Deletes all but the newest `count`, except those that a remaining backup needs or whose history reaches into their time.
-    /// The newest one with users and roles stays too.
+    /// The newest one with users and roles stays too. Those that are dated after `made` stay and do not count, since a clock may be wrong.
     ///
     /// `deleted` gets the paths, also if a later deletion fails.
-    func prune(keeping count: Int, deleted: inout [String]) throws {
+    func prune(keeping count: Int, from made: BackupManifest, deleted: inout [String]) throws {
+        let count = min(count, members.count) + (members.firstIndex { $0.manifest.id == made.id } ?? 0)
         guard members.count > count else { return }
         guard problems.isEmpty else { throw BackupError.wrongFolder("one that cannot be read may need them: \(problems[0])") }
         let oldestKept = members[count - 1].manifest.times?.end ?? .min
         // A running follower is always some seconds behind the newest backup, and in S3 no lock protects it.
         let followerLag: Int64 = 120_000_000
         var kept = Array(members.prefix(count)) + others
-        kept += members.filter(\.hasRoles).prefix(1)
+        kept += members.filter { $0.hasRoles && $0.manifest.created <= made.created }.prefix(1)
         kept += members.filter { $0.folder.store.child(HistoryLog.folderName).isLink }
         for member in members.dropFirst(count) {
             let end = try HistoryLog(member.folder, member.manifest)?.segments.last?.end

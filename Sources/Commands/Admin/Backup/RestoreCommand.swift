@@ -135,7 +135,7 @@ struct RestoreCommand: ConnectedCommand {
         let time = at == Self.latest ? try Self.end(of: backup) : at
         let cut = try await historyTime(of: time, in: backup, client)
         let source = try await open(backup, at: cut, client)
-        let options = cut == time ? "--at" : "--cluster-time --at"
+        let options = cut == time && !clusterTime ? "--at" : "--cluster-time --at"
         let again = cut.map { "Run the command again with \(options) \(ClusterTime.text($0))" } ?? "Run the command again"
         let outline = try RestoreOutline(names, at: time, problems: source.problems)
         if let backup, !allowOlder { try outline.requireNoLaterChanges(in: backup) }

@@ -60,7 +60,10 @@ struct ClusterSnapshots: Sendable {
         var outcomes = try await run(.restore(request), state: unchanged).filter { !$0.outcome.parts.isEmpty }
         let tables = Dictionary(grouping: outcomes.flatMap(\.outcome.parts), by: \.table).sorted { $0.key < $1.key }
         var restored = SnapshotRestored(tables: tables.map(\.key), sstables: 0, milliseconds: 0)
-        let lines = Dictionary(outcomes.flatMap { $0.outcome.restored?.plan ?? [] }.map { ($0.table, $0) }) { first, _ in first }
+        // The nodes may have taken it at different times, of which the plan shows the earliest.
+        let lines = Dictionary(outcomes.flatMap { $0.outcome.restored?.plan ?? [] }.map { ($0.table, $0) }) {
+            $0.definition <= $1.definition ? $0 : $1
+        }
         restored.plan = lines.values.sorted { $0.table < $1.table }
         var partial: [String] = []
         for (table, parts) in tables {
