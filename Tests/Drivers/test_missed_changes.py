@@ -55,6 +55,8 @@ def test_writes_after_a_missed_change_are_kept(nodes):
         east,
         "CREATE MATERIALIZED VIEW k.by_c AS SELECT * FROM k.truncated WHERE k IS NOT NULL AND c IS NOT NULL PRIMARY KEY (c, k)",
         COUNTS,
+        TABLE.format("retyped"),
+        "CREATE TABLE east.hinted (k int PRIMARY KEY)",
     )
     with pymongo.MongoClient(f"{nodes.net}.1", 27017, directConnection=True) as client:
         for database in (client.k, client.west):
@@ -71,6 +73,13 @@ def test_writes_after_a_missed_change_are_kept(nodes):
     east.execute("DROP TABLE k.counts")
     with pytest.raises(ConfigurationException, match="recreate k.counts while a quorum"):
         east.execute(COUNTS)
+    run(east, "TRUNCATE east.hinted", "ALTER TABLE k.retyped DROP v")
+    with pytest.raises(ConfigurationException, match="column v to k.retyped while a quorum"):
+        east.execute("ALTER TABLE k.retyped ADD v int")
+    run(east, "ALTER TABLE k.retyped ADD v text", "DROP TABLE k.retyped")
+    for old, new in (("v text", "v int"), ("c int", "c bigint")):
+        with pytest.raises(ConfigurationException, match="recreate k.retyped while a quorum"):
+            east.execute(TABLE.format("retyped").replace(old, new))
     for name, statements in changes.items():
         run(east, *statements, *(f"INSERT INTO k.{name} (k, c, v) VALUES ({key}, 0, 'east')" for key in (2, 3, 4)))
     for number in (1, 2, 3):
@@ -81,13 +90,18 @@ def test_writes_after_a_missed_change_are_kept(nodes):
     for name in changes:
         run(west, f"INSERT INTO k.{name} (k, c) VALUES (0, 0)", f"INSERT INTO k.{name} (k, c, v) VALUES (1, 0, 'west')")
         run(west, f"DELETE FROM k.{name} WHERE k = 3", f"DELETE FROM k.{name} WHERE k = 4 AND c >= 0")
+        for key, timestamp in ((5, 1), (6, 2**62)):
+            west.execute(f"INSERT INTO k.{name} (k, c, v) VALUES ({key}, 0, 'west') USING TIMESTAMP {timestamp}")
+    nodes.connect(4, level=ConsistencyLevel.ANY).execute("INSERT INTO east.hinted (k) VALUES (1)")
     for number in (1, 2, 3):
         nodes.run("start", number)
     wait_until_all_are_up(nodes)
 
     east = nodes.connect(1, level=ConsistencyLevel.ALL)
+    wait_for_value(lambda: rows(east, "SELECT k FROM east.hinted"), [(1,)])
+    expected = [(0, None), (1, "west"), (2, "east"), (5, "west"), (6, "west")]
     for name in [*changes, "by_c"]:
-        wait_for_value(lambda name=name: rows(east, f"SELECT k, v FROM k.{name}"), [(0, None), (1, "west"), (2, "east")])
+        wait_for_value(lambda name=name: rows(east, f"SELECT k, v FROM k.{name}"), expected)
     wait_for(lambda: "late-writes" not in admin(nodes, 4, "listsnapshots"))
     east.execute(COUNTS)
 

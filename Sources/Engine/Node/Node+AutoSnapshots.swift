@@ -75,14 +75,6 @@ extension Node {
         _ = try? snapshots.clear { folders.contains($0.folder) }
     }
 
-    /// Reads the definitions of dropped tables from their snapshots, because clients' prepared statements outlive a restart.
-    func recallDroppedTables() {
-        guard options.autoSnapshots != nil, !options.isEmbedded else { return }
-        let dropped = ((try? snapshots.list()) ?? []).filter { $0.isAutomatic && $0.name.hasPrefix("dropped-") }
-        let latest = dropped.sorted { $0.createdAt ?? 0 < $1.createdAt ?? 0 }.suffix(Predecessors.droppedMax)
-        predecessors.note(latest.compactMap { try? SnapshotRanges.table(in: $0.folder, environment.fileSystem) }, epoch: 0)
-    }
-
     /// Takes those snapshots away, now and then, that tables have left behind long enough ago.
     func clearExpiredSnapshots() {
         guard let lifetime = options.autoSnapshots?.lifetime else { return }

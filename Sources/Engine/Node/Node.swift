@@ -307,12 +307,10 @@ package final class Node: Sendable {
             shard.prepare(for: new)
             finish(nil)
         }, done: { [self] _ in
-            let epoch = coordinator?.view.epoch ?? 0
             // Another that came after it may have overtaken it.
             published.withLock { schema in
                 if new.epoch > schema.epoch {
                     removals.note(from: schema, to: new, at: environment.clock.monotonicNanoseconds())
-                    predecessors.note(from: schema, to: new, epoch: epoch)
                     schema = new
                 }
                 publishedEpoch.store(schema.epoch, ordering: .releasing)
@@ -339,6 +337,7 @@ package final class Node: Sendable {
         _ plan: (Schema) throws(Failure) -> [SchemaEdit],
         _ version: UUID
     ) throws(SchemaChangeError<Failure>) -> (old: Schema, new: Schema) {
+        let epoch = coordinator?.view.epoch ?? 0
         let outcome: Result<(old: Schema, new: Schema), SchemaChangeError<Failure>> =
             state.withLock { state in
                 let old = state.schema
@@ -357,6 +356,7 @@ package final class Node: Sendable {
                     return .failure(.storage(error))
                 }
                 for edit in edits { state.schema.apply(edit, version: version) }
+                notePredecessors(from: old, to: state.schema, epoch: epoch)
                 return .success((old, state.schema))
             }
         return try outcome.get()

@@ -160,7 +160,7 @@ def test_a_table_that_is_recreated_after_a_restart_gives_statements_a_new_id(new
     cql(node, f"CREATE KEYSPACE shop {replication(1)}")
 
     def statement_id(kind):
-        cql(node, f"CREATE TABLE shop.prices (id int PRIMARY KEY, price {kind})", "INSERT INTO shop.prices (id) VALUES (1)")
+        cql(node, f"CREATE TABLE shop.prices (id int PRIMARY KEY, price {kind})")
         with Cluster(["127.0.0.1"], port=node.cql_port, protocol_version=4, schema_metadata_enabled=False) as cluster:
             return cluster.connect().prepare("UPDATE shop.prices SET price = ? WHERE id = 1").query_id
 

@@ -40,13 +40,24 @@ extension ClusterMember {
             guard isReplaced || table.collection != nil else { continue }
             if let reason = refusal(to: "remove the data of", table, without: absent) { return reason }
         }
-        for case .putTable(let table) in edits where table.isWrittenByClients && table.collection == nil && losesWrites(table) {
-            guard schema.table(table.keyspace, table.name) == nil, let drop = node.predecessors.lastDropped(namedAs: table) else {
-                continue
+        let silent = absent.filter { !coordinator.isReachable($0) || coordinator.silentNodes.contains($0) }
+        func unaware(of drop: Predecessors.Dropped) -> [NodeID] { silent.filter { adoption.ofOthers[$0] ?? 0 < drop.epoch } }
+        for case .putTable(let table) in edits where table.isWrittenByClients && table.collection == nil {
+            guard let current = schema.table(table.keyspace, table.name) else {
+                guard let drop = node.predecessors.lastDropped(namedAs: table),
+                    losesWrites(table) || !LateWriteFilter.keepsWrites(from: drop.table, to: table),
+                    let reason = refusal(to: "recreate", table, without: unaware(of: drop))
+                else { continue }
+                return reason
             }
-            let unaware = absent.filter { adoption.ofOthers[$0] ?? 0 < drop.epoch }
-            let silent = unaware.filter { !coordinator.isReachable($0) || coordinator.silentNodes.contains($0) }
-            if let reason = refusal(to: "recreate", table, without: silent) { return reason }
+            for column in table.columns where current.column(id: column.id) == nil {
+                // A column that gets its old id back keeps its late cells.
+                guard let drop = node.predecessors.last(where: { $0.id == table.id && $0.column(column.name) != nil }),
+                    drop.table.column(column.name)?.id != column.id,
+                    let reason = refusal(to: "add the dropped column \(column.name) to", table, without: unaware(of: drop))
+                else { continue }
+                return reason
+            }
         }
         return nil
     }

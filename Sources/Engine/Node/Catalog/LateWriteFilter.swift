@@ -1,15 +1,24 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import Bytes
+internal import Environment
 internal import Model
 internal import Storage
 
 /// Picks the cells and tombstones of a period from a table's rows, and rewrites them for its successor.
 struct LateWriteFilter: Sendable {
+    /// How far a client's clock may be ahead, in microseconds. A later timestamp does not tell when its write was made.
+    static let clockLeadMax: Int64 = 10_000_000
+    /// A write that is stamped within so many microseconds before a change may precede it, whatever this node's clock says.
+    private static let clockSkewMax: Int64 = 60_000_000
+
     private let translation: RowTranslation
     private let start: Int64
     private let end: Int64
+    /// Whether the writes are known to have arrived after `start`, so that timestamps from no clock count as late too.
+    private var hasArrivedLate: Bool = false
 
+    var target: TableSchema { translation.target }
     var keyspace: String { translation.target.keyspace }
 
     /// Nil if the successor has another primary key. Columns that it lacks, or has with another type, are left out.
@@ -27,6 +36,22 @@ struct LateWriteFilter: Sendable {
         self.end = end
     }
 
+    /// For a hint that was made at `since`, in seconds since 1970; nil unless its table had been replaced in the node's absence.
+    init?(forHintTo storageID: UUID, since: Int64, in schema: Schema, of node: Node) {
+        guard schema.table(storageID: storageID) == nil, !node.environment.planted.contains(.dropLateWrites),
+            let source = node.predecessors.last(where: { $0.storageID == storageID })?.table,
+            let (target, time) = node.successor(of: source, in: schema), since >= time / 1_000_000
+        else { return nil }
+        self.init(from: source, to: target, after: time, until: time + Self.clockLeadMax)
+        hasArrivedLate = since > time / 1_000_000
+    }
+
+    /// Whether every write that is valid in both tables can be handed on.
+    static func keepsWrites(from source: TableSchema, to target: TableSchema) -> Bool {
+        guard source.takesLateWrites, let filter = Self(from: source, to: target, after: 0, until: 0) else { return false }
+        return source.columns.allSatisfy { target.column($0.name) == nil || filter.translation.columnIDs[$0.id] != nil }
+    }
+
     /// A write for each entry that has a late part, or several if it is larger than `sizeMax` bytes.
     func writes(of mutation: [UInt8], sizeMax: Int) throws(MalformedBytes) -> [RowTranslation.Write] {
         var writes: [RowTranslation.Write] = []
@@ -42,9 +67,11 @@ struct LateWriteFilter: Sendable {
         return writes
     }
 
-    private func isLate(_ timestamp: Int64) -> Bool { timestamp > start && timestamp <= end }
+    private func isLate(_ timestamp: Int64) -> Bool {
+        timestamp > start ? hasArrivedLate || timestamp <= end : hasArrivedLate && timestamp < start - Self.clockSkewMax
+    }
 
-    private func latePart(of value: ByteView, at key: ByteView) throws(MalformedBytes) -> [UInt8]? {
+    func latePart(of value: ByteView, at key: ByteView) throws(MalformedBytes) -> [UInt8]? {
         if value[0] & EntryHeader.marker != 0 {
             return isLate(try RangeDeletion(start: key, value: value).deletion.timestamp) ? value.array : nil
         }

@@ -15,8 +15,6 @@ struct LateWrites: Sendable {
 
     fileprivate static let snapshotPrefix: String = "late-writes"
     private static let concurrentWrites: Int = 128
-    /// How far a client's clock may be ahead, in microseconds. A later timestamp does not tell when its write was made.
-    private static let clockLeadMax: Int64 = 10_000_000
     private static let retryDelays: ClosedRange<UInt64> = 1_000_000_000...60_000_000_000
 
     let node: Node
@@ -27,31 +25,52 @@ struct LateWrites: Sendable {
     /// - Parameter isFirst: whether the node has just started, so that snapshots of an earlier run may be left.
     func follow(_ wanted: Schema, isFirst: Bool, done: @escaping @Sendable (Result<[SchemaEdit], StorageError>) -> Void) {
         let isPlanted = node.environment.planted.contains(.dropLateWrites)
-        let tables = isPlanted ? [] : node.schema.tables.filter { successor(of: $0, in: wanted) != nil }
-        save(tables) { error in
+        let tables = isPlanted ? [] : node.schema.tables.filter { node.successor(of: $0, in: wanted) != nil }
+        let dropped = isPlanted ? [] : droppedTables(recreatedIn: wanted)
+        save(tables, dropped: dropped) { error in
             if let error { return done(.failure(error)) }
             node.follow(wanted) { result in
-                if case .success = result, isFirst || !tables.isEmpty { replayAll() }
+                if case .success = result, isFirst || !tables.isEmpty || !dropped.isEmpty { replayAll() }
                 done(result)
             }
         }
     }
 
-    /// The table that replaced another while this node was absent, and when it did.
-    private func successor(of table: TableSchema, in schema: Schema) -> (table: TableSchema, time: Int64)? {
-        guard schema.table(storageID: table.storageID) == nil, table.takesLateWrites,
-            let next = schema.table(table.keyspace, table.name)
-        else { return nil }
-        return next.options.lineage.absentNodes[node.hostID].map { (next, $0) }
+    /// The tables that this node dropped before it learned that they had been created again in its absence.
+    private func droppedTables(recreatedIn wanted: Schema) -> [TableSchema] {
+        let schema = node.schema
+        return wanted.tables
+            .filter { $0.options.lineage.absentNodes[node.hostID] != nil && schema.table($0.keyspace, $0.name) == nil }
+            .compactMap { node.predecessors.lastDropped(namedAs: $0)?.table }
     }
 
-    private func save(_ tables: [TableSchema], done: @escaping @Sendable (StorageError?) -> Void) {
-        guard !tables.isEmpty else { return done(nil) }
+    /// Copies the automatic snapshot of a dropped table, which must outlast the replay.
+    private func copySnapshot(of table: TableSchema) throws(FileError) {
+        let fileSystem = node.environment.fileSystem
+        let folder = "\(node.files.folder(table))/snapshots"
+        guard try fileSystem.kind(folder) != nil else { return }
+        let names = try fileSystem.list(folder).filter { $0.hasSuffix("-" + table.folderName) }
+        guard let source = names.filter({ $0.hasPrefix("dropped-") }).max(),
+            !names.contains(where: { $0.hasPrefix(Self.snapshotPrefix) })
+        else { return }
+        let copy = "\(folder)/\(Self.snapshotPrefix)-\(node.environment.clock.microsecondsSinceEpoch() / 1000)-\(table.folderName)"
+        try fileSystem.createDirectoryDurably(copy + ".tmp")
+        for name in try fileSystem.list("\(folder)/\(source)") {
+            try fileSystem.linkOrCopy("\(folder)/\(source)/\(name)", to: "\(copy).tmp/\(name)")
+        }
+        try fileSystem.syncDirectory(copy + ".tmp")
+        try fileSystem.rename(copy + ".tmp", to: copy)
+        try fileSystem.syncDirectory(folder)
+    }
+
+    private func save(_ tables: [TableSchema], dropped: [TableSchema], done: @escaping @Sendable (StorageError?) -> Void) {
+        guard !tables.isEmpty || !dropped.isEmpty else { return done(nil) }
         node.refuseWrites(to: tables.map(\.storageID)) {
             node.flush(tables.map(\.storageID)) { error in
                 if let error { return done(error) }
                 node.environment.reading.execute {
                     do throws(FileError) {
+                        for table in dropped { try copySnapshot(of: table) }
                         for table in tables {
                             let saved = Snapshots.Table(
                                 schema: table,
@@ -102,10 +121,10 @@ struct LateWrites: Sendable {
         let schema = node.schema
         guard schema.table(storageID: contents.table.storageID) == nil else { return done(nil) }
         // Without a successor, the table was emptied again with this node's knowledge.
-        guard let (target, time) = successor(of: contents.table, in: schema),
+        guard let (target, time) = node.successor(of: contents.table, in: schema),
             case let late = try contents.written(after: time, fileSystem: fileSystem), !late.files.isEmpty
         else { return try remove(facts, done) }
-        let end = (facts.createdAt ?? time) + Self.clockLeadMax
+        let end = (facts.createdAt ?? time) + LateWriteFilter.clockLeadMax
         guard let filter = LateWriteFilter(from: contents.table, to: target, after: time, until: end) else {
             node.tasks.tell(
                 "\(target.qualifiedName) was recreated with another key; writes to the old one remain in \(facts.folder)"

@@ -1,21 +1,19 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import Bytes
 internal import Model
 import Synchronization
 
-/// Gives new definitions of CQL tables their `TableLineage`, and remembers the latest dropped tables for that.
+/// Gives new definitions of CQL tables their `TableLineage`, and remembers the latest dropped definitions.
+///
+/// Prepared statements and hints outlive a restart, so those are kept in a file (docs/formats/replica-notes.md).
 final class Predecessors: Sendable {
     static let droppedMax: Int = 1024
 
-    /// A table, and the cluster's epoch when this node dropped it.
+    /// A table, and the cluster's epoch when this node dropped it or one of its columns.
     typealias Dropped = (table: TableSchema, epoch: UInt64)
 
     private let dropped: Mutex<[Dropped]> = Mutex([])
-
-    func note(from old: Schema, to new: Schema, epoch: UInt64) {
-        let gone = new.changes(since: old).old.filter { $0.collection == nil && new.table($0.keyspace, $0.name) == nil }
-        note(gone, epoch: epoch)
-    }
 
     func note(_ gone: [TableSchema], epoch: UInt64) {
         dropped.withLock { tables in
@@ -24,8 +22,27 @@ final class Predecessors: Sendable {
         }
     }
 
-    func lastDropped(namedAs table: TableSchema) -> Dropped? {
-        dropped.withLock { $0.last { $0.table.keyspace == table.keyspace && $0.table.name == table.name } }
+    func last(where isWanted: (TableSchema) -> Bool) -> Dropped? { dropped.withLock { $0 }.last { isWanted($0.table) } }
+
+    func lastDropped(namedAs table: TableSchema) -> Dropped? { last { $0.keyspace == table.keyspace && $0.name == table.name } }
+
+    func encode(to writer: inout ByteWriter) {
+        writer.append(UInt8(1))
+        for (table, epoch) in dropped.withLock({ $0 }) {
+            writer.appendBigEndian(epoch)
+            var definition = ByteWriter()
+            table.encode(to: &definition)
+            writer.appendLengthPrefixed(definition.view)
+        }
+    }
+
+    func read(from reader: inout ByteReader) throws(MalformedBytes) {
+        guard try reader.readByte() == 1 else { throw MalformedBytes(offset: 0, expected: "format 1") }
+        while !reader.isAtEnd {
+            let epoch: UInt64 = try reader.readBigEndian()
+            var definition = ByteReader(try reader.readLengthPrefixed())
+            note([try TableSchema.decode(from: &definition)], epoch: epoch)
+        }
     }
 
     /// - Parameter isEnabled: whether the feature level allows a lineage. A restored definition may bring one along.

@@ -1,0 +1,55 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Bytes
+internal import Cluster
+internal import Environment
+package import Model
+internal import Storage
+
+extension Node {
+    private var predecessorsFile: CheckedFile { CheckedFile("\(options.dataDirectory)/predecessors", environment.fileSystem) }
+
+    /// Records the definitions that clients, hints or absent nodes may still use after a change. One call at a time.
+    func notePredecessors(from old: Schema, to new: Schema, epoch: UInt64) {
+        let gone = new.changes(since: old).old.filter { table in
+            guard table.collection == nil else { return false }
+            guard let next = new.table(table.keyspace, table.name) else { return true }
+            return successor(of: table, in: new) != nil || table.columns.contains { next.column(id: $0.id) == nil }
+        }
+        predecessors.note(gone, epoch: epoch)
+        guard !gone.isEmpty, !options.isEmbedded else { return }
+        var contents = ByteWriter()
+        predecessors.encode(to: &contents)
+        if let failure = predecessorsFile.write(contents.view) { tasks.tell(failure) }
+    }
+
+    func recallDroppedTables() {
+        guard !options.isEmbedded else { return }
+        if let failure = predecessorsFile.read(predecessors.read) { tasks.tell(failure) }
+        guard options.autoSnapshots != nil, predecessors.last(where: { _ in true }) == nil else { return }
+        // Earlier releases left only snapshots.
+        let dropped = ((try? snapshots.list()) ?? []).filter { $0.isAutomatic && $0.name.hasPrefix("dropped-") }
+        let latest = dropped.sorted { $0.createdAt ?? 0 < $1.createdAt ?? 0 }.suffix(Predecessors.droppedMax)
+        predecessors.note(latest.compactMap { try? SnapshotRanges.table(in: $0.folder, environment.fileSystem) }, epoch: 0)
+    }
+
+    /// The table that replaced another while this node was absent, and when it did.
+    func successor(of table: TableSchema, in schema: Schema) -> (table: TableSchema, time: Int64)? {
+        guard schema.table(storageID: table.storageID) == nil, table.takesLateWrites,
+            let next = schema.table(table.keyspace, table.name)
+        else { return nil }
+        return next.options.lineage.absentNodes[hostID].map { (next, $0) }
+    }
+
+    /// A warning for each column that gets another type while the feature level cannot make its old statements fail.
+    package func retypingWarnings(for edits: [SchemaEdit], of schema: Schema) -> [String] {
+        guard !proxy.isEnabled(.tableLineage) else { return [] }
+        return predecessors.completing(edits, of: schema, isEnabled: true).flatMap { edit -> [String] in
+            guard case .putTable(let table) = edit else { return [] }
+            return table.columns.filter { table.options.lineage.firstTypes[$0.name] != nil }.map {
+                "Column \($0.name) of \(table.qualifiedName) had another type. Below feature level 5, statements that were"
+                    + " prepared for that type store wrong values: restart the clients that use it"
+            }
+        }
+    }
+}
