@@ -32,6 +32,23 @@ def test_old_markers_fail(session, change):
     assert texts(session, "SELECT other FROM t") == ["7"]
 
 
+def test_a_marker_with_the_name_of_another_column_fails(session):
+    run(session, "CREATE TABLE t (k int PRIMARY KEY, price int, cost float)")
+    old = session.prepare("UPDATE t SET price = :cost WHERE k = 0")
+    run(session, *READD)
+    with pytest.raises(DriverException, match="ID mismatch"):
+        session.execute(old, [1999])
+
+
+def test_each_definition_of_a_type_has_its_own_statements(session):
+    ids = set()
+    for kind in ("text", "int", "float"):
+        run(session, f"CREATE TYPE money (cents {kind})", TABLE.format("frozen<money>"))
+        ids.add(session.prepare("INSERT INTO t (k, price) VALUES (0, ?)").query_id)
+        run(session, "DROP TABLE t", "DROP TYPE money")
+    assert len(ids) == 3
+
+
 def test_statements_outlive_changes_that_keep_their_types(session):
     run(session, "CREATE TYPE money (cents int)", TABLE.format("frozen<money>"))
     insert = session.prepare("INSERT INTO t (k, price) VALUES (0, ?)")

@@ -56,6 +56,9 @@ def test_writes_after_a_missed_change_are_kept(nodes):
         "CREATE MATERIALIZED VIEW k.by_c AS SELECT * FROM k.truncated WHERE k IS NOT NULL AND c IS NOT NULL PRIMARY KEY (c, k)",
         COUNTS,
         TABLE.format("retyped"),
+        TABLE.format("dropped"),
+        "INSERT INTO k.dropped (k, c) VALUES (0, 0)",
+        "DROP TABLE k.dropped",
         "CREATE TABLE east.hinted (k int PRIMARY KEY)",
     )
     with pymongo.MongoClient(f"{nodes.net}.1", 27017, directConnection=True) as client:
@@ -73,7 +76,7 @@ def test_writes_after_a_missed_change_are_kept(nodes):
     east.execute("DROP TABLE k.counts")
     with pytest.raises(ConfigurationException, match="recreate k.counts while a quorum"):
         east.execute(COUNTS)
-    run(east, "TRUNCATE east.hinted", "ALTER TABLE k.retyped DROP v")
+    run(east, TABLE.format("dropped"), "TRUNCATE east.hinted", "ALTER TABLE k.retyped DROP v")
     with pytest.raises(ConfigurationException, match="column v to k.retyped while a quorum"):
         east.execute("ALTER TABLE k.retyped ADD v int")
     run(east, "ALTER TABLE k.retyped ADD v text", "DROP TABLE k.retyped")
@@ -103,6 +106,7 @@ def test_writes_after_a_missed_change_are_kept(nodes):
     for name in [*changes, "by_c"]:
         wait_for_value(lambda name=name: rows(east, f"SELECT k, v FROM k.{name}"), expected)
     wait_for(lambda: "late-writes" not in admin(nodes, 4, "listsnapshots"))
+    assert rows(east, "SELECT k FROM k.dropped") == []
     east.execute(COUNTS)
 
 

@@ -14,7 +14,7 @@ extension Schema {
             guard let table = table(marker.keyspace, marker.table), case let firstTypes = table.options.lineage.firstTypes,
                 !firstTypes.isEmpty
             else { continue }
-            if let column = table.column(marker.name), name == nil || column.type == marker.type {
+            if let column = table.column(marker.name), name == nil {
                 if firstTypes[column.name] != nil { found.insert(column) }
             } else if !marker.name.hasPrefix("["), searched.insert(table.id).inserted {
                 // Elements, fields, arguments and named markers do not tell their column, so every column in the text counts.
