@@ -8,6 +8,8 @@ import subprocess
 import time
 
 import pytest
+from cassandra import ConsistencyLevel
+from cassandra.query import SimpleStatement
 from cql_frames import QUERY, RESULT, STARTUP, frame
 from node import Node
 from ports import free_port
@@ -201,3 +203,18 @@ def test_writes_that_a_lone_node_stamps_keep_their_order_when_its_clock_is_set_b
             assert lone.run(f"SELECT v FROM {table} WHERE p = 0") == [(value,)], statement
         lone.run(f"DELETE FROM {table} WHERE p IN (0, 1)", by_node=True)
         assert lone.run(f"SELECT v FROM {table}") == []
+
+
+@pytest.mark.parametrize("cdc", ["false", "true"])
+def test_a_conditional_batch_wins_over_future_rows_that_no_condition_reads(pair, cdc):
+    pair.run("CREATE KEYSPACE IF NOT EXISTS two WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 2}")
+    table = f"two.unread_{cdc}"
+    pair.run(f"CREATE TABLE {table} (p int, c int, v int, PRIMARY KEY (p, c)) WITH cdc = {cdc}")
+    future = int(time.time() + DAY) * 1_000_000
+    writes = [(f"UPDATE {table} SET v = 2 WHERE c = 1", [(2,)]), (f"DELETE FROM {table} WHERE c > 0", [])]
+    for key, (write, expected) in enumerate(writes * 3):
+        insert = f"INSERT INTO {table} (p, c, v) VALUES ({key}, %d, 1)"
+        pair.session.execute(SimpleStatement(f"{insert % 1} USING TIMESTAMP {future}", consistency_level=ConsistencyLevel.ALL))
+        batch = f"BEGIN BATCH {insert % 0} IF NOT EXISTS; {write} AND p = {key}; APPLY BATCH"
+        assert pair.session.execute(SimpleStatement(batch, consistency_level=ConsistencyLevel.ALL)).one()[0]
+        assert pair.run(f"SELECT v FROM {table} WHERE p = {key} AND c = 1") == expected

@@ -2,6 +2,7 @@
 """`tholos import` stores what a file means, or says why it cannot: values, names, proposals and the options of writes."""
 
 import pathlib
+import random
 import subprocess
 import sys
 import time
@@ -331,6 +332,9 @@ def test_lists_with_write_times_can_be_imported_again_and_caught_up(fresh_node, 
         ("[a,b,c]", "10", "[a,x,c]", "[10,20,10]", "axc"),
         ("[a,b]", "[10,20]", "[c]", "30", "c"),
         ("[a,b]", "10", "[a,b,c,d]", "[10,10,20,30]", "abcd"),
+        ("[a,b,c]", "10", "[a,c]", "10", "ac"),
+        ("[a,b,c,d]", "10", "[b,x,d]", "[10,20,10]", "bxd"),
+        ("[a,b]", "10", "[x,b]", "[20,10]", "xb"),
     ]
     for name, start in [("early", 0), ("late", 2)]:
         lines = [f"{key},1" + f',"{row[start]}","{row[start + 1]}"' * 2 for key, row in enumerate(exports)]
@@ -351,3 +355,27 @@ def test_a_repeated_import_keeps_later_changes_of_a_list(session, load, cdc):
         session.execute(f"UPDATE t SET l = {change} WHERE id = 1")
     load("t", 'id,l\n1,"[1,2,3]"\n', "--timestamp", 1_700_000_000_000_000)
     assert rows(session, "SELECT l FROM t") == [([0, 1, 3, 4],)]
+
+
+def test_catching_up_gives_the_lists_of_the_source(fresh_node, copies):
+    session, load = copies
+    draw = random.Random(1)
+    lists = [[(draw.randrange(3), 10) for _ in range(5)] for _ in range(60)]
+    for way in ["node", "folder"]:
+        session.execute(f"CREATE TABLE k.t_{way} (p int PRIMARY KEY, l list<int>)")
+        for key, elements in enumerate(lists[:30]):
+            session.execute(f"INSERT INTO k.t_{way} (p, l) VALUES ({key}, {[value for value, _ in elements]}) USING TIMESTAMP 10")
+    for export in range(5):
+        lines = [f'{key},"{[value for value, _ in each]}","{[at for _, at in each]}"' for key, each in enumerate(lists)]
+        (fresh_node.folder / f"{export}.csv").write_text("\n".join(["p,l,writetime(l)", *lines]))
+        expected = [(key, [value for value, _ in each], [at for _, at in each]) for key, each in enumerate(lists)]
+        for elements in lists:
+            for step in range(2):
+                if len(elements) > 2:
+                    del elements[draw.randrange(len(elements))]
+                new = [(draw.randrange(3), 20 + 10 * export + step) for _ in range(2)]
+                index = draw.randrange(len(elements))
+                elements[:] = draw.choice([new + elements, elements + new, elements[:index] + new[:1] + elements[index + 1 :]])
+    session = load([("t", f"{export}.csv") for export in [0, 1, 2, 3, 4, 4]])
+    for way in ["node", "folder"]:
+        assert rows(session, f"SELECT p, l, writetime(l) FROM t_{way}") == expected

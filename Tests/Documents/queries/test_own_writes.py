@@ -59,3 +59,18 @@ def test_the_ids_of_consecutive_writes_ascend_across_nodes(cluster):
                 db.command("insert", "c", documents=[{"number": number}])
         assert [each["number"] for each in db.c.find().sort("_id")] == list(range(18))
         db.client.drop_database(db.name)
+
+
+@pytest.mark.parametrize("limit", [0, 8])
+def test_later_batches_of_a_near_query_have_current_versions(db, limit):
+    db.shops.create_index([("at", "2dsphere")])
+    db.shops.insert_many({"_id": key, "at": [key / 100_000, 0], "open": True} for key in range(12))
+    near = {"$near": {"$geometry": {"type": "Point", "coordinates": [0, 0]}}}
+    cursor = db.shops.find({"at": near, "open": True}, batch_size=2, limit=limit)
+    assert [shop["_id"] for shop in itertools.islice(cursor, 2)] == [0, 1]
+    db.shops.update_many({}, {"$set": {"version": 2}})
+    db.shops.delete_one({"_id": 4})
+    db.shops.update_one({"_id": 5}, {"$set": {"open": False}})
+    db.shops.update_one({"_id": 6}, {"$set": {"at": [1, 0]}})
+    expected = [2, 3, 7, 8, 9, 10] + ([] if limit else [11, 6])
+    assert [(shop["_id"], shop.get("version")) for shop in cursor] == [(key, 2) for key in expected]

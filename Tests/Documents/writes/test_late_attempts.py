@@ -11,7 +11,7 @@ import bson
 import pytest
 from bson import Binary, Int64
 from command_line import Tools
-from nodes import without_times
+from nodes import wait_for, without_times
 
 NUMBERS = itertools.count(1)
 
@@ -348,3 +348,48 @@ def test_cql_can_take_the_name_of_a_dropped_database(cluster, tmp_path):
     tools.shell("-e", "CREATE KEYSPACE reused WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1}")
     assert "SimpleStrategy" in tools.shell("-e", "DESCRIBE KEYSPACE reused").stdout
     tools.shell("-e", "DROP KEYSPACE reused")
+
+
+def test_cql_can_name_a_dropped_database_until_it_drops_the_keyspace(cluster, tmp_path):
+    tools = Tools(tmp_path, "system", cluster[0])
+    for statements in ["", "CREATE TABLE t (k int PRIMARY KEY); DROP TABLE t; DESCRIBE KEYSPACE named;"]:
+        with cluster[0].connect() as client:
+            client.named.c.insert_one({})
+            client.drop_database("named")
+        tools.shell("-e", f"USE named; {statements} DROP KEYSPACE named")
+        assert "exist" in tools.shell("-e", "DROP KEYSPACE named", code=1).stderr
+
+
+def test_the_receipts_of_a_dropped_database_outlast_nodes_that_fail_or_leave(new_node, tmp_path):
+    nodes = [new_node(num_tokens=4, num_shards=1, auto_repair="disabled") for _ in range(3)]
+    for each in nodes:
+        each.start(f"seeds: 127.0.0.1:{nodes[0].storage_port}\n")
+    wait_for(lambda: nodes[0].admin("status").count("\nUN ") == 3, "three nodes that are up")
+    attempts = []
+    for factor in [1, 3]:
+        deployment = Deployment(nodes[:1])
+        replication = {"class": "SimpleStrategy", "replication_factor": factor}
+        Tools(tmp_path, "system", nodes[0]).shell("-e", f"CREATE KEYSPACE {deployment.db.name} WITH replication = {replication}")
+        command = deployment.retryable(insert(*[{"_id": key} for key in range(10)]))
+        attempts.append((deployment, command, deployment.retry.run(command)))
+
+    def check():
+        for deployment, command, answer in attempts:
+            deployment.client.drop_database(deployment.db.name)
+            assert deployment.late.run(command) == answer
+            assert deployment.db.list_collection_names() == []
+
+    first = attempts[0][0]
+    first.client.drop_database(first.db.name)
+    wait_for(lambda: first.db.name not in nodes[0].admin("netstats"), "the move of the receipts")
+    nodes[2].terminate()
+    wait_for(lambda: "\nDN " in nodes[0].admin("status"), "a node that is down")
+    check()
+    nodes[2].start(f"seeds: 127.0.0.1:{nodes[0].storage_port}\n")
+    wait_for(lambda: all(each.admin("status").count("\nUN ") == 3 for each in nodes), "three nodes that are up")
+    for each in nodes[:0:-1]:
+        each.admin("decommission")
+        check()
+    for deployment, _, _ in attempts:
+        deployment.db.c.insert_one({})
+        deployment.close()
