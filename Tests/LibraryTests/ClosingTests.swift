@@ -57,14 +57,12 @@ import TholosEmbedded
         try await withFolder { folder in
             var sessions = [try await use(folder, round: 1)]
             let descriptorCount = try descriptors().count
-            for round in 2...(isThorough ? 1000 : 15) { sessions.append(try await use(folder, round: round)) }
+            for round in 2...(isThorough ? 1000 : 25) { sessions.append(try await use(folder, round: round)) }
             let open = try descriptors().filter { $0.hasPrefix(folder) }
             #expect(open.isEmpty)
             #expect(Witness.count.load(ordering: .relaxed) == 0)
-            // Each round adds at least four SSTables, unless they are compacted.
-            #expect(
-                try FileManager.default.subpathsOfDirectory(atPath: folder).count { $0.hasSuffix(".sst") } < (isThorough ? 200 : 60)
-            )
+            // Each round adds at least four SSTables, and compaction leaves up to eight for each table and shard.
+            #expect(try FileManager.default.subpathsOfDirectory(atPath: folder).count { $0.hasSuffix(".sst") } < 100)
             // Only the thorough run has the process to itself.
             if isThorough {
                 #expect(try descriptors().count == descriptorCount)
