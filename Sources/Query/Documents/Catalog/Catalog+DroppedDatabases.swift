@@ -11,7 +11,8 @@ extension Catalog {
     /// The edits of `dropDatabase`. `CatalogEvents` keeps the history and the receipts of a tracked database.
     func dropping(database keyspace: KeyspaceSchema, in schema: Schema) -> [SchemaEdit] {
         TrackedKeyspace(keyspace.name, in: schema) == nil
-            ? dropping(keyspace: keyspace, in: schema, closesName: node.proxy.isAlone) : [.dropKeyspace(name: keyspace.name)]
+            ? dropping(keyspace: keyspace, in: schema, closesName: node.proxy.closesDroppedNames)
+            : [.dropKeyspace(name: keyspace.name)]
     }
 
     /// The edits that drop everything in a keyspace but its receipts, which late attempts of writes must still find.

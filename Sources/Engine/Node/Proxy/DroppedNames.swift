@@ -14,3 +14,8 @@ extension Schema {
         return isClosed ? nil : keyspace
     }
 }
+
+extension StorageProxy {
+    /// Whether `dropDatabase` sets `Schema.closedMark`, as `DROP KEYSPACE` does.
+    package var closesDroppedNames: Bool { isAlone }
+}
