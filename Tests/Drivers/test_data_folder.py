@@ -91,7 +91,7 @@ def test_recover_refuses_a_running_node_and_other_folders(node, tmp_path):
 def test_a_shortened_cluster_log_deletes_no_table(fresh_node, is_recorded):
     settings = f"seeds: 127.0.0.1\nstorage_port: {free_port()}\nauto_snapshot: false\n"
     fresh_node.start(settings)
-    (log,) = (fresh_node.data / "cluster").iterdir()
+    (log,) = (fresh_node.data / "cluster").glob("*.log")
     before = log.read_bytes()
     assert tholos("shell", "127.0.0.1", fresh_node.port, "-e", SCHEMA).returncode == 0
     assert fresh_node.terminate() == 0

@@ -313,6 +313,7 @@ def test_a_history_follows_a_join_and_restarts_when_its_only_replica_is_lost(new
         lost = json.loads(second.admin("--json", "info"))["id"]
         assert second.terminate() == 0
         wait_for(lambda: "\nDN " in first.admin("status"), "the second node to be down")
+        first.admin("cleanup", "--last-copies", "discard")
         first.admin("removenode", lost)
         assert is_lost(things, token)
         assert not is_lost(things, token_before_a_write(things))
