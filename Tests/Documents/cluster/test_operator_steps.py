@@ -169,3 +169,10 @@ def test_a_table_that_is_recreated_after_a_restart_gives_statements_a_new_id(new
     node.terminate()
     node.start()
     assert statement_id("float") != old
+
+
+def test_the_simulated_operator_chooses_about_a_last_copy():
+    # In this seed, an only replica loses its disk while former owners still have rows.
+    command = [BINARY, "simulate", "--workload", "hints", "--seed", "7305", "--no-shrink"]
+    done = subprocess.run(command, capture_output=True, text=True, check=False)
+    assert done.returncode == 0, done.stdout

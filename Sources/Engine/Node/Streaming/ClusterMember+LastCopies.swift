@@ -76,7 +76,8 @@ extension ClusterMember {
         let addresses = Set(holders.map(\.node.address.description)).sorted().joined(separator: ", ")
         return "no other replica is up for some rows of \(orphaned.joined(separator: ", ")), and their last copy may be on former"
             + " owners: \(addresses). That copy is outdated, so deleted rows would return. To use it, run 'tholos admin removenode"
-            + " --keep-last-copies HOST-ID'. To give it up, first run 'tholos admin cleanup --last-copies discard' on those nodes"
+            + " --keep-last-copies HOST-ID'. To give it up, first run 'tholos admin cleanup --last-copies discard' on those nodes."
+            + " If a replica is only down, start it instead"
     }
 
     /// A forced removal must not give a node ranges that it has yet to clear.

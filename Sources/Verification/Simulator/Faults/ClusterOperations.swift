@@ -185,7 +185,8 @@ final class ClusterOperations {
             let record = view?.node(lost)
             if view != nil, record == nil || record?.state == .left { return }
             let helper = members.first { member(of: $0) != nil && isNormal($0) }
-            if asks, record?.isLost == false { helper.flatMap(member)?.removeNode(lost) { _ in } }
+            // The removal of an only replica waits for a choice about the rows of former owners.
+            if asks, record?.isLost == false { helper.flatMap(member)?.removeNode(lost, keepsLastCopies: rounds >= 3) { _ in } }
             if rounds >= 3, record?.state == .normal { abortAll(by: helper) }
             helper?.jobEnded()
             seeOff(lost, rounds: rounds + 1, asks: asks)
