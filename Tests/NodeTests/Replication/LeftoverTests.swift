@@ -81,6 +81,21 @@ import struct Foundation.URL
         #expect(try cluster.members[0].node.node.snapshots.list().count == (restarts ? 1 : 0))
     }
 
+    @Test func thePredecessorsOfVersion1AreRead() throws {
+        let disk = MemoryFileSystem()
+        let test = try TestNode(disk)
+        let path = "\(test.node.options.dataDirectory)/predecessors"
+        let folder = URL(fileURLWithPath: #filePath).deletingLastPathComponent().deletingLastPathComponent()
+        try disk.setContents(path, [UInt8](try Data(contentsOf: folder.appendingPathComponent("fixtures/predecessors-1"))))
+        let predecessors = Predecessors()
+        let failure = CheckedFile(path, disk).read(predecessors.read)
+        let first = predecessors.last { $0.column("price") != nil }?.table
+        let second = predecessors.last { $0.name == "prices" }?.table
+        #expect(failure == nil)
+        #expect(first?.column("price")?.type == .int)
+        #expect(second?.columns.map(\.name) == ["id"])
+    }
+
     @Test func theFilesOfVersion1AreRead() throws {
         let disk = MemoryFileSystem()
         let test = try TestNode(disk)
