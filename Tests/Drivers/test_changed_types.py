@@ -49,6 +49,25 @@ def test_each_definition_of_a_type_has_its_own_statements(session):
     assert len(ids) == 3
 
 
+@pytest.mark.parametrize(
+    ("drop", "add"), [("DROP TABLE t", TABLE), ("ALTER TABLE t DROP price", "ALTER TABLE t ADD price {}")], ids=["table", "column"]
+)
+def test_old_markers_fail_after_fields_change_places(session, drop, add):
+    kind = "list<frozen<money>>"
+    text = "INSERT INTO t (k, price) VALUES (0, ?)"
+    run(session, "CREATE TYPE money (net int, tax int, tip int)", TABLE.format(kind))
+    prepared = []
+    for fields in ("tax int, net int, tip int", "tip int, tax int, net int"):
+        prepared.append(session.prepare(text))
+        run(session, drop, "DROP TYPE money", f"CREATE TYPE money ({fields})", add.format(kind))
+        new = session.prepare(text)
+        run(session, "TRUNCATE t", drop, add.format(kind))
+        session.execute(new, [[(1, 2, 3)]])
+        for old in prepared:
+            with pytest.raises(DriverException, match="ID mismatch"):
+                session.execute(old, [[(100, 19, 5)]])
+
+
 def test_statements_outlive_changes_that_keep_their_types(session):
     run(session, "CREATE TYPE money (cents int)", TABLE.format("frozen<money>"))
     insert = session.prepare("INSERT INTO t (k, price) VALUES (0, ?)")

@@ -27,8 +27,9 @@ struct LateWriteFilter: Sendable {
         let columns = source.columns.filter { old in
             guard !old.isInKey, let new = target.column(old.name) else { return old.isInKey }
             return new.kind == old.kind && new.type.description == old.type.description && new.type.reads(valuesOf: old.type)
+                && !new.type.movesFields(of: old.type)
         }
-        guard keys.allSatisfy({ $0.type.reads(valuesOf: $1.type) }),
+        guard keys.allSatisfy({ $0.type.reads(valuesOf: $1.type) && !$0.type.movesFields(of: $1.type) }),
             let translation = try? RowTranslation(from: source.changing(columns: columns), to: target)
         else { return nil }
         self.translation = translation

@@ -45,6 +45,16 @@ final class Predecessors: Sendable {
         }
     }
 
+    /// The first type of a column whose fields may once have had another order; nil for other columns.
+    ///
+    /// A lineage keeps no field names, so it cannot tell that the first order is back, and its entry stays.
+    private func typeBeforeReordering(of column: ColumnSchema, in table: TableSchema, current: TableSchema?) -> CQLType? {
+        if let current, current.column(column.name) != nil { return current.options.lineage.firstTypes[column.name] }
+        let drop = last { $0.keyspace == table.keyspace && $0.name == table.name && $0.column(column.name) != nil }
+        guard let earlier = drop?.table, let type = earlier.column(column.name)?.type else { return nil }
+        return earlier.options.lineage.firstTypes[column.name] ?? (column.type.movesFields(of: type) ? type.withoutUserTypes : nil)
+    }
+
     /// - Parameter isEnabled: whether the feature level allows a lineage. A restored definition may bring one along.
     func completing(_ edits: [SchemaEdit], of schema: Schema, isEnabled: Bool) -> [SchemaEdit] {
         let tables = edits.compactMap { edit -> TableSchema? in if case .putTable(let table) = edit { table } else { nil } }
@@ -57,6 +67,9 @@ final class Predecessors: Sendable {
                 if isNew { lineage = TableLineage() }
                 guard isEnabled else { return }
                 if let predecessor { lineage.inheritTypes(of: predecessor, for: table) }
+                for column in table.columns where column.type.hasUserType && lineage.firstTypes[column.name] == nil {
+                    lineage.firstTypes[column.name] = typeBeforeReordering(of: column, in: table, current: current)
+                }
                 guard isNew, let id = table.view?.base, let base = tables.last(where: { $0.id == id }) ?? schema.table(id: id)
                 else { return }
                 lineage.padsKeys = table.partitionKey.contains(where: \.type.hasUserType)

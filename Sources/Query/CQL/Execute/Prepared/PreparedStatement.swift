@@ -91,7 +91,10 @@ package final class PreparedStatement: Sendable {
         writer.append(utf8: keyspace ?? "")
         writer.append(0)
         writer.append(utf8: text)
-        for column in retypedColumns { writer.append(utf8: "\0\(column.name) \(column.type.withoutUserTypes)") }
+        for column in retypedColumns {
+            writer.append(utf8: "\0\(column.name) \(column.type.withoutUserTypes)")
+            for name in column.type.nestedFieldNames { writer.append(utf8: "\0\(name)") }
+        }
         return StatementID(Checksum.xxh3Wide(writer.view))
     }
 
