@@ -170,3 +170,36 @@ def test_a_snapshot_of_the_cluster_reaches_the_present_replicas(cluster, tmp_pat
     admin(cluster[1], "clearsnapshot", "-t", "all")
     assert "some ranges are in none" in admin(cluster[0], "restoresnapshot", "--cluster", "-t", "all", code=1)
     assert len(admin(cluster[0], "clearsnapshot", "--cluster", "-t", "all")["snapshots"]) == 2
+
+
+def test_a_lost_automatic_snapshot_needs_consent_but_a_copied_old_one_does_not(node, cluster, tmp_path):
+    source, tools = Tools(tmp_path, "copied", node), Tools(tmp_path, "copied", cluster[0])
+    keyspace = "CREATE KEYSPACE copied WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1}"
+    table = "CREATE TABLE copied.t (k int PRIMARY KEY)"
+    for each in (source, tools):
+        each.shell("-e", f"{keyspace}; {table}")
+    source.query("".join(f"INSERT INTO t (k) VALUES ({key});" for key in range(200)))
+    admin(node, "snapshot", "-t", "old", "copied")
+    [folder] = node.data.glob("data/copied/t-*/snapshots/old")
+    # Releases before 0.4.0 wrote no origin.
+    shutil.copytree(folder, cluster[0].data / folder.relative_to(node.data), ignore=shutil.ignore_patterns("origin.bin"))
+    assert "does not record its ranges" in cluster[0].admin("restoresnapshot", "-t", "old")
+    assert len(tools.query("SELECT k FROM t")) == 200
+
+    admin(cluster[1], "snapshot", "-t", "own", "copied")
+    [folder] = cluster[1].data.glob("data/copied/t-*/snapshots/own")
+    shutil.copytree(folder, cluster[0].data / folder.relative_to(cluster[1].data), ignore=shutil.ignore_patterns("origin.bin"))
+    tools.query(f"DROP TABLE t; {table}")
+    assert "--allow-inexact" in admin(cluster[0], "restoresnapshot", "-t", "own", code=1)
+
+    wait_for(lambda: "it rises" not in cluster[0].admin("status"), "the feature level")
+    [folder] = cluster[0].data.glob("data/copied/t-*/snapshots/dropped-*")
+    restore = ["restoresnapshot", "--cluster", "-t", folder.name]
+    assert admin(cluster[0], *restore, "--dry-run")["warnings"] == []
+    admin(cluster[1], "clearsnapshot", "--all", "copied")
+    assert "--allow-inexact" in admin(cluster[0], *restore, code=1)
+    assert tools.query("SELECT k FROM t") == []
+    assert "2 of the 3 nodes" in admin(cluster[0], *restore, "--allow-inexact")["warnings"][0]
+    assert 0 < len(tools.query("SELECT k FROM t")) < 200
+    for each in (source, tools):
+        each.query("DROP KEYSPACE copied")

@@ -33,6 +33,9 @@ extension Node {
         predecessors.note(latest.compactMap { try? SnapshotRanges.table(in: $0.folder, environment.fileSystem) }, epoch: 0)
     }
 
+    /// Whether this node still knows an earlier definition of a table.
+    package func remembers(_ table: TableSchema) -> Bool { predecessors.last(where: { $0.id == table.id }) != nil }
+
     /// The table that replaced another while this node was absent, and when it did.
     func successor(of table: TableSchema, in schema: Schema) -> (table: TableSchema, time: Int64)? {
         guard schema.table(storageID: table.storageID) == nil, table.takesLateWrites,

@@ -70,16 +70,17 @@ struct ClusterSnapshots: Sendable {
             let found = parts.count { !$0.tokens.isEmpty }
             let expected = parts.map(\.nodeCount).max() ?? 0
             let ranges = parts.flatMap(\.tokens).map { TokenRange(Token($0.lowerBound), Token($0.upperBound)) }
-            let text = "\(found) of the \(expected) nodes that had \(table) have the snapshot"
-            // A node without rows takes no automatic snapshot.
-            guard ranges.reduce([TokenRange.all], { TokenRange.subtract($0, $1) }).isEmpty || !request.automatic.isEmpty else {
-                throw AdminFailure(
-                    .conflicts(["\(text), and some ranges are in none; to restore the rest, leave out --cluster on each node"])
-                )
-            }
-            guard found < expected else { continue }
+            let isCovered = ranges.reduce([TokenRange.all], { TokenRange.subtract($0, $1) }).isEmpty
+            guard found < expected || !isCovered else { continue }
             request.unlinked.append(table)
-            partial.append("\(text), so writes that only the others had are missing")
+            var text = "\(found) of the \(expected) nodes that had \(table) have the snapshot"
+            if !isCovered { text += ", and some ranges are in none" }
+            text += ", so writes that only the others had are missing"
+            if !request.automatic.isEmpty { text += " (a node without rows takes no automatic snapshot)" }
+            partial.append(text)
+        }
+        guard partial.isEmpty || request.allowsInexact else {
+            throw AdminFailure(.conflicts(partial.map { "\($0); pass --allow-inexact to accept that" }))
         }
         request.isDryRun = asked.isDryRun
         // One at a time, since each may change the schema and rebuild unique indexes.

@@ -131,7 +131,10 @@ struct SnapshotRestore: Sendable {
                 }
             }
             warnings += translation.dropWarnings
-            let risks = [contents.missingFilesWarning, try await ownershipWarning(contents, translation)].compactMap { $0 }
+            var risks = [contents.missingFilesWarning].compactMap { $0 }
+            if let warning = try await ownershipWarning(contents, translation) {
+                if seemsCopied(facts, translation) { warnings.append(warning) } else { risks.append(warning) }
+            }
             warnings += risks
             if !request.allowsInexact { conflicts += risks.map { "\($0); pass --allow-inexact to accept that" } }
             let source = "the snapshot" + (facts.createdAt.map { " as of \(NodeCommand.timeText($0))" } ?? "")
@@ -171,6 +174,13 @@ struct SnapshotRestore: Sendable {
             + (translation.source.id == translation.target.id
                 ? "they may be stale, and are left out; to restore them too, drop the table and create it anew first"
                 : "they are restored, and may include rows that were deleted before the snapshot")
+    }
+
+    /// Whether the snapshot seems to be of another cluster, in which case this node's ranges say nothing about its rows.
+    private func seemsCopied(_ facts: SnapshotFacts, _ translation: RowTranslation) -> Bool {
+        let saved = translation.source
+        // A dropped collection leaves no trace, so it may always have been here.
+        return saved.id != translation.target.id && saved.collection == nil && !facts.isAutomatic && !node.remembers(saved)
     }
 
     private func plan(into schema: Schema) -> RestorePlan {
