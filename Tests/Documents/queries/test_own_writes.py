@@ -74,3 +74,12 @@ def test_later_batches_of_a_near_query_have_current_versions(db, limit):
     db.shops.update_one({"_id": 6}, {"$set": {"at": [1, 0]}})
     expected = [2, 3, 7, 8, 9, 10] + ([] if limit else [11, 6])
     assert [(shop["_id"], shop.get("version")) for shop in cursor] == [(key, 2) for key in expected]
+
+
+@pytest.mark.parametrize("half", [{"$sampleRate": 0.5}, {"$nor": [{"$expr": {"$lt": [{"$rand": {}}, 0.5]}}]}])
+def test_later_batches_do_not_sample_twice(db, half):
+    db.c.create_index([("at", "2d")])
+    db.c.insert_many({"_id": key, "at": [key / 10_000, 0]} for key in range(1000))
+    for query in [{"_id": {"$in": list(range(1000))}}, {"at": {"$near": [0, 0]}}]:
+        # The bounds are six standard deviations away.
+        assert 400 < len(list(db.c.find(query | half, batch_size=10))) < 600

@@ -57,11 +57,24 @@ package struct Filter: Sendable {
     package var needsIndex: Bool { search != nil }
 
     /// Whether it may give different answers for the same document.
-    package var isRandom: Bool {
-        func isRandom(_ part: Document) -> Bool {
-            part.contains { $0.name == "$rand" || $0.name == "$sampleRate" || $0.container.map(isRandom) == true }
+    package var isRandom: Bool { source.contains(where: Self.drawsRandomly) }
+
+    /// The filter for documents that have matched once. Its random conditions count as met, since a second draw would thin a sample.
+    package var recheck: Filter {
+        func settled(_ node: FilterNode, as outcome: Bool) -> FilterNode {
+            switch node {
+            case .and(let children): .and(children.map { settled($0, as: outcome) })
+            case .or(let children): .or(children.map { settled($0, as: outcome) })
+            case .not(let child): .not(settled(child, as: !outcome))
+            case .document(let test) where Self.drawsRandomly(test.source): outcome ? .and([]) : .or([])
+            case .document, .field: node
+            }
         }
-        return isRandom(source)
+        return Filter(settled(root, as: true), source: source, collator: collator)
+    }
+
+    private static func drawsRandomly(_ field: Field) -> Bool {
+        field.name == "$rand" || field.name == "$sampleRate" || field.container?.contains(where: drawsRandomly) == true
     }
 
     /// Throws if the filter cannot run on a collection that does not exist.

@@ -50,7 +50,10 @@ extension Operation {
 extension ScanContext {
     /// Reads documents again, and leaves out those that are deleted or no longer match.
     func currentVersions(of documents: [Document]) async throws(DocumentError) -> [Document] {
-        let lookup = IDLookup(documents.map(DocumentRow.id), ScanContext(table, filter: filter, context: context, operation))
+        let lookup = IDLookup(
+            documents.map(DocumentRow.id),
+            ScanContext(table, filter: filter.recheck, context: context, operation)
+        )
         var current: [Document] = []
         while let page = try await lookup.next(wanted: .max) { current += page }
         return current
