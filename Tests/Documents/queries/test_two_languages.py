@@ -271,3 +271,16 @@ def test_the_sstable_tool_reads_and_recovers_collections(new_node):
         assert list(client["my-db"][ODD_NAME].find().sort("email")) == documents
         with pytest.raises(DuplicateKeyError):
             client["my-db"][ODD_NAME].insert_one({"email": "b"})
+
+
+@pytest.mark.parametrize("query", [{}, {"k": 1}, {"v": {"$gte": 0}}])
+def test_later_batches_of_a_table_have_current_rows(cql, db, query):
+    cql.execute("CREATE TABLE t (k int, c int, s int static, v int, PRIMARY KEY (k, c))")
+    update = f"UPDATE t SET s = %s, v = %s WHERE k = 1 AND c IN {tuple(range(20))}"
+    cursor = db.t.find(query, batch_size=3)
+    for version, static in enumerate([None, 1, 2, None, 4]):
+        cql.execute(update, (static, version))
+        batch = [next(cursor) for _ in range(3)]
+        assert [(row["c"], row.get("s"), row["v"]) for row in batch] == [(3 * version + n, static, version) for n in range(3)]
+    cql.execute("DELETE FROM t WHERE k = 1 AND c >= 10")
+    assert list(cursor) == []

@@ -54,6 +54,21 @@ struct RowDocuments {
         }
     }
 
+    /// Replaces the static cells of the partition that is being read.
+    mutating func replaceStatics(with row: (key: [UInt8], fragment: [UInt8])?) throws(MalformedBytes) {
+        let hasRows = statics?.hasRows ?? true
+        statics = nil
+        var none: [Document] = []
+        if let row { try add(row, to: &none) }
+        statics?.hasRows = hasRows
+    }
+
+    mutating func add(_ row: (key: [UInt8], fragment: [UInt8]), to documents: inout [Document]) throws(MalformedBytes) {
+        try row.key.withView { (key) throws(MalformedBytes) in
+            try row.fragment.withView { (fragment) throws(MalformedBytes) in try add(key: key, fragment: fragment, to: &documents) }
+        }
+    }
+
     /// As in CQL, a partition with static cells and no rows counts as one row.
     mutating func endPartition(_ documents: inout [Document]) throws(MalformedBytes) {
         if let statics, !statics.hasRows { documents.append(try document(statics.key, [:])) }

@@ -18,6 +18,17 @@ final class TableScan: DocumentStream {
     private var rows: RowDocuments
     /// The ranges still to be read, the next one last.
     private var ranges: [KeyBounds]
+    /// The rows that were read but are not wanted yet.
+    private var ahead: ArraySlice<(key: [UInt8], fragment: [UInt8])> = []
+    /// The end of the range that they are from, and its part behind them.
+    private var current: (upper: [UInt8], remaining: KeyBounds?) = ([], nil)
+    /// That of the last row that was converted.
+    private var lastKey: [UInt8]?
+    /// The cursor's batch in which the last row was converted.
+    private var batch: UInt64 = 0
+    private var heldSize: Int = 0 {
+        didSet { scan.operation.notePending(heldSize - oldValue) }
+    }
 
     init(_ query: Query, _ scan: ScanContext) throws(DocumentError) {
         var origin = RowOrigin(scan.table, omitting: query.omittedColumns)
@@ -45,38 +56,78 @@ final class TableScan: DocumentStream {
         rows = RowDocuments(scan.table, now: now, omitting: masked.intersection(query.omittedColumns))
     }
 
+    deinit { scan.operation.notePending(-heldSize) }
+
+    private var isAtEnd: Bool { ahead.isEmpty && current.remaining == nil && ranges.isEmpty }
+
     func next(wanted: Int) async throws(DocumentError) -> [Document]? {
-        guard let bounds = ranges.popLast() else { return nil }
-        var request = ScanRequest(scan.table, at: scan.level, bounds: bounds)
+        guard !isAtEnd else { return nil }
+        if batch != scan.operation.batchID { try await beginBatch() }
+        if ahead.isEmpty { try await readPage(wanted: wanted) }
+        while true {
+            let documents = try convert(count: max(wanted, 1))
+            let matches: [Document] = try await scan.matches(among: documents)
+            try scan.note(documents: documents.count, matches: matches.count)
+            if !matches.isEmpty || ahead.isEmpty { return matches }
+        }
+    }
+
+    /// Forgets what an earlier batch has read, since the client may have replaced it.
+    private func beginBatch() async throws(DocumentError) {
+        batch = scan.operation.batchID
+        if let first = ahead.first { current.remaining = KeyBounds(lower: first.key, upper: current.upper) }
+        ahead = []
+        guard !scan.table.statics.isEmpty, let partition = lastKey?.withView({ Key.partition(of: $0).array }) else { return }
+        var bounds: KeyBounds? = KeyBounds(lower: partition, upper: partition + [Key.clustered])
+        while let unread = bounds {
+            let page = try await read(unread, rowsMax: 1)
+            bounds = page.rows.isEmpty ? page.remaining : nil
+            if bounds == nil { try decoding { () throws(MalformedBytes) in try rows.replaceStatics(with: page.rows.first) } }
+        }
+    }
+
+    private func readPage(wanted: Int) async throws(DocumentError) {
+        guard let bounds = current.remaining ?? ranges.popLast() else { return }
         // Under a filter, few of the rows may be among those that are wanted.
-        request.rowsMax = max(wanted, scan.filter.isEmpty ? 1 : 256)
+        let page = try await read(bounds, rowsMax: max(wanted, scan.filter.isEmpty ? 1 : 256))
+        ahead = page.rows[...]
+        current = (bounds.upper, page.remaining)
+        heldSize = page.rows.reduce(0) { $0 + $1.fragment.count }
+        scan.operation.notePage(size: heldSize)
+        try scan.note(documents: page.examinedCount - page.rows.count, matches: 0)
+    }
+
+    private func read(_ bounds: KeyBounds, rowsMax: Int) async throws(DocumentError) -> ScanPage {
+        var request = ScanRequest(scan.table, at: scan.level, bounds: bounds)
+        request.rowsMax = rowsMax
         if let idRange { request.filter = { idRange.mayHold(key: $0, fragment: $1) } }
         request.durable = scan.operation.isDurable
         request.bytesMax = min(request.bytesMax, scan.operation.pageSize)
-        let page = try await scan.operation.reading { (proxy) throws(ProxyError) in try await proxy.scan(request) }
-        scan.operation.notePage(size: page.rows.reduce(0) { $0 + $1.fragment.count })
-        if let remaining = page.remaining { ranges.append(remaining) }
-        let documents = try convert(page)
-        let matches: [Document] = try await scan.matches(among: documents)
-        try scan.note(documents: documents.count + page.examinedCount - page.rows.count, matches: matches.count)
-        return matches
+        return try await scan.operation.reading { (proxy) throws(ProxyError) in try await proxy.scan(request) }
     }
 
-    private func convert(_ page: ScanPage) throws(DocumentError) -> [Document] {
+    private func convert(count: Int) throws(DocumentError) -> [Document] {
+        let taken = ahead.prefix(min(count, ahead.count))
+        ahead = ahead.dropFirst(taken.count)
+        lastKey = taken.last?.key ?? lastKey
+        if ahead.isEmpty {
+            ahead = []
+            heldSize = 0
+        }
         var documents: [Document] = []
+        try decoding { () throws(MalformedBytes) in
+            for row in taken { try rows.add(row, to: &documents) }
+            if isAtEnd { try rows.endPartition(&documents) }
+        }
+        return documents
+    }
+
+    private func decoding(_ body: () throws(MalformedBytes) -> Void) throws(DocumentError) {
         do throws(MalformedBytes) {
-            for row in page.rows {
-                try row.key.withView { (key) throws(MalformedBytes) in
-                    try row.fragment.withView { (fragment) throws(MalformedBytes) in
-                        try rows.add(key: key, fragment: fragment, to: &documents)
-                    }
-                }
-            }
-            if ranges.isEmpty { try rows.endPartition(&documents) }
+            try body()
         } catch {
             let table = "\(scan.table.keyspace).\(scan.table.name)"
             throw DocumentError(.internalError, "a row of \(table) is damaged: \(error); run 'tholos admin scrub'")
         }
-        return documents
     }
 }
