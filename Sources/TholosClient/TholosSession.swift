@@ -246,6 +246,8 @@ extension BoundStatement {
         let verb = statement.text.drop(while: \.isWhitespace).prefix(6).uppercased()
         guard ["INSERT", "UPDATE", "DELETE"].contains(verb), let marker = statement.markers.first else { return .everything }
         let table = OwnWrites.Table(keyspace: marker.keyspace, name: marker.table)
+        // The routing key of a statement with IN is that of only one of its partitions.
+        if statement.text.uppercased().split(whereSeparator: { !$0.isLetter && $0 != "_" }).contains("IN") { return .table(table) }
         return PreparedStatement.token(statement.result.bind, values).map { .partitions([Int($0.value)], of: table) }
             ?? .table(table)
     }
