@@ -4,6 +4,8 @@
 Nodes 1 to 3 are the data center east, and node 4 is west. They take turns in running, as if the link between them were down.
 """
 
+import time
+
 import pymongo
 import pytest
 from cassandra import ConsistencyLevel
@@ -56,6 +58,7 @@ def test_writes_after_a_missed_change_are_kept(nodes):
         "CREATE MATERIALIZED VIEW k.by_c AS SELECT * FROM k.truncated WHERE k IS NOT NULL AND c IS NOT NULL PRIMARY KEY (c, k)",
         COUNTS,
         TABLE.format("retyped"),
+        TABLE.format("ahead"),
         TABLE.format("dropped"),
         "INSERT INTO k.dropped (k, c) VALUES (0, 0)",
         "DROP TABLE k.dropped",
@@ -73,6 +76,13 @@ def test_writes_after_a_missed_change_are_kept(nodes):
     east = nodes.connect(1)
     # The driver does not watch node 4, and would wait for its schema.
     east.cluster.max_schema_agreement_wait = 0
+    stamped = "INSERT INTO k.ahead (k, c) VALUES (0, 0) USING TIMESTAMP {}"
+    soon = time.time_ns() // 1000 + 4_000_000
+    run(east, stamped.format(soon), "TRUNCATE k.ahead")
+    assert time.time_ns() // 1000 > soon
+    east.execute(stamped.format(soon + 3_600_000_000))
+    with pytest.raises(ConfigurationException, match="s ahead could return"):
+        east.execute("TRUNCATE k.ahead")
     east.execute("DROP TABLE k.counts")
     with pytest.raises(ConfigurationException, match="recreate k.counts while a quorum"):
         east.execute(COUNTS)

@@ -3,12 +3,16 @@
 internal import Cluster
 internal import Environment
 internal import Model
+internal import Storage
 
 /// Protects the writes of nodes that miss a change which removes a table's rows.
 ///
 /// An absent node may be running behind a partition, and acknowledge writes to the old table. The new table therefore names it, and
 /// it hands those writes on when it returns (`LateWrites`). Where that cannot work, the change needs a quorum of every range.
 extension ClusterMember {
+    /// The longest wait for the timestamps of removed rows, in microseconds. Drivers give a request about twice as long.
+    private static let timestampWaitMax: Int64 = 5_000_000
+
     private var peers: [NodeID] { group.metadata.members.filter { $0.id != id && !$0.isLost && $0.state != .registered }.map(\.id) }
 
     /// The latest wall clock among the live nodes, so that none of them has stamped an earlier write with a later time.
@@ -27,6 +31,42 @@ extension ClusterMember {
         }
         coordinator.findResponsive(among: peers) { [self] responsive in
             control.execute { done(peers.filter { !responsive.contains($0) }) }
+        }
+    }
+
+    /// Waits until the timestamps of this node's removed rows are in the past. An absent node would take later ones for late writes.
+    ///
+    /// `done` is called on the control executor, with a refusal if that would take too long.
+    func awaitTimestamps(
+        ofRowsRemovedBy edits: [SchemaEdit],
+        of schema: Schema,
+        without absent: [NodeID],
+        done: @escaping @Sendable (String?) -> Void
+    ) {
+        guard !absent.isEmpty, node.proxy.isEnabled(.tableLineage) else { return done(nil) }
+        let removed = schema.tablesRemoved(by: edits).filter(\.table.takesLateWrites)
+        guard !removed.isEmpty else { return done(nil) }
+        let now = latestTime
+        let found = Collected<(wait: Int64, refusal: String?)>((0, nil))
+        node.onEachShard { shard, finish in
+            for (table, isReplaced) in removed {
+                // No absence lasts until a timestamp that comes from no clock.
+                guard let latest = shard.store.table(storageID: table.storageID)?.maxTimestamp, latest > now, latest / 2 < now
+                else { continue }
+                if latest - now <= Self.timestampWaitMax {
+                    found.change { $0.wait = max($0.wait, latest - now) }
+                } else if isReplaced {
+                    let reason =
+                        "cannot remove the data of \(table.qualifiedName) while a node does not answer, because rows that are stamped"
+                        + " up to \((latest - now) / 1_000_000) s ahead could return; nothing was changed: start all nodes, or use removenode"
+                    found.change { $0.refusal = reason }
+                }
+            }
+            finish(nil)
+        } done: { [self] _ in
+            let (wait, refusal) = found.value
+            guard wait > 0, refusal == nil else { return control.execute { done(refusal) } }
+            control.schedule(after: UInt64(wait) * 1000) { done(nil) }
         }
     }
 

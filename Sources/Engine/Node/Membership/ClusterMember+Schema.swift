@@ -307,12 +307,14 @@ extension ClusterMember {
         }
         flushEverywhere(node.tablesToKeep(before: edits, of: schema).map(\.table.storageID)) { [self, edits] in
             findAbsentNodes(before: edits, of: schema) { [self] absent in
-                guard let reason = refusal(of: edits, of: schema, without: absent) else {
-                    return propose(.schema(naming(absent, in: edits, of: schema), base: base, version: version), done: answer)
+                awaitTimestamps(ofRowsRemovedBy: edits, of: schema, without: absent) { [self] obstacle in
+                    guard let reason = obstacle ?? refusal(of: edits, of: schema, without: absent) else {
+                        return propose(.schema(naming(absent, in: edits, of: schema), base: base, version: version), done: answer)
+                    }
+                    adoption.own.remove(version)
+                    endTurn()
+                    done(.failure(.untimely(reason)))
                 }
-                adoption.own.remove(version)
-                endTurn()
-                done(.failure(.untimely(reason)))
             }
         }
     }
