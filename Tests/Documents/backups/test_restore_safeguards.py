@@ -140,6 +140,30 @@ def test_a_snapshot_names_the_columns_and_files_that_it_cannot_give(node, db, ta
     assert "were missing" in node.admin("restoresnapshot", "-t", "partial", "--allow-inexact", "--dry-run")
 
 
+def test_a_snapshot_is_not_mixed_with_another_or_left_to_expire(node, db):
+    db.live.insert_one({"_id": 1})
+    db.stage.insert_one({"_id": 2})
+    admin(node, "snapshot", "-t", "both", db.name)
+    db.stage.rename("live", dropTarget=True)
+    assert "rename it back" in admin(node, "restoresnapshot", "-t", "both", code=1)
+    db.live.rename("stage")
+    db.live.create_index("at", expireAfterSeconds=1)
+    assert "TTL index at_1" in admin(node, "restoresnapshot", "-t", "both", code=1)
+    admin(node, "restoresnapshot", "-t", "both", "--allow-inexact")
+    assert [db.live.distinct("_id"), db.stage.distinct("_id")] == [[1], [2]]
+
+
+def test_a_restore_keeps_later_masks(node, db, table_tools, tmp_path):
+    db.a.insert_one({})
+    table_tools.query("CREATE TABLE t (k int, ssn text, PRIMARY KEY (k, ssn)); INSERT INTO t (k, ssn) VALUES (1, '123')")
+    admin(node, "backup", tmp_path / "b", db.name)
+    table_tools.query("ALTER TABLE t RENAME ssn TO tax; ALTER TABLE t ALTER tax MASKED WITH DEFAULT")
+    admin(node, "restore", tmp_path / "b", f"{db.name}.t", "--as", f"{db.name}.copy")
+    admin(node, "restore", tmp_path / "b", f"{db.name}.t", "--replace")
+    masks = table_tools.query(f"SELECT table_name, column_name FROM system_schema.column_masks WHERE keyspace_name = '{db.name}'")
+    assert masks == [{"table_name": name, "column_name": "ssn"} for name in ("copy", "t")]
+
+
 def test_stored_definitions_and_origins_are_read(node, client):
     here, db = pathlib.Path(__file__).parent, client.defined
     admin(node, "restore", "--at", "2026-12-31T01:10:09.807914Z", here / "backup-4/defined")

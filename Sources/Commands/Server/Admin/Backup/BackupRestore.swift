@@ -30,6 +30,11 @@ struct BackupRestore: Sendable {
         for table in schema.tables where table.collection != nil {
             schema.apply(.putTable(CollectionTables.renewingCollations(of: table)), version: schema.version)
         }
+        for table in schema.tables {
+            // With --as, only its storage id still names the original.
+            guard let present = context.node.schema.table(storageID: table.storageID), !present.masks.isEmpty else { continue }
+            schema.apply(.putTable(table.changing(masks: table.masks(adding: present))), version: schema.version)
+        }
         saved = schema
         mark = try Self.mark(arguments)
         target = RestoreTarget(context: context)

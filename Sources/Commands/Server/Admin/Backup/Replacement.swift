@@ -21,7 +21,8 @@ struct Replacement: Sendable {
         for table in saved.tables {
             let name = TableSchema.stagingName(for: table.name)
             let indexes = table.indexes.map { $0.definition == nil ? $0.renamed("\(name)_\($0.id)") : $0 }
-            let copy = table.changing(name: name, indexes: indexes, masks: masks(of: table))
+            let masks = table.masks(adding: target.context.node.schema.table(table.keyspace, table.name))
+            let copy = table.changing(name: name, indexes: indexes, masks: masks)
             schema.apply(.putTable(copy), version: saved.version)
         }
         return schema
@@ -106,19 +107,21 @@ struct Replacement: Sendable {
     private func droppingOldTables(in schema: Schema) -> [SchemaEdit] {
         tables.compactMap { schema.table($0.keyspace, $0.name) }.flatMap { Self.dropping($0, in: schema) }
     }
+}
 
-    /// The saved masks and those of the table that is replaced: a restore must not show what was masked since.
-    private func masks(of table: TableSchema) -> ColumnMasks {
-        var masks = table.masks
-        guard let old = target.context.node.schema.table(table.keyspace, table.name), !old.masks.isEmpty else { return masks }
-        masks.secret = old.masks.secret
-        for column in table.columns {
-            guard let known = old.column(column.name), known.type == column.type, let mask = old.masks.byColumn[known.id] else {
-                continue
-            }
-            masks.byColumn[column.id] = mask
+extension TableSchema {
+    /// The masks of a saved table and those of its present form: a restore must not show what was masked since.
+    func masks(adding present: TableSchema?) -> ColumnMasks {
+        guard let present, !present.masks.isEmpty else { return masks }
+        var merged = masks
+        merged.secret = present.masks.secret
+        // The columns of a primary key may have been renamed.
+        let keys = Array(zip(partitionKey + clustering, present.partitionKey + present.clustering))
+        let namesakes = columns.compactMap { column in present.column(column.name).map { (column, $0) } }
+        for (column, known) in keys + namesakes where known.type == column.type {
+            if let mask = present.masks.byColumn[known.id] { merged.byColumn[column.id] = mask }
         }
-        return masks
+        return merged
     }
 }
 

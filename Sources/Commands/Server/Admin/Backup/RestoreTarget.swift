@@ -120,10 +120,7 @@ struct RestoreTarget: Sendable {
         for translation in translations {
             guard let table = node.schema.table(id: translation.target.id) else { continue }
             if endsHistory(table) { warnings.append("below feature level 4, this restarts the history of \(table.keyspace)") }
-            let saved = CollectionTables.indexes(of: translation.source, with: "expireAfterSeconds")
-            for name in CollectionTables.indexes(of: table, with: "expireAfterSeconds") where !saved.contains(name) {
-                warnings.append("\(table.qualifiedName) keeps its TTL index \(name), which may delete the restored documents")
-            }
+            warnings += expiryWarnings(translation)
             for name in CollectionTables.indexes(of: translation.target, with: "unique") where isDryRun {
                 warnings.append(
                     "the unique index \(name) of \(table.qualifiedName) will be dropped if the merged documents violate it"
@@ -131,6 +128,14 @@ struct RestoreTarget: Sendable {
             }
         }
         return Set(warnings).sorted()
+    }
+
+    /// One for each TTL index that the target has, and the saved collection had not.
+    func expiryWarnings(_ translation: RowTranslation) -> [String] {
+        let saved = CollectionTables.indexes(of: translation.source, with: "expireAfterSeconds")
+        return CollectionTables.indexes(of: translation.target, with: "expireAfterSeconds").filter { !saved.contains($0) }.map {
+            "\(translation.target.qualifiedName) keeps its TTL index \($0), which may delete the restored documents"
+        }
     }
 
     /// Whether a restore into this existing table makes its database's history start anew.

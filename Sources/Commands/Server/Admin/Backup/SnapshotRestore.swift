@@ -118,6 +118,12 @@ struct SnapshotRestore: Sendable {
         for (facts, contents) in snapshots {
             guard let translation = plan.translations.first(where: { $0.source === contents.table }) else { continue }
             let table = translation.target
+            if let other = plan.translations.first(where: { $0.target.id == table.id }), other.source.id != contents.table.id {
+                conflicts.append(
+                    "the snapshots of \(other.source.qualifiedName) and \(contents.table.qualifiedName) would both go into"
+                        + " \(table.qualifiedName), which was renamed since; rename it back first"
+                )
+            }
             if !links(contents, translation, plan) { conflicts += target.obstacles(toWriting: [table.keyspace], in: plan.schema) }
             for column in translation.omittedColumns {
                 if table.droppedColumns.contains(where: { $0.name == column.name }) {
@@ -136,6 +142,7 @@ struct SnapshotRestore: Sendable {
                 if seemsCopied(facts, translation) { warnings.append(warning) } else { risks.append(warning) }
             }
             warnings += risks
+            risks += target.expiryWarnings(translation)
             if !request.allowsInexact { conflicts += risks.map { "\($0); pass --allow-inexact to accept that" } }
             let source = "the snapshot" + (facts.createdAt.map { " as of \(NodeCommand.timeText($0))" } ?? "")
             let action: PlannedRestore.Action = schema.table(id: table.id) == nil ? .create : .merge
