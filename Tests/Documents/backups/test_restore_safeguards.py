@@ -178,22 +178,24 @@ def test_stored_definitions_and_origins_are_read(node, client):
 
 
 def test_a_snapshot_of_the_cluster_reaches_the_present_replicas(cluster, tmp_path):
-    tools = Tools(tmp_path, "moved", cluster[0])
-    keyspace = "CREATE KEYSPACE moved WITH replication = {{'class': 'SimpleStrategy', 'replication_factor': {}}}"
-    rows = "".join(f"INSERT INTO moved.t (k) VALUES ({key});" for key in range(40))
-    tools.shell("-e", f"{keyspace.format(1)}; CREATE TABLE moved.t (k int PRIMARY KEY); {rows}")
+    tools = Tools(tmp_path, "regrown", cluster[0])
+    keyspace = "CREATE KEYSPACE regrown WITH replication = {{'class': 'SimpleStrategy', 'replication_factor': {}}}"
+    rows = "".join(f"INSERT INTO regrown.t (k) VALUES ({key});" for key in range(40))
+    tools.shell("-e", f"{keyspace.format(1)}; CREATE TABLE regrown.t (k int PRIMARY KEY); {rows}")
     wait_for(lambda: "it rises" not in cluster[0].admin("status"), "the feature level")
-    admin(cluster[0], "snapshot", "--cluster", "-t", "all", "moved")
+    admin(cluster[0], "snapshot", "--cluster", "-t", "all", "regrown")
     tools.query("TRUNCATE t")
-    names = [each["name"] for node in cluster for each in admin(node, "listsnapshots")["snapshots"] if each["keyspace"] == "moved"]
+    snapshots = [each for node in cluster for each in admin(node, "listsnapshots")["snapshots"]]
+    names = [each["name"] for each in snapshots if each["keyspace"] == "regrown"]
     admin(cluster[0], "restoresnapshot", "--cluster", "-t", max(names))
     assert len(tools.query("SELECT k FROM t")) == 40
-    tools.shell("-e", f"DROP KEYSPACE moved; {keyspace.format(3)}")
+    tools.shell("-e", f"DROP KEYSPACE regrown; {keyspace.format(3)}")
     assert admin(cluster[0], "restoresnapshot", "--cluster", "-t", "all")["warnings"] == []
-    assert [len(Tools(tmp_path, "moved", node).query("SELECT k FROM t")) for node in cluster] == [40] * 3
+    assert [len(Tools(tmp_path, "regrown", node).query("SELECT k FROM t")) for node in cluster] == [40] * 3
     admin(cluster[1], "clearsnapshot", "-t", "all")
     assert "some ranges are in none" in admin(cluster[0], "restoresnapshot", "--cluster", "-t", "all", code=1)
     assert len(admin(cluster[0], "clearsnapshot", "--cluster", "-t", "all")["snapshots"]) == 2
+    tools.query("DROP KEYSPACE regrown")
 
 
 def test_a_lost_automatic_snapshot_needs_consent_but_a_copied_old_one_does_not(node, cluster, tmp_path):

@@ -32,8 +32,10 @@ def names(collection):
 
 
 def builds(collection):
+    """The ids of the running builds, the oldest first. Each shard counts its own ids, so they do not tell that."""
     running = collection.database.client.admin.command("currentOp")["inprog"]
-    return sorted(each["opid"] for each in running if each["command"].get("createIndexes") and each["ns"] == collection.full_name)
+    running.sort(key=lambda each: -each["microsecs_running"])
+    return [each["opid"] for each in running if each["command"].get("createIndexes") and each["ns"] == collection.full_name]
 
 
 def start_slow_build(pool, first, second, *others):
