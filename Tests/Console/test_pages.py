@@ -54,9 +54,6 @@ def test_the_cluster_page_shows_the_ring_and_live_charts(page, nodes):
     assert {"east", "west", MARKUP} < set(page.texts("#ring td"))
     assert page.texts("#ring option") == ["shop"]
     page.shows("#problems li")
-    nodes.admin("backupdone", age="7200")
-    nodes.admin("backupdone", age="600", follow=True)
-    assert page.shows("#recovery dd", "min behind late")[0].startswith("2 h")
 
     def has_requests():
         nodes.shell("SELECT * FROM shop.marked")
@@ -199,7 +196,6 @@ def test_the_tasks_page_shows_progress_and_time_left(page, nodes):
     nodes.admin("setcompactionthroughput", mebibytes="1")
     page.open("tasks")
     page.shows("#repair", "Scheduled repairs")
-    page.shows("#backups", "never")
     page.shows("#sessions", "Open change streams")
 
     def is_compacting():
@@ -217,6 +213,15 @@ def test_the_tasks_page_shows_progress_and_time_left(page, nodes):
     page.until(is_building)
     nodes.admin("setcompactionthroughput", mebibytes="0")
     page.shows("#history td", "shop.large")
+
+
+def test_the_ages_of_backups_are_shown(page, nodes):
+    page.open("tasks")
+    page.shows("#backups", "never")
+    nodes.admin("backupdone", age="7200")
+    nodes.admin("backupdone", age="600", follow=True)
+    page.open("cluster")
+    assert page.shows("#recovery dd", "min behind late")[0].startswith("2 h")
 
 
 def test_a_killed_node_turns_down(page, nodes):
