@@ -49,6 +49,17 @@ def test_a_restore_has_the_writes_before_a_wall_time(new_node, tmp_path, lead):
             assert [restored(node, db, "--at", moment, *source) for moment in moments] == [[1, 2]] * 2
 
 
+def test_a_slow_commit_counts_from_its_end(new_node):
+    node = new_node(num_shards=1).start()
+    with node.connect() as client, client.start_session() as session:
+        db = client.bank
+        db.a.insert_one({"_id": -1})
+        with db.a.watch() as stream:
+            session.with_transaction(lambda _: db.a.insert_many([{"_id": key} for key in range(500)], session=session))
+            commit = stream.next()["clusterTime"]
+        assert restored(node, db, "--at", text_of(commit.time * 1_000_000 + commit.inc - 2000)) == [-1]
+
+
 def test_writes_under_a_fast_clock_need_a_choice(new_node, tmp_path):
     node, clock, folder = new_node(num_shards=1), ShiftedClock(tmp_path), tmp_path / "b"
     node.prefix = clock.prefix

@@ -133,8 +133,17 @@ package final class HybridClock: Sendable {
 extension Node {
     /// The present as events report it, in microseconds since 1970. Unlike the hybrid clock, it returns after it was ahead.
     package var wallTime: Int64 { clock.limiting(environment.clock.microsecondsSinceEpoch()) }
+
+    /// The wall time for a record of a history. While the hybrid clock is not ahead, it is 0, which stands for the record's timestamp.
+    ///
+    /// A commit gets its timestamp after its records are made, so a slow one would otherwise look like a clock that is ahead.
+    package var recordedWallTime: Int64 {
+        let hybridTime = clock.raisedTime
+        let time = wallTime
+        return hybridTime <= time + 1000 && proxy.isEnabled(.exactRestores) ? 0 : time
+    }
 }
 
 extension StorageProxy {
-    package var wallTime: Int64 { node.wallTime }
+    package var recordedWallTime: Int64 { node.recordedWallTime }
 }

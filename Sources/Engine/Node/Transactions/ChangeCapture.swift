@@ -139,7 +139,7 @@ struct ChangeCapture {
             after: after,
             now: now,
             timestamp: timestamp,
-            wallTime: node.wallTime,
+            wallTime: node.recordedWallTime,
             group: group,
             recordsWriteTimes: node.proxy.isEnabled(.exactRestores)
         )

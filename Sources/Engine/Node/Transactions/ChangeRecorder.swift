@@ -18,7 +18,7 @@ package struct PartitionChange {
     /// Seconds since 1970.
     package let now: Int64
     package let timestamp: Int64
-    /// `Node.wallTime`.
+    /// `Node.recordedWallTime`.
     package let wallTime: Int64
     /// The id of the group that the write is a part of.
     package let group: [UInt8]?

@@ -245,7 +245,7 @@ struct CatalogEvents: Sendable {
                     after: nil,
                     details: event,
                     group: group,
-                    wallTime: proxy.wallTime,
+                    wallTime: proxy.recordedWallTime,
                     besides: partition,
                     of: history,
                     in: history

@@ -75,9 +75,9 @@ struct HistoryRecord: Sendable {
         let masked: Bool? = stored["m"]?.asBool
         isRow = masked != nil
         wasMasked = masked == true
-        wallTime =
-            isVersion1
-            ? (stored["w"]?.asExactInt64 ?? header.time) / 1000 : cell.loadBigEndian(4, as: Int64.self) & 0xFFFF_FFFF_FFFF
+        let recorded =
+            isVersion1 ? (stored["w"]?.asExactInt64 ?? 0) / 1000 : cell.loadBigEndian(4, as: Int64.self) & 0xFFFF_FFFF_FFFF
+        wallTime = recorded == 0 ? header.time / 1000 : recorded
     }
 
     /// The collection's name, and the part of a record that is BSON; nil if it is damaged.

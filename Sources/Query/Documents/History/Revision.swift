@@ -105,7 +105,7 @@ extension RowMutation {
     ///   - details: further fields of its event.
     ///   - position: of an insert into a capped collection.
     ///   - group: of a write whose commit replaces its timestamp.
-    ///   - wallTime: `Node.wallTime`.
+    ///   - wallTime: `Node.recordedWallTime`.
     ///   - key: the document's whole key.
     mutating func record(
         _ revision: Revision,

@@ -69,7 +69,7 @@ struct TransactionCommit {
             mutation.delete(row, at: key, in: collection)
         }
         let details: Document = ["lsid": .document(transaction.lsid), "txnNumber": .int64(transaction.id.number)]
-        let wallTime = operation.service.node.wallTime
+        let wallTime = operation.service.node.recordedWallTime
         for (index, revision) in revisions {
             let group = (transaction.id.groupID, index)
             mutation.record(revision, details: details, group: group, wallTime: wallTime, besides: key, in: collection)

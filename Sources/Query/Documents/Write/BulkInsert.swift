@@ -117,7 +117,7 @@ final class BulkInsert: InsertBatch.Source {
         }
         guard collection.history != nil else { return mutation.bytes }
         // Rows that follow each other in one table share the lookups of that table.
-        let now: Int64 = operation.service.node.wallTime
+        let now: Int64 = operation.service.node.recordedWallTime
         for position in positions {
             mutation.timestamp = timestamp(position)
             let revision = Revision(inserting: documents[position], in: collection)

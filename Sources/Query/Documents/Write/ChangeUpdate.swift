@@ -230,7 +230,7 @@ struct ChangeUpdate: Sendable {
             mutation.delete(row, at: key, in: collection)
         }
         if let revision = plan.revision {
-            let now: Int64 = target.operation.service.node.wallTime
+            let now: Int64 = target.operation.service.node.recordedWallTime
             mutation.record(revision, position: placement?.position, group: group, wallTime: now, besides: key, in: collection)
             if let evictionIndex, let group, case .put(let document) = plan.effect {
                 let eviction = Revision(deleting: document, in: collection)
