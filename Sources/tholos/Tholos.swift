@@ -1,18 +1,15 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import Admin
 import ArgumentParser
+import Bench
 import Export
 import Import
 import Model
 import SSTableTool
+import Server
 import Shell
-
-#if !EMBEDDED_ONLY
-    import Admin
-    import Bench
-    import Server
-    import Simulator
-#endif
+import Simulator
 
 /// The one executable: its subcommands are the targets that a person runs.
 @main
@@ -26,30 +23,18 @@ struct Tholos: AsyncParsableCommand {
               tholos serve --data ./data
             """,
         version: "tholos \(ProductVersion.text)",
-        subcommands: subcommands
-    )
-
-    #if EMBEDDED_ONLY
-        private static let subcommands: [any ParsableCommand.Type] = [
-            ShellCommand.self, ImportCommand.self, ExportCommand.self, SSTableCommand.self,
-        ]
-        private static func translated(_ arguments: [String]) throws -> [String] { arguments }
-    #else
-        private static let subcommands: [any ParsableCommand.Type] = [
+        subcommands: [
             ServeCommand.self, ShellCommand.self, ImportCommand.self, ExportCommand.self, SSTableCommand.self,
             AdminCommand.self, BenchCommand.self, SimulateCommand.self,
         ]
-        private static func translated(_ arguments: [String]) throws -> [String] { try AdminCommand.translated(arguments) }
-    #endif
+    )
 
     /// Exit code 2 says that the arguments were wrong, as for most tools; the library's is 64.
     static func main() async {
         TimeZoneNames.shared.useSystemFiles()
         do {
-            #if !EMBEDDED_ONLY
-                if CommandLine.arguments.dropFirst().first == "serve" { AllocatorSettings.apply() }
-            #endif
-            var command = try parseAsRoot(translated(Array(CommandLine.arguments.dropFirst())))
+            if CommandLine.arguments.dropFirst().first == "serve" { AllocatorSettings.apply() }
+            var command = try parseAsRoot(AdminCommand.translated(Array(CommandLine.arguments.dropFirst())))
             if var asynchronous = command as? any AsyncParsableCommand {
                 try await asynchronous.run()
             } else {

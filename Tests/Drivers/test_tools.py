@@ -6,10 +6,10 @@ import subprocess
 import pytest
 from nodes import ROOT
 
-# tools/tholos hands its arguments on.
+# tools/tholos and tools/quick hand their arguments on.
 PATTERNS = ["*", "checks/*", "lib/*", "bench/*-bench"]
 PATHS = [path for pattern in PATTERNS for path in sorted((ROOT / "tools").glob(pattern))]
-FILES = [path for path in PATHS if path.is_file() and path.name != "tholos"]
+FILES = [path for path in PATHS if path.is_file() and path.name not in ("tholos", "quick")]
 SCRIPTS = [path for path in FILES if path.read_bytes().startswith(b"#!/usr/bin/env bash\n")]
 assert {path.parent.name for path in SCRIPTS} == {"tools", "checks", "lib", "bench"}
 

@@ -17,7 +17,7 @@ from nodes import BINARY, ROOT
 
 PAGES = [ROOT / "README.md", *sorted(ROOT.glob("docs/**/*.md"))]
 NETWORK = "127.0.145"
-# Stands in for tools/tholos, which would build a release, and moves the default address to this file's network.
+# Stands in for tools/quick, which would build, and moves the default address to this file's network.
 LAUNCHER = f"""#!/bin/bash
 case "$*" in
     *--host* | *--embedded* | sstable*) exec "$THOLOS_BINARY" "$@" ;;
@@ -76,10 +76,8 @@ class Reader:
         (folder / "tools").mkdir()
         for name in ["cluster", "sample"]:
             (folder / "tools" / name).symlink_to(ROOT / "tools" / name)
-        (folder / "tools/tholos").write_text(LAUNCHER)
-        (folder / "tools/tholos").chmod(0o755)
-        (folder / ".build-demo/debug").mkdir(parents=True)
-        (folder / ".build-demo/debug/tholos").symlink_to(folder / "tools/tholos")
+        (folder / "tools/quick").write_text(LAUNCHER)
+        (folder / "tools/quick").chmod(0o755)
         environment = {name: value for name, value in os.environ.items() if not name.startswith("THOLOS_")}
         environment |= {"THOLOS_BINARY": os.path.abspath(BINARY), "THOLOS_CLUSTER_NET": NETWORK, "THOLOS_NUM_SHARDS": "2"}
         # A debug build on a loaded machine can miss the default deadlines.
@@ -149,7 +147,7 @@ def test_the_index_names_every_page():
 
 def test_the_examples_of_data_modelling_run(reader):
     script = "use shop\ndb.orders.insertOne({customer: 'ada'})\n" + "".join(text for _, text in blocks("docs/data-modelling.md"))
-    reader.run(Step("./tools/tholos shell --embedded ./data", script, "…(0 rows)…customer_1_placed_-1…customer: 'ada'…"))
+    reader.run(Step("./tools/quick shell --embedded ./data", script, "…(0 rows)…customer_1_placed_-1…customer: 'ada'…"))
 
 
 def test_the_ratios_of_the_benchmarks_follow_from_their_columns():

@@ -174,6 +174,9 @@ package struct ServeCommand: AsyncParsableCommand {
             let host = settings.adminHost.contains(":") ? "[\(settings.adminHost)]" : settings.adminHost
             line("Console on \(settings.clientEncryption == .required ? "https" : "http")://\(host):\(port)/")
         }
+        #if DEBUG
+            line("This is the quick, unoptimized build: use it to try Tholos, not to measure it")
+        #endif
         line("Ready in \(milliseconds) ms")
     }
 
