@@ -29,6 +29,7 @@ struct SSTableFixtureTests {
         ],
         "1.2": ["deletions", "dictionary", "empty", "plain-lz4", "postings", "static"],
         "1.3": ["plain-lz4", "written-keys"],
+        "1.4": ["plain-lz4"],
     ]
 
     /// All that there are, without what their names end in.

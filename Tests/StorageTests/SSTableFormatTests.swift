@@ -34,7 +34,7 @@ struct SSTableFormatTests {
     }
 
     private static let expected = [
-        "895448535354310a0100030000000000c3e168899a3ef23f46fb99eca59c1ef7",
+        "895448535354310a0100040000000000c3e168899a3ef23f4b1954166cb5288d",
         "00110605555565f6597889610003400000000138010a010801780f0207023801",
         "0c01080279790000000001000000002e0000008a113d08f61878c10001070500",
         "203b0200000c00000000010000000013000000b4d088d76367619b0000000000",
@@ -49,8 +49,8 @@ struct SSTableFormatTests {
         "000000000d0000000000000004000100000000008800000000000000b4000000",
         "0000000002000100000000003c01000000000000200000000000000000600000",
         "000298b5d31022b68b5c010000000000006d00000000000000c3e168899a3ef2",
-        "3f090200000000000000000000000000000100030000000000d978be09a33eab",
-        "3b89544853454e440a",
+        "3f0902000000000000000000000000000001000400000000007cb2c1e40e8a66",
+        "c689544853454e440a",
     ]
 
     @Test("The example of the format's document is what is written")
@@ -70,7 +70,7 @@ struct SSTableFormatTests {
         try fileSystem.setContents("1", bytes)
         #expect(SSTableVerifier.verify(fileSystem: fileSystem, path: "1").problems == [])
         let reader = try SSTableReader.open(fileSystem: fileSystem, path: "1")
-        #expect(reader.version == (1, 3))
+        #expect(reader.version == (1, 4))
         #expect(reader.statistics.rowCount == 2)
         let cursor = SSTableCursor(reader, source: UncachedBlocks())
         try cursor.seekToLast()

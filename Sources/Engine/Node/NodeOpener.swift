@@ -161,6 +161,7 @@ struct NodeOpener {
             try flush(replay, shards, shardMap, files, &report)
         } else {
             try recover(replay, shards, shardMap, isFlushed: false, &report)
+            for shard in shards { shard.openPromises.reset() }
         }
         if report.replayedRecords > 0 {
             try storing { () throws(FileError) in try RepairProofs.noteReplay(environment, dataDirectory: root) }

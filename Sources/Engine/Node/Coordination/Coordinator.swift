@@ -123,7 +123,6 @@ package final class Coordinator: Sendable {
     func listen() {
         network.receiveInPlace { [self] address, bytes in receive(bytes, from: address) }
         network.onUnreachable { [self] address in noteUnreachable(address) }
-        for shard in node.shards { shard.executor.execute { [node] in shard.openPromises.load(pages: 1, shard, node) { _ in } } }
     }
 
     // MARK: The cluster

@@ -6,29 +6,39 @@ internal import Environment
 internal import Model
 internal import Storage
 
-/// The partitions of a shard that have a `PaxosState.openPromise`, so that a `PaxosSurvey` need not scan `system.paxos`.
+/// Finds the partitions of a shard that have a `PaxosState.openPromise`, so that a `PaxosSurvey` need not scan `system.paxos`.
 ///
-/// It may name too many partitions, never too few. After a restart it is complete only once `load` has read the stored states.
+/// It notes the states that are written to memtables, and each SSTable has a `PaxosSummary`. It may name too many partitions,
+/// never too few.
 final class OpenPromises: @unchecked Sendable {  // Owner: the shard's executor.
-    /// A write whose condition fails leaves its promise open for hours. Past this many bytes, the set starts over at the next survey.
+    /// Gets nil if the partitions are not known, or too many.
+    typealias Completion = @Sendable (Set<TablePartition>?) -> Void
+
+    /// A write whose condition fails leaves its promise open for hours. Past this many bytes, the notes start over.
     private static let sizeMax: Int = 2 << 20
     private static let entrySize: Int = 96
+    private static let tableCountMax: Int = 4096
+    private static let tokenCountMax: Int = 128
+    /// A scan of all states is cheaper than seeking more ranges than these.
+    private static let rangeCountMax: Int = 4096
 
     private var promises: [TablePartition: Ballot] = [:]
     private var size: Int = 0
-    /// The tables that have any state.
-    private var tables: Set<UUID> = []
-    /// The first key of `system.paxos` that `load` has not read; nil when it has read all.
-    private var unread: [UInt8]? = KeyBounds(TokenRange.all).lower
+    /// The tokens of each table's states. `tokenCountMax` of them stand for all tokens.
+    private var tokens: [UUID: Set<Token>] = [:]
+    /// Memtables may have states without a note until a flush has followed the latest reset.
     private var resetCount: Int = 0
-    /// Who waits for the running `load`.
-    private var waiting: [@Sendable (Bool) -> Void] = []
+    private var flushedResetCount: Int = 0
 
-    func noteState(of storageID: UUID) { tables.insert(storageID) }
+    func noteState(of partition: TablePartition) {
+        guard tokens[partition.storageID]?.count ?? 0 < Self.tokenCountMax else { return }
+        tokens[partition.storageID, default: []].insert(partition.key.withView { Key.token(of: $0) })
+        if tokens.count > Self.tableCountMax { reset() }
+    }
 
     /// Call it before the state is written.
     func note(_ state: PaxosState, of partition: TablePartition) {
-        noteState(of: partition.storageID)
+        noteState(of: partition)
         guard let ballot = state.openPromise, promises.updateValue(ballot, forKey: partition) == nil else { return }
         size += partition.key.count + Self.entrySize
         if size > Self.sizeMax { reset() }
@@ -41,40 +51,65 @@ final class OpenPromises: @unchecked Sendable {  // Owner: the shard's executor.
         size -= partition.key.count + Self.entrySize
     }
 
-    /// Call it after states were written in another way.
+    /// Call it after states were written to memtables in another way.
     func reset() {
         promises = [:]
         size = 0
-        unread = KeyBounds(TokenRange.all).lower
+        tokens = [:]
         resetCount += 1
     }
 
-    func mayHaveStates(of storageIDs: Set<UUID>) -> Bool { unread != nil || !tables.isDisjoint(with: storageIDs) }
-
-    /// Sorted. Call it only when `load` has succeeded.
-    func partitions(of storageIDs: Set<UUID>) -> [TablePartition] {
-        promises.keys.filter { storageIDs.contains($0.storageID) }.sorted()
+    /// The tokens at which some tables may have any state, in ascending order.
+    func rangesWithStates(of ids: Set<UUID>, on shard: Shard) -> [TokenRange] {
+        guard flushedResetCount == resetCount, let table = shard.store.table(storageID: PaxosStore.table.storageID)
+        else { return [.all] }
+        let noted = ids.compactMap { tokens[$0] }.flatMap { $0.count < Self.tokenCountMax ? $0.map { TokenRange($0, $0) } : [.all] }
+        let ranges = noted + Self.storedRanges(\.states, of: ids, in: table)
+        return ranges.count > Self.rangeCountMax ? [.all] : Self.joined(ranges)
     }
 
-    /// Reads up to so many pages of the stored states, and tells whether the set is complete.
-    func load(pages: Int = .max, _ shard: Shard, _ node: Node, done: @escaping @Sendable (Bool) -> Void) {
-        waiting.append(done)
-        if waiting.count == 1 { loadNext(pages: pages, resetCount: resetCount, shard, node) }
+    /// - Parameter deadline: on the monotonic clock.
+    func find(in ids: Set<UUID>, deadline: UInt64, _ shard: Shard, _ node: Node, done: @escaping Completion) {
+        guard let table = shard.store.table(storageID: PaxosStore.table.storageID) else { return done([]) }
+        guard flushedResetCount == resetCount else {
+            return shard.store.flush(table) { [self, resetCount] error in
+                guard error == nil, resetCount == self.resetCount else { return done(nil) }
+                flushedResetCount = resetCount
+                find(in: ids, deadline: deadline, shard, node, done: done)
+            }
+        }
+        let noted = Set(promises.keys.filter { ids.contains($0.storageID) })
+        let ranges = Self.joined(Self.storedRanges(\.openPromises, of: ids, in: table)).common(with: shard.store.tokenRanges)
+        guard !ranges.isEmpty else { return done(noted) }
+
+        @Sendable func read(from start: [UInt8], after earlier: Set<TablePartition>) {
+            let clock = node.environment.clock
+            guard clock.monotonicNanoseconds() < deadline, !node.transactions.isStopped,
+                earlier.reduce(0, { $0 + $1.key.count + Self.entrySize }) <= Self.sizeMax
+            else { return done(nil) }
+            shard.store.read { () throws(StorageError) in
+                try PaxosStore.survey(ids, in: ranges, from: start, on: shard, now: clock.secondsSinceEpoch())
+            } done: { result in
+                guard case .success(let page) = result else { return done(nil) }
+                let found = earlier.union(page.findings.filter(\.isOpen).map(\.partition))
+                if let next = page.next { return shard.executor.yield { read(from: next, after: found) } }
+                // A commit ends a promise only once it is durable.
+                shard.store.whenDurable { done($0 == nil ? found : nil) }
+            }
+        }
+        read(from: KeyBounds(TokenRange.all).lower, after: noted)
     }
 
-    private func loadNext(pages: Int, resetCount: Int, _ shard: Shard, _ node: Node) {
-        guard let lower = unread, pages > 0, resetCount == self.resetCount, !node.transactions.isStopped else { return endLoad() }
-        let now: Int64 = node.environment.clock.secondsSinceEpoch()
-        shard.store.read { [self] () throws(StorageError) in
-            try PaxosStore.forEachState(from: lower, to: [], on: shard, now: now) { note($1, of: $0) }
-        } done: { [self] result in
-            guard case .success(let next) = result, resetCount == self.resetCount else { return endLoad() }
-            unread = next
-            shard.executor.yield { [self] in loadNext(pages: pages - 1, resetCount: resetCount, shard, node) }
+    private static func storedRanges(_ list: (PaxosSummary.Table) -> [TokenRange], of ids: Set<UUID>, in table: TableStore) -> [TokenRange] {
+        guard table.unreadable.isEmpty else { return [.all] }
+        let suffixes = ids.map { PaxosStore.key([], $0) }
+        return table.sstables.flatMap { file -> [TokenRange] in
+            guard let summary = file.reader.statistics.paxos else { return [.all] }
+            return suffixes.compactMap { suffix in suffix.withView { summary.table(withSuffix: $0) } }.flatMap(list)
         }
     }
 
-    private func endLoad() { for done in exchange(&waiting, with: []) { done(unread == nil) } }
+    private static func joined(_ ranges: [TokenRange]) -> [TokenRange] { ranges.first.map { TokenRange.union(ranges, $0) } ?? [] }
 }
 
 extension ReplicaService {
@@ -91,9 +126,9 @@ extension ReplicaService {
         }
         for shard in node.shards {
             shard.executor.execute { [node] in
-                shard.openPromises.load(shard, node) { isComplete in
-                    guard isComplete else { return gate.finish(RequestFailure(.overloaded, "the open promises are not known")) }
-                    found.change { $0 += shard.openPromises.partitions(of: ids) }
+                shard.openPromises.find(in: ids, deadline: terms.deadline, shard, node) { open in
+                    guard let open else { return gate.finish(RequestFailure(.overloaded, "the open promises are not known")) }
+                    found.change { $0 += open }
                     gate.finish()
                 }
             }
@@ -106,17 +141,11 @@ extension ReplicaService {
         run(on: token, terms, refused: { done(.failure($0)) }) { [self] shard in
             let own: TokenRange = shard.store.tokenRanges.first { $0.contains(token) } ?? .all
             let border: [UInt8]? = own.last == .max ? nil : KeyBounds(own).upper
-            guard shard.openPromises.mayHaveStates(of: ids) else { return done(.success(PaxosSurveyAnswer(next: border))) }
+            let ranges = shard.openPromises.rangesWithStates(of: ids, on: shard).common(with: [own])
             let now: Int64 = node.environment.clock.secondsSinceEpoch()
             shard.store.read { () throws(StorageError) in
-                var findings: [PaxosSurveyAnswer.Finding] = []
-                let next: [UInt8]? = try PaxosStore.forEachState(from: start, to: border ?? [], on: shard, now: now) {
-                    partition,
-                    state in
-                    guard ids.contains(partition.storageID) else { return }
-                    findings.append(.init(partition, isOpen: state.openPromise != nil, commit: state.committed?.ballot))
-                }
-                return PaxosSurveyAnswer(findings: findings, next: next ?? border)
+                let page = try PaxosStore.survey(ids, in: ranges, from: start, on: shard, now: now)
+                return PaxosSurveyAnswer(findings: page.findings, next: page.next ?? border)
             } done: { [self] result in
                 if let failure = staleness(of: terms) { return done(.failure(failure)) }
                 // A commit counts towards a majority only once it is durable.

@@ -298,7 +298,7 @@ final class PaxosBatchStep: Sendable {
         }
         if let next = PaxosAcceptor.commit(vote(for: item.payload), state: state, isFinal: item.isFinal).state {
             add(next, to: &plan.states, &plan.row)
-            shard.openPromises.noteState(of: item.partition.storageID)
+            shard.openPromises.noteState(of: item.partition)
         }
         if let tracked = table.tracked { node.writeTimes.note(item.payload, in: tracked) }
         plan.record += item.payload

@@ -17,9 +17,9 @@ internal import Storage
 package enum PaxosStore {
     private enum Column {
         static let promised: UInt32 = 2
-        static let promisedWrite: UInt32 = 3
+        static let promisedWrite: UInt32 = PaxosSummary.promisedWriteColumn
         static let proposal: UInt32 = 4
-        static let commit: UInt32 = 5
+        static let commit: UInt32 = PaxosSummary.commitColumn
         static let all = [promised, promisedWrite, proposal, commit]
     }
 
@@ -118,31 +118,42 @@ package enum PaxosStore {
         }
     }
 
-    /// Calls `body` for the states of one page, from a key on. On the shard.
+    /// Reads one page of the states of some tables, from a key on. On the shard.
     ///
-    /// - Returns: the key at which the next page starts; nil if `upper` is reached.
-    static func forEachState(
-        from lower: [UInt8],
-        to upper: [UInt8],
+    /// - Parameter ranges: ascending and disjoint.
+    static func survey(
+        _ storageIDs: Set<UUID>,
+        in ranges: [TokenRange],
+        from start: [UInt8],
         on shard: Shard,
-        now: Int64,
-        _ body: (TablePartition, PaxosState) -> Void
-    ) throws(StorageError) -> [UInt8]? {
-        guard let store = shard.store.table(storageID: table.storageID) else { return nil }
+        now: Int64
+    ) throws(StorageError) -> PaxosSurveyAnswer {
+        guard let store = shard.store.table(storageID: table.storageID) else { return PaxosSurveyAnswer() }
         // A state's key is the partition's and a suffix that names the table.
-        let ids = Dictionary(shard.schema.tables.map { (key([], $0.storageID), $0.storageID) }) { first, _ in first }
-        let cursor: MergeCursor = try store.cursor(lower: lower, upper: upper, now: now)
-        cursor.workMax = 4096
-        var byteCount = 0
-        while try cursor.next() {
-            let partition: ByteView = Key.partition(of: cursor.key)
-            if let id = ids[cursor.key.dropFirst(partition.count).array] {
-                body(TablePartition(id, partition.array), try checkedState(cursor.value, now: now))
+        let ids = Dictionary(storageIDs.map { (key([], $0), $0) }) { first, _ in first }
+        let first = start.withView { Key.token(of: $0) }
+        var findings: [PaxosSurveyAnswer.Finding] = []
+        var budget = 1 << 20
+        for range in ranges.drop(while: { $0.last < first }) {
+            let bounds = KeyBounds(range)
+            guard budget > 0 else { return PaxosSurveyAnswer(findings: findings, next: bounds.lower) }
+            let cursor = try store.cursor(lower: range.contains(first) ? start : bounds.lower, upper: bounds.upper, now: now)
+            cursor.workMax = 4096
+            // A seek reads a block.
+            budget -= 16 << 10
+            while try cursor.next() {
+                let partition = Key.partition(of: cursor.key)
+                if let id = ids[cursor.key.dropFirst(partition.count).array] {
+                    let state = try checkedState(cursor.value, now: now)
+                    let isOpen = state.openPromise != nil
+                    findings.append(.init(TablePartition(id, partition.array), isOpen: isOpen, commit: state.committed?.ballot))
+                }
+                budget -= cursor.value.count + 256
+                if budget <= 0 { return PaxosSurveyAnswer(findings: findings, next: cursor.key.array + [0]) }
             }
-            byteCount += cursor.value.count + 256
-            if byteCount >= 1 << 20 { return cursor.key.array + [0] }
+            if cursor.isPaused, let key = cursor.resumeKey { return PaxosSurveyAnswer(findings: findings, next: key + [0]) }
         }
-        return cursor.isPaused ? cursor.resumeKey.map { $0 + [0] } : nil
+        return PaxosSurveyAnswer(findings: findings)
     }
 
     /// Selects the states of one table that have a proposal.

@@ -64,7 +64,7 @@ package struct CompactionStrategy: Sendable {
     // MARK: Expiry
 
     /// The files in which everything is dead and past its grace, and that hide nothing older elsewhere.
-    private func expired(_ files: [SSTableFacts]) -> CompactionChoice? {
+    func expired(_ files: [SSTableFacts]) -> CompactionChoice? {
         var dead = files.filter { file in
             guard !file.isBusy, let deadAt = file.deadAt else { return false }
             return deadAt < conditions.graceHorizon.earliest(in: file.tokens)

@@ -19,7 +19,7 @@ package enum SSTableFormat {
     /// A reader refuses a greater major version.
     package static let majorVersion: UInt16 = 1
     /// A greater minor version only adds what older readers may pass over.
-    package static let minorVersion: UInt16 = 3
+    package static let minorVersion: UInt16 = 4
 
     /// Bytes of the header: magic 8, major 2, minor 2, zero 4, salt 8, checksum 8.
     static let headerCount = 32

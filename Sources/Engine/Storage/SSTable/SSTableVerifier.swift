@@ -158,6 +158,7 @@ package final class SSTableVerifier {
         expected.createdBy = stated.createdBy
         expected.identity = stated.identity
         expected.replacedPercentage = stated.replacedPercentage
+        expected.paxos = stated.paxos
         // Files of older versions don't say it.
         if stated.deadEntries == nil { expected.deadEntries = nil }
         if stated.tombstoneBlockCount == 0 { expected.tombstoneBlockCount = 0 }

@@ -70,6 +70,7 @@ package final class SSTableWriter {
     private var attempts = CompressionAttempts()
     private var index: BlockIndexBuilder
     private var statistics: StatisticsBuilder
+    private var paxos: PaxosSummary.Builder?
     private var hashes: [UInt64] = []
     /// Those that are written, starting with the rows; empty while entries may be added.
     private var sections: [Section] = []
@@ -117,6 +118,7 @@ package final class SSTableWriter {
         )
         index = BlockIndexBuilder(codec: options.codec, level: options.compressionLevel)
         statistics = options.table.map { StatisticsBuilder($0) } ?? StatisticsBuilder(schema: options.schema)
+        paxos = options.table?.holdsPaxosStates == true ? PaxosSummary.Builder() : nil
         output = try BlockOutput(
             fileSystem: fileSystem,
             path: path + SSTableWriter.temporarySuffix,
@@ -151,6 +153,7 @@ package final class SSTableWriter {
         let facts: EntryFacts
         do throws(MalformedBytes) {
             facts = try statistics.add(key: key, value: value)
+            if facts.kind == .row { try paxos?.add(key: key, partitionLength: statistics.currentPartitionLength, value: value) }
             if data.isEmpty { beginDataBlock(key, shared) }
             if facts.kind == .marker { openDeletion = try RangeMarker(value).after }
         } catch {
@@ -368,6 +371,7 @@ package final class SSTableWriter {
         result.createdBy = options.createdBy
         result.identity = options.identity
         result.replacedPercentage = options.replacedPercentage
+        result.paxos = paxos?.finished()
         if !hashes.isEmpty {
             let shape = FilterShape(
                 keyCount: hashes.count,

@@ -117,7 +117,7 @@ extension ShardStore {
 
     /// The largest compaction that may begin now, in bytes. A small one always may, if no other small one runs: large ones
     /// take hours, in which files of all tables would gather until writes are held up.
-    private var compactionSizeMax: Int {
+    var compactionSizeMax: Int {
         if compactions.count < options.concurrentCompactions { return .max }
         return compactions.allSatisfy(\.isLarge) ? smallCompactionSize : -1
     }

@@ -154,6 +154,7 @@ package final class ShardStore: @unchecked Sendable {  // Owner: the shard's exe
         log.onNoRoom = { [unowned self] in noteDiskError(.file($0)) }
         log.onFailure = { [unowned self] in noteLogFailure($0) }
         startMaintenance()
+        scheduleExpiryCheck()
         files.tasks.note(admission)
         if options.diskReserve > 0 { checkDisk() }
         // What a crash or a stop kept from being built.

@@ -35,6 +35,7 @@ private enum Field: UInt64 {
     case minLiveness = 23
     case replaced = 24
     case partitionExtremes = 25
+    case paxos = 26
 }
 
 extension SSTableStatistics {
@@ -125,6 +126,10 @@ extension SSTableStatistics {
             for size in [rows.lowerBound, rows.upperBound, bytes.lowerBound, bytes.upperBound] { field.appendVarint(size) }
             put(.partitionExtremes, &writer, &field)
         }
+        if let paxos {
+            paxos.append(to: &field)
+            put(.paxos, &writer, &field)
+        }
     }
 
     /// Appends a field with what `field` holds, and empties that for the next one.
@@ -193,6 +198,7 @@ extension SSTableStatistics {
         case .coarseRanges: coarseRanges = try ColumnRanges(content)
         case .minLiveness: minLiveness = try field.readSignedVarint()
         case .replaced: replacedPercentage = try field.readSize()
+        case .paxos: paxos = try PaxosSummary(from: &field)
         case .partitionExtremes:
             partitionRowHistogram.extremes = try field.readExtremes()
             partitionBytesHistogram.extremes = try field.readExtremes()

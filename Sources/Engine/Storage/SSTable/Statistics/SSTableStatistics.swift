@@ -85,6 +85,8 @@ package struct SSTableStatistics: Sendable, Equatable {
     package var partitionBytesHistogram = SizeHistogram()
     /// The partitions with the most bytes, the largest first.
     package var largestPartitions: [PartitionSize] = []
+    /// Only in files of `system.paxos`, from version 1.4 on.
+    package var paxos: PaxosSummary?
 
     // MARK: The file
 
