@@ -16,6 +16,8 @@ from pymongo import DeleteOne
 from pymongo.errors import OperationFailure, PyMongoError
 from pymongo.read_concern import ReadConcern
 
+TABLE_OPTIONS = {"plain": "comment = ''", "atomic": "transactional_mode = 'full'", "captured": "cdc = true"}
+
 
 def cql(node, *statements, level=ConsistencyLevel.QUORUM):
     """Returns the rows of the last statement."""
@@ -59,7 +61,16 @@ def full(request, tmp_path_factory):
             for name in ("items", "expiring", "dropped"):
                 client.shop[name].insert_many({"_id": key, "u": key, "at": datetime.datetime(2000, 1, 1)} for key in range(10))
             client.other.items.insert_one({})
+            client.bank.create_collection("log", capped=True, size=1 << 20)
+            client.bank.accounts.create_index("u", unique=True)
+            for collection in (client.bank.log, client.bank.accounts, client.without_history.accounts):
+                collection.insert_many({"_id": key, "u": key} for key in range(10))
         inserts = [f"INSERT INTO shop.rows (k) VALUES ({key})" for key in range(3)]
+        for name, option in TABLE_OPTIONS.items():
+            inserts.append(
+                f"CREATE TABLE bank.{name} (k int, c int, v int, s set<int>, l list<int>, PRIMARY KEY (k, c)) WITH {option}"
+            )
+            inserts += [f"INSERT INTO bank.{name} (k, c, v, s, l) VALUES ({key}, 0, 1, {{1, 2}}, [1, 2])" for key in range(10)]
         cql(nodes[0], "CREATE TABLE shop.rows (k int PRIMARY KEY)", *inserts, level=ConsistencyLevel.ALL)
         for each in nodes:
             each.kill()
@@ -116,6 +127,56 @@ def test_conditional_deletes_of_rows_apply_and_inserts_do_not(full):
     with pytest.raises((NoHostAvailable, WriteFailure)):
         cql(full[0], "INSERT INTO shop.rows (k) VALUES (5) IF NOT EXISTS")
     assert cql(full[0], "SELECT k FROM shop.rows WHERE k IN (0, 1, 2, 5)") == [(2,)]
+
+
+@pytest.mark.parametrize("name", TABLE_OPTIONS)
+def test_every_deletion_of_rows_applies(full, name):
+    table = f"bank.{name}"
+    deletions = [
+        f"DELETE FROM {table} WHERE k = 0",
+        f"DELETE FROM {table} WHERE k = 1 AND c = 0",
+        f"DELETE FROM {table} WHERE k = 2 AND c >= 0",
+        f"DELETE FROM {table} WHERE k IN (3, 4)",
+        f"DELETE FROM {table} WHERE k = 5 AND c = 0 IF v = 1",
+        f"BEGIN BATCH DELETE FROM {table} WHERE k = 6; DELETE FROM {table} WHERE k = 7 APPLY BATCH",
+        f"DELETE FROM {table} WHERE k = 8",
+        f"DELETE l[0] FROM {table} WHERE k = 9 AND c = 0",
+        f"UPDATE {table} SET v = null, s = s - {{1}} WHERE k = 9 AND c = 0",
+    ]
+    if name == "atomic":
+        row = f"LET row = (SELECT v FROM {table} WHERE k = 9 AND c = 0)"
+        deletions[6] = f"BEGIN TRANSACTION {row}; IF row.v = 1 THEN {deletions[6]}; END IF COMMIT TRANSACTION"
+    with pytest.raises((NoHostAvailable, WriteFailure)):
+        cql(full[0], f"BEGIN BATCH DELETE FROM {table} WHERE k = 9; INSERT INTO {table} (k, c) VALUES (10, 0) APPLY BATCH")
+    assert cql(full[0], *deletions, f"SELECT k, v, s, l FROM {table}") == [(9, None, {2}, [2])]
+    assert cql(full[0], f"ALTER TABLE {table} DROP v", f"TRUNCATE {table}", f"SELECT k FROM {table}") == []
+
+
+@pytest.mark.parametrize("database", ["bank", "without_history"])
+def test_a_transaction_commits_if_it_only_deletes(shop, database):
+    accounts = shop.client[database].accounts
+
+    def replace(session):
+        accounts.delete_one({"_id": 9}, session=session)
+        accounts.insert_one({"_id": 10, "u": 10}, session=session)
+
+    with shop.client.start_session() as session:
+        session.with_transaction(lambda _: accounts.delete_many({"u": {"$lt": 8}}, session=session))
+        with pytest.raises(OperationFailure) as failure:
+            session.with_transaction(replace)
+    assert failure.value.code == 14031
+    assert accounts.distinct("_id") == [8, 9]
+    assert accounts.delete_many({}).deleted_count == 2
+
+
+def test_documents_of_a_capped_collection_are_deleted(shop):
+    log = shop.client.bank.log
+    assert log.delete_one({"_id": 0}).deleted_count == 1
+    assert log.delete_many({"u": {"$lt": 9}}).deleted_count == 8
+    with pytest.raises(OperationFailure) as failure:
+        log.insert_one({})
+    assert failure.value.code == 14031
+    assert log.distinct("_id") == [9]
 
 
 def test_collections_and_databases_are_dropped(shop):

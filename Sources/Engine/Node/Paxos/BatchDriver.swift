@@ -53,6 +53,8 @@ final class BatchDriver<Update: PartitionUpdate>: @unchecked Sendable {  // Owne
         guard let first = indices.first, indices.count > 1 || source.updates[first].followUp != nil, options.queues,
             coordinator.refusal(shard) == nil
         else { return indices }
+        // Batches cannot use the reserve, and a proposal that the own replica refuses would have an unknown outcome.
+        guard !shard.store.isDiskFull else { return indices }
         var chains: BatchChains = BatchChains(coordinator, shard, options)
         var tokens: TokenSet = TokenSet(capacity: indices.count)
         var others: [Int] = []

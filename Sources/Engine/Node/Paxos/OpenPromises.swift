@@ -100,7 +100,11 @@ final class OpenPromises: @unchecked Sendable {  // Owner: the shard's executor.
         read(from: KeyBounds(TokenRange.all).lower, after: noted)
     }
 
-    private static func storedRanges(_ list: (PaxosSummary.Table) -> [TokenRange], of ids: Set<UUID>, in table: TableStore) -> [TokenRange] {
+    private static func storedRanges(
+        _ list: (PaxosSummary.Table) -> [TokenRange],
+        of ids: Set<UUID>,
+        in table: TableStore
+    ) -> [TokenRange] {
         guard table.unreadable.isEmpty else { return [.all] }
         let suffixes = ids.map { PaxosStore.key([], $0) }
         return table.sstables.flatMap { file -> [TokenRange] in

@@ -33,8 +33,8 @@ final class ShardUpdates<Update: PartitionUpdate>: @unchecked Sendable {  // Own
         /// The partitions that steps of groups lock, and those that they leave without a lock.
         var locked: [TablePartition] = []
         var unlocked: [TablePartition] = []
-        /// Whether all of its updates are steps that bring a group to its end, which may use the disk's reserve.
-        var endsLocks: Bool = true
+        /// Whether all of its updates are deletions or their steps, which may use the disk's reserve.
+        var usesReserve: Bool = true
         /// Whether it has tracked writes that are no steps of groups, and so have no open write.
         var hasPlainWrites: Bool = false
         /// Tracked writes get later timestamps than this; 0 if the keyspace is not tracked.
@@ -223,7 +223,7 @@ final class ShardUpdates<Update: PartitionUpdate>: @unchecked Sendable {  // Own
             chunk.results.append(UpdateResult(isApplied: !decision.mutation.isEmpty, value: decision.value, unsynced: unsynced))
             if !update.carried.isEmpty { chunk.carried += update.carried }
             if tracked != nil, !update.managesLocks { chunk.hasPlainWrites = true }
-            if !update.managesLocks || !update.isDeletion { chunk.endsLocks = false }
+            if !update.isDeletion { chunk.usesReserve = false }
             if let tracked {
                 proxy.node.writeTimes.note(decision.mutation, in: tracked)
                 chunk.trackedTime = max(chunk.trackedTime, TrackedKeyspace.latestTimestamp(in: decision.mutation, of: update.table))
@@ -280,7 +280,7 @@ final class ShardUpdates<Update: PartitionUpdate>: @unchecked Sendable {  // Own
         let home: Int? = options.isRedoable ? nil : home
         let needsSync: Bool = options.durable && !options.isRedoable && !shard.store.syncsInGroups
         chunk.mutation.withView { view in
-            shard.store.write(view, atOnce: true, usesReserve: chunk.endsLocks, copy: copy, changes, for: home, timing: timing) {
+            shard.store.write(view, atOnce: true, usesReserve: chunk.usesReserve, copy: copy, changes, for: home, timing: timing) {
                 [self] error in
                 guard error == nil, needsSync else { return report(error.map { .write($0) }) }
                 shard.store.beforeTelling { failure in
@@ -314,7 +314,7 @@ final class ShardUpdates<Update: PartitionUpdate>: @unchecked Sendable {  // Own
         let refusal: Collected<WriteError?> = Collected(nil)
         if !rows.isEmpty {
             rows.withView {
-                shard.store.write($0, atOnce: true, usesReserve: chunk.endsLocks) { error in refusal.change { $0 = error } }
+                shard.store.write($0, atOnce: true, usesReserve: chunk.usesReserve) { error in refusal.change { $0 = error } }
             }
         }
         if let error = refusal.value {

@@ -40,10 +40,19 @@ extension StorageProxy {
     ///   - id: must never be committed again, whatever the outcome.
     ///   - home: the tracked keyspace in which the outcome is decided.
     ///   - age: when its transaction began. An older group waits for the locks of a younger one.
-    package func commit(_ parts: [GroupPart], id: [UInt8], home: String, age: Int64, options: UpdateOptions) async -> GroupOutcome {
+    ///   - isDeletion: whether it only deletes users' data, and so may use `disk_reserve`.
+    package func commit(
+        _ parts: [GroupPart],
+        id: [UInt8],
+        home: String,
+        age: Int64,
+        isDeletion: Bool = false,
+        options: UpdateOptions
+    ) async -> GroupOutcome {
         guard !parts.isEmpty else { return .committed(at: node.clock.now()) }
         var driver: GroupDriver = GroupDriver(header(id: id, home: home, age: age), self)
         driver.options = options
+        driver.isDeletion = isDeletion
         driver.partitions = parts.map(\.partition)
         driver.parts = Dictionary(zip(driver.partitions, parts)) { _, _ in invariantFailure("two parts of one partition") }
         return await driver.run(GroupMachine(committing: driver.partitions))
@@ -91,6 +100,7 @@ struct GroupDriver: Sendable {
     private let proxy: StorageProxy
     private let begun: UInt64
     fileprivate var options: UpdateOptions = UpdateOptions()
+    fileprivate var isDeletion: Bool = false
     fileprivate var parts: [TablePartition: GroupPart] = [:]
     fileprivate var partitions: [TablePartition] = []
     /// The locks that this driver has written through Paxos, with the steps' replies; the home's has no partition.
@@ -271,7 +281,7 @@ struct GroupDriver: Sendable {
         let rule: @Sendable (LockRecord?, [[UInt8]?], Int64) -> GroupRules.Result = rule(of: step, part)
         let clock: any Clock = node.environment.clock
         // Only a lock is refused on a full disk. Its group must be able to end, or snapshots, streams and drops would wait for ever.
-        var update: Update = Update((part?.rows ?? []) + [lock], isDeletion: part == nil) { fragments, timestamp in
+        var update: Update = Update((part?.rows ?? []) + [lock], isDeletion: isDeletion || part == nil) { fragments, timestamp in
             do throws(MalformedBytes) {
                 let found: LockRecord? = try TrackedKeyspace.record(in: fragments[fragments.count - 1])
                 let (effect, reply): GroupRules.Result = rule(found, fragments.dropLast(), timestamp)

@@ -215,6 +215,9 @@ extension ShardStore {
 
     // MARK: The disk
 
+    /// Whether only deletions are accepted.
+    package var isDiskFull: Bool { disk.isFull }
+
     /// Whether a mutation is taken when the disk is nearly full: if it is nothing but deletions, since they make room, or notes
     /// a batch of nothing else, which isn't begun before.
     ///

@@ -32,6 +32,14 @@ struct CellChange: Sendable {
     let column: ColumnSchema
     let action: Action
 
+    /// Whether it writes only tombstones, whatever values are bound.
+    var isDeletion: Bool {
+        switch action {
+        case .delete, .deleteElement, .remove, .set(.null), .setElement(_, .null): true
+        default: false
+        }
+    }
+
     /// Whether the row must be read before the change is known.
     var needsRead: Bool {
         if case .increase = action { return true }
@@ -127,6 +135,9 @@ final class WritePlan: Sendable {
     /// Of the table, which all shards share: to ask it for them would count a reference.
     let storageID: UUID
     let defaultTimeToLive: Int32
+
+    /// Whether it writes only tombstones, and so may use `disk_reserve`.
+    var isDeletion: Bool { kind != .insert && regular.allSatisfy(\.isDeletion) && statics.allSatisfy(\.isDeletion) }
 
     init(
         table: TableSchema,

@@ -135,8 +135,9 @@ struct TransactionExecution: Sendable {
     {
         let random: any RandomSource = processor.node.environment.random
         let id: [UInt8] = UUID(random: random.next(), random.next()).bytes
-        switch await proxy.commit(parts, id: id, home: home, age: seniority.age, options: UpdateOptions(tracked: body.consistency))
-        {
+        let isDeletion = body.writes.allSatisfy(\.plan.isDeletion)
+        let options = UpdateOptions(tracked: body.consistency)
+        switch await proxy.commit(parts, id: id, home: home, age: seniority.age, isDeletion: isDeletion, options: options) {
         case .committed: return outcome
         case .aborted(nil): return nil
         case .aborted(let error?): return try retry(after: error)

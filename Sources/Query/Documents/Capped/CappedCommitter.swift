@@ -96,7 +96,8 @@ struct CappedCommitter {
 
     private func takeTicket(after served: Int64, _ operation: Operation) async throws(DocumentError) -> Int64 {
         let host: Value = .binary(subtype: 4, service.node.hostID.bytes)
-        let update: RowUpdate<Int64> = RowUpdate(row: RowKey(headTable, CappedHead.ticketKey)) { row, _ in
+        // Deletions need their turns on a full disk too.
+        let update: RowUpdate<Int64> = RowUpdate(row: RowKey(headTable, CappedHead.ticketKey), isDeletion: true) { row, _ in
             // The update may be repeated, and a ticket that nobody holds would cost the others a timeout.
             let issued: Int64 = Self.issued(in: row)
             if issued > served, row.document?["to"] == host { return (.keep, issued) }
@@ -157,7 +158,7 @@ struct CappedCommitter {
         let parts: [GroupPart] = try await group.parts(id: id, now: age)
         guard !group.requests.contains(where: { $0.isStale.load(ordering: .relaxed) }) else { return nil }
         let all: [GroupPart] = [group.head.part(in: headTable, now: age)] + parts
-        switch await operation.proxy.commit(all, id: id, home: database, age: age, options: options) {
+        switch await operation.proxy.commit(all, id: id, home: database, age: age, isDeletion: group.isDeletion, options: options) {
         case .committed(let time): return time
         case .aborted(let error):
             guard let error, !error.isWorthRepeating(failures: lossCount + 1) else { return nil }

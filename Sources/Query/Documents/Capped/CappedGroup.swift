@@ -40,6 +40,9 @@ struct CappedGroup {
 
     private var items: [Item] { requests.flatMap(\.items) }
 
+    /// Evictions do not count, because a full disk would refuse the inserts for which they make room.
+    var isDeletion: Bool { evictions.isEmpty && items.allSatisfy { $0.document == nil } }
+
     /// Chooses the oldest documents that must go. As in MongoDB, only inserts evict.
     mutating func evict() async throws(DocumentError) {
         guard let capped = collection.capped, head.last > old.last else { return }

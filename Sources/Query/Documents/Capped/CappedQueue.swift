@@ -56,6 +56,7 @@ final class CappedQueue: Sendable {
         fileprivate func mayJoin(_ other: Request) -> Bool {
             collection === other.collection && operation.commitLevel == other.operation.commitLevel
                 && items.first?.isInsert == other.items.first?.isInsert
+                && items.first?.update.change.isDeletion == other.items.first?.update.change.isDeletion
         }
     }
 

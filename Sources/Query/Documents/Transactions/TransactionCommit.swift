@@ -44,6 +44,7 @@ struct TransactionCommit {
             id: transaction.id.groupID,
             home: home,
             age: transaction.startTime,
+            isDeletion: transaction.written.allSatisfy { buffer, id in buffer.view.writes.entries[id]?.document == nil },
             options: operation.updateOptions
         )
         guard case .committed = outcome else { return outcome }

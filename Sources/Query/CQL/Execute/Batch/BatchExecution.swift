@@ -300,7 +300,7 @@ struct BatchExecution: Sendable {
             for write in writes { try write.restrictions.requireOneRow(write.kind == .delete ? "deletions" : "updates") }
         }
         if isOneTable, partitions.count == 1, let key = partitions.first {
-            return OnePartition(key: key, table: writes[0].table, isDeletion: writes.allSatisfy { $0.kind == .delete })
+            return OnePartition(key: key, table: writes[0].table, isDeletion: writes.allSatisfy(\.isDeletion))
         }
         guard isConditional else { return nil }
         throw .invalid("Batch with conditions cannot span multiple \(isOneTable ? "partitions" : "tables")")

@@ -56,7 +56,7 @@ struct PartitionWrite: Sendable {
     /// The partition part of its keys.
     let partition: [UInt8]
     let isConditional: Bool
-    /// Whether all its statements are DELETEs.
+    /// Whether all its statements only delete.
     let isDeletion: Bool
     /// The time for expiry that the request gives, if it does.
     let nowInSeconds: Int32?
@@ -224,7 +224,7 @@ extension PartitionWrite {
             table: plan.table,
             partition: partition,
             isConditional: plan.condition.isConditional,
-            isDeletion: plan.kind == .delete,
+            isDeletion: plan.isDeletion,
             nowInSeconds: nowInSeconds,
             consistency: consistency,
             serialConsistency: serialConsistency,
