@@ -2,11 +2,13 @@
 """Writes keep their order with each driver's timestamps, and after the wall clock was wrong."""
 
 import contextlib
+import datetime
 import json
 import struct
 import subprocess
 import time
 
+import pymongo
 import pytest
 from cassandra import ConsistencyLevel
 from cassandra.query import SimpleStatement
@@ -62,6 +64,7 @@ class Lab:
 @pytest.fixture(scope="module")
 def lone(tmp_path_factory):
     with Node(tmp_path_factory.mktemp("lone"), started=False) as node:
+        node.document_port = free_port()
         lab = Lab(node, "commitlog_sync: periodic\n")
         yield lab
         lab.session.cluster.shutdown()
@@ -218,3 +221,44 @@ def test_a_conditional_batch_wins_over_future_rows_that_no_condition_reads(pair,
         batch = f"BEGIN BATCH {insert % 0} IF NOT EXISTS; {write} AND p = {key}; APPLY BATCH"
         assert pair.session.execute(SimpleStatement(batch, consistency_level=ConsistencyLevel.ALL)).one()[0]
         assert pair.run(f"SELECT v FROM {table} WHERE p = {key} AND c = 1") == expected
+
+
+def until(condition):
+    deadline = time.monotonic() + 90
+    while not condition():
+        assert time.monotonic() < deadline
+        time.sleep(0.05)
+
+
+def test_rows_that_expire_after_a_start_with_a_fast_clock_come_back(lone):
+    whole, mixed = (lone.table(name, "WITH gc_grace_seconds = 0") for name in ["whole", "mixed"])
+    for key in range(8):
+        lone.run(f"INSERT INTO {whole} (p, c, v) VALUES ({key}, 0, 1) USING TTL 3600")
+        lone.run(f"INSERT INTO {mixed} (p, c, v) VALUES (0, {key}, 1) USING TTL {3600 * key}")
+    with lone.shifted(DAY):
+        lone.restart()
+        lone.node.admin("enableautocompaction", "k")
+        until(lambda: not list(lone.node.data.glob("data/k/whole-*/*.sst")))
+        lone.run(f"DELETE FROM {whole} WHERE p = 0")
+        lone.restart()
+        lone.node.admin("compact", "k")
+    until(lambda: not list(lone.node.data.glob("data/k/whole-*/snapshots/*")))
+    assert sorted(lone.run(f"SELECT p, v FROM {whole}")) == [(key, 1) for key in range(1, 8)]
+    assert lone.run(f"SELECT v FROM {mixed}") == [(1,)] * 8
+
+
+def test_a_ttl_index_applies_a_doubted_clock_only_to_documents_that_agree_with_it(lone):
+    def insert(name, seconds):
+        with pymongo.MongoClient("127.0.0.1", lone.node.document_port, directConnection=True) as client:
+            client.d.c.create_index("at", expireAfterSeconds=0)
+            client.d.c.insert_one({"_id": name, "at": datetime.datetime.fromtimestamp(time.time() + seconds, datetime.UTC)})
+
+    insert("before", 3600)
+    with lone.shifted(DAY):
+        lone.restart()
+        for name, seconds in [("right client", 3600), ("fast client", DAY), ("expired", -1)]:
+            insert(name, seconds)
+        with pymongo.MongoClient("127.0.0.1", lone.node.document_port, directConnection=True) as client:
+            client.admin.command("setParameter", ttlMonitorSleepSecs=1)
+            until(lambda: not client.d.c.count_documents({"_id": {"$in": ["fast client", "expired"]}}))
+            assert sorted(client.d.c.distinct("_id")) == ["before", "right client"]

@@ -4,6 +4,16 @@ import Testing
 
 @testable import Environment
 
+/// A machine whose monotonic clock stands still, as in a suspend.
+private final class Machine: BootClock {
+    let time = ManualClock(microsecondsSinceEpoch: 9_000_000_000)
+    let bootID: String? = "this"
+
+    func microsecondsSinceEpoch() -> Int64 { time.microsecondsSinceEpoch() }
+    func monotonicNanoseconds() -> UInt64 { 0 }
+    func microsecondsSinceBoot() -> Int64 { Int64(time.monotonicNanoseconds() / 1000) }
+}
+
 @Suite struct ExpiryClockTests {
     private let wall = ManualClock(microsecondsSinceEpoch: 1_000_000_000)
 
@@ -23,6 +33,30 @@ import Testing
         wall.set(microsecondsSinceEpoch: 500_000_000)
         #expect(clock.seconds(.short) == 500)
         #expect(clock.seconds(.long) == 500)
+    }
+
+    @Test func theCorrectionOfASlowClockIsNoJump() {
+        let clock = ExpiryClock(wall)
+        wall.set(microsecondsSinceEpoch: 500_000_000)
+        #expect(clock.finalSeconds == 500)
+        wall.set(microsecondsSinceEpoch: 1_000_000_000)
+        #expect(clock.finalSeconds == 1000)
+    }
+
+    @Test(arguments: [
+        ("1 this 0 1000000000", 1000, 4600), ("1 earlier 400000000 600000000", 1000, 12_600),
+        ("1 earlier 0 1000000000 8000000000 7200000000", 1000, 4600), ("1 this 0 1000000000 9000000000 5", 1000, 12_600),
+        ("1 this 0 9000000000", 9000, 12_600), ("1 this 0 -9223372036854775808", 9000, 12_600), ("", 9000, 12_600),
+    ])
+    func aStartGoesOnFromTheRecord(record: String, atFirst: Int, anHourLater: Int) {
+        let machine = Machine()
+        let first = ExpiryClock(machine)
+        first.resume(from: record)
+        #expect(Int(first.finalSeconds) == atFirst)
+        machine.time.advance(nanoseconds: 3_600_000_000_000)
+        let second = ExpiryClock(machine)
+        second.resume(from: first.record)
+        #expect(Int(second.finalSeconds) == anHourLater)
     }
 
     @Test func itStaysWithTheOtherNodes() {

@@ -6,51 +6,91 @@ internal import Synchronization
 package final class ExpiryClock: Sendable {
     /// For how many seconds a forward jump of the wall clock is ignored.
     package enum Delay: Int64 {
-        /// For deletions that users wait for.
+        /// For deletions that can be undone, or whose time other nodes confirm.
         case short = 30
-        /// For deletions that only save some space.
         case long = 86_400
     }
 
-    /// A period without a jump. Both values are microseconds.
-    private struct Period {
-        /// The wall clock minus the monotonic clock.
-        let offset: Int64
-        /// On the monotonic clock.
-        var end: Int64
+    /// Follows the wall clock's offset from the boot clock, but its jumps only after a delay. All values are microseconds.
+    private struct Follower {
+        var offset: Int64
+        /// Ascending offsets, each of which counts if the wall clock has not fallen below it by its time on the boot clock.
+        var jumps: [(offset: Int64, due: Int64)] = []
+
+        mutating func observe(_ seen: Int64, at now: Int64, due: Int64) {
+            guard abs(seen - offset) >= ExpiryClock.jumpMin else { return self = Follower(offset: seen) }
+            let floor = seen - ExpiryClock.jumpMin
+            let earlierDue = jumps.first { $0.offset > floor }?.due
+            jumps = jumps.filter { $0.offset <= floor && ($0.offset > offset) == (seen > offset) }
+            jumps.append((seen, earlierDue ?? due))
+            while let first = jumps.first, first.due <= now { offset = jumps.removeFirst().offset }
+        }
     }
 
     /// Smaller steps of the wall clock are no jumps, in microseconds.
     private static let jumpMin: Int64 = 1_000_000
+    /// Nothing measures a downtime across a boot, so it counts once the machine has had so many microseconds to set its clock.
+    private static let bootDelay: Int64 = 3_600_000_000
 
     private let clock: any Clock
-    /// Both their offsets and their ends ascend.
-    private let periods: Mutex<[Period]> = Mutex([])
+    private let boot: (any BootClock)?
+    private let followers: Mutex<[Delay: Follower]> = Mutex([:])
     private let offsetMax: Atomic<Int64> = Atomic(.max)
 
     init(_ clock: any Clock) {
         self.clock = clock
+        boot = clock as? any BootClock
         _ = microseconds(.short)
     }
 
-    /// Sets the highest offset from the monotonic clock that other nodes confirm, in microseconds.
+    private var monotonicTime: Int64 { Int64(clock.monotonicNanoseconds() / 1000) }
+    private var bootTime: Int64 { boot?.microsecondsSinceBoot() ?? monotonicTime }
+
+    /// Sets the highest offset from the monotonic clock that other nodes confirm, in microseconds; `.max` if there are none.
     package func limit(toOffset offset: Int64) { offsetMax.store(offset, ordering: .relaxed) }
+
+    /// The time for deletions that cannot be undone, in microseconds since 1970.
+    package var finalMicroseconds: Int64 { microseconds(offsetMax.load(ordering: .relaxed) == .max ? .long : .short) }
+
+    package var finalSeconds: Int64 { finalMicroseconds / 1_000_000 }
 
     /// Seconds since 1970.
     package func seconds(_ delay: Delay) -> Int64 { microseconds(delay) / 1_000_000 }
 
     /// Microseconds since 1970; never later than the wall clock.
     package func microseconds(_ delay: Delay) -> Int64 {
-        periods.withLock { periods in
+        let time = followers.withLock { followers in
             // A pause between the two readings can only raise the offset, and the next call undoes that.
-            let now = Int64(clock.monotonicNanoseconds() / 1000)
-            let offset = clock.microsecondsSinceEpoch() - now
-            if !periods.isEmpty { periods[periods.count - 1].end = now }
-            periods.removeAll { $0.offset > offset - Self.jumpMin || now - $0.end > Delay.long.rawValue * 1_000_000 }
-            periods.append(Period(offset: offset, end: now))
-            let trusted = periods.first { now - $0.end <= delay.rawValue * 1_000_000 }?.offset ?? offset
-            let confirmed = offsetMax.load(ordering: .relaxed)
-            return max(now + (trusted - Self.jumpMin > confirmed ? confirmed : trusted), 0)
+            let now = bootTime
+            let seen = clock.microsecondsSinceEpoch() - now
+            for kind in [Delay.short, .long] {
+                followers[kind, default: Follower(offset: seen)].observe(seen, at: now, due: now + kind.rawValue * 1_000_000)
+            }
+            return now + min(followers[delay]?.offset ?? seen, seen)
         }
+        let limit = offsetMax.load(ordering: .relaxed)
+        let confirmed = limit == .max ? time : monotonicTime + limit
+        return max(time - Self.jumpMin > confirmed ? confirmed : time, 0)
+    }
+
+    /// What `resume` needs in the next process (docs/internals/clocks.md).
+    package var record: String {
+        let numbers = followers.withLock { $0[.long] }.map { [bootTime, $0.offset] + $0.jumps.flatMap { [$0.offset, $0.due] } }
+        return (["1", boot?.bootID ?? "unknown"] + (numbers ?? []).map(\.description)).joined(separator: " ")
+    }
+
+    /// Treats a change of the wall clock since an earlier process as a jump. A malformed record is ignored.
+    package func resume(from record: String) {
+        let words = record.split(separator: " ").map(String.init)
+        let numbers = words.dropFirst(2).compactMap { Int64($0) }.filter { $0.magnitude < 1 << 60 }
+        guard words.count >= 4, words[0] == "1", numbers.count == words.count - 2, numbers.count.isMultiple(of: 2) else { return }
+        let now = bootTime
+        let isSameBoot = words[1] == boot?.bootID && now >= numbers[0]
+        let shift = isSameBoot ? 0 : now - numbers[0]
+        var follower = Follower(offset: numbers[1] - shift)
+        follower.jumps = stride(from: 2, to: numbers.count, by: 2).map { (numbers[$0] - shift, numbers[$0 + 1] + shift) }
+        let due = isSameBoot ? now + Delay.long.rawValue * 1_000_000 : Self.bootDelay
+        follower.observe(clock.microsecondsSinceEpoch() - now, at: now, due: due)
+        followers.withLock { [follower] in $0[.long] = follower }
     }
 }

@@ -95,7 +95,7 @@ extension Node {
         })
     }
 
-    private func putBack(
+    func putBack(
         _ contents: SnapshotContents,
         into table: TableSchema,
         done: @escaping @Sendable (Result<Int, RestoreError>) -> Void

@@ -139,6 +139,7 @@ package final class Node: Sendable {
         node.serveViews()
         node.recallDroppedTables()
         node.clearExpiredSnapshots()
+        node.watchExpiry()
         return node
     }
 
@@ -412,6 +413,9 @@ package final class Node: Sendable {
 
     /// Whether the node takes no more changes.
     var isClosed: Bool { state.withLock { $0.metadata.isClosed } }
+
+    /// Runs `body` unless the node is closed, and keeps the folder locked until it returns.
+    func whileOpen(_ body: () -> Void) { state.withLock { if !$0.metadata.isClosed { body() } } }
 
     /// Removes the files of tables that were dropped or truncated.
     private func removeUnknownFiles(_ old: Schema, _ new: Schema) {

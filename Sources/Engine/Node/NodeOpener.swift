@@ -151,6 +151,7 @@ struct NodeOpener {
         // Before the manifest forgets unknown tables: the next start would take that for proof that they were dropped.
         try storing { () throws(FileError) in try sweep.run(files, &report) }
         let live = try openSSTables(sweep.tables, files, &report)
+        files.resumeExpiry()
         let shardMap = ShardMap(count: options.shardCount, ignoredBits: options.ignoredTokenBits)
         let shards = makeShards(schema, shardMap, files, live)
         for shard in shards { shard.store.otherLogs = shards.filter { $0 !== shard }.map(\.store.logHandle) }

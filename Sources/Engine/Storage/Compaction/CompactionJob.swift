@@ -32,6 +32,8 @@ struct CompactionPlan: Sendable {
     var replacedShare: Double?
     /// The bytes that all inputs together may read ahead.
     var readAhead: Int = .max
+    /// Set if expired inputs become `SetAsideFiles`.
+    var dueTime: Int64?
 }
 
 /// Merges SSTables of one table in one shard into new ones, without what can be purged: one output for
@@ -333,6 +335,7 @@ final class CompactionJob: @unchecked Sendable {  // Owner: the background step 
         guard !waiting.isEmpty, !mayHideWrites else { return .finished }
         let removals = waiting.map { TableFiles.Removal(sstable: $0.sstable, ranges: $0.ranges) }
         waiting = []
+        if let due = plan.dueTime { try files.setAside(removals, of: plan.schema, until: due) }
         _ = try files.publish(nil, schema: plan.schema, ranges: [], removing: removals)
         return .published(CompactionOutput(sstable: nil, removals: removals))
     }

@@ -67,7 +67,7 @@ package struct CompactionStrategy: Sendable {
     func expired(_ files: [SSTableFacts]) -> CompactionChoice? {
         var dead = files.filter { file in
             guard !file.isBusy, let deadAt = file.deadAt else { return false }
-            return deadAt < conditions.graceHorizon.earliest(in: file.tokens)
+            return deadAt < (conditions.setAsideHorizon ?? conditions.graceHorizon).earliest(in: file.tokens)
         }
         while !dead.isEmpty, !settings.expiresBlindly {
             // A file that stays may hold what another one hides; taking one out of the set may so take

@@ -82,6 +82,8 @@ package struct CompactionConditions: Sendable {
     package var now: Int64
     /// Before which moments deletions may be purged.
     package var graceHorizon: PurgeHorizon
+    /// If set, whole SSTables expire by this one instead (`SetAsideFiles`).
+    var setAsideHorizon: PurgeHorizon?
     /// The smallest write timestamp in memtables.
     package var memtableMinTimestamp: Int64 = .max
     /// The bytes of an SSTable that a flush makes; where no flushed one is there to measure.

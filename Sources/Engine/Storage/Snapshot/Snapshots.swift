@@ -20,7 +20,7 @@ package import Model
 /// Used from background threads; one call at a time makes some or takes some away. The node flushes before.
 package final class Snapshots: Sendable {
     private let files: TableFiles
-    private let turn = Lock()
+    private var turn: Lock { files.snapshotLock }
 
     package init(_ files: TableFiles) { self.files = files }
 
@@ -57,6 +57,8 @@ package final class Snapshots: Sendable {
         /// The tokens whose rows the snapshot takes.
         package var ranges: [TokenRange] = [.all]
         package var origin: SnapshotOrigin?
+        /// The SSTables that it takes; nil for all.
+        var fileNumbers: Set<UInt64>?
 
         package init(schema: TableSchema, statements: String) {
             self.schema = schema
@@ -120,7 +122,7 @@ package final class Snapshots: Sendable {
                     createdAt: files.environment.clock.microsecondsSinceEpoch(),
                     storageID: table.schema.storageID
                 )
-                for file in live {
+                for file in live where table.fileNumbers?.contains(file.number) != false {
                     let ranges = file.ranges.common(with: table.ranges)
                     if ranges.isEmpty { continue }
                     let path = files.path(file.number, table.schema)

@@ -198,13 +198,14 @@ extension ShardStore {
         var conditions = CompactionConditions(
             space: tokenSpace,
             now: now,
-            graceHorizon: table.compactionHorizon(now: environment.expiryClock.seconds(.short)),
+            graceHorizon: finalHorizon(of: table),
             // A memtable's bytes are about twice those of its file.
             flushSize: options.memtableSpace / 2
         )
         conditions.memtableMinTimestamp = table.minTimestamps(oldestSegment: oldestLogSegment).write
         conditions.replacedShare = table.replacedShare
         conditions.sizeMax = compactionSizeMax
+        conditions.setAsideHorizon = setAsideHorizon(of: table)
         // A scan of an index seeks in every file, so a collection gets few of them while the disk has plenty of room.
         if table.schema.collection != nil, !table.schema.indexes.isEmpty {
             // A writer holds a hash of 8 bytes for each row.
@@ -285,7 +286,6 @@ extension ShardStore {
         let numbers = Set(choice.inputs)
         let smallest = table.compaction.minSize
         let wanted = sliceSize(of: facts, choice)
-        let now = environment.expiryClock.seconds(.short)
         return CompactionPlan(
             reason: choice.reason,
             inputs: table.sstables.filter { numbers.contains($0.number) },
@@ -297,10 +297,11 @@ extension ShardStore {
             sliceCount: choice.sliceCount,
             // A slice of rows that are spread evenly has by chance somewhat more than others.
             fileSize: smallest...max(smallest, wanted / 4 * 5),
-            graceHorizon: table.compactionHorizon(now: now),
+            graceHorizon: finalHorizon(of: table),
             now: environment.expiryClock.seconds(.long),
             replacedShare: table.replacedShare,
-            readAhead: options.compactionMemory
+            readAhead: options.compactionMemory,
+            dueTime: choice.reason == .expired ? beginSettingAside(facts, of: table) : nil
         )
     }
 

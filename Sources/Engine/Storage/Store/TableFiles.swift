@@ -26,6 +26,9 @@ package final class TableFiles: Sendable {
     package let tasks = BackgroundTasks()
     /// What is known to be damaged.
     package let quarantine: Quarantine
+    package let setAsideFiles: SetAsideFiles = SetAsideFiles()
+    /// Held while snapshots are made or removed.
+    let snapshotLock: Lock = Lock()
     /// What to remove when nobody holds the files any more.
     let held = Mutex(HeldFiles())
     /// The folders of tables that are there, durable, and stay: SSTables are written to them.

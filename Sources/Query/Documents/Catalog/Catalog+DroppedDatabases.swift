@@ -74,7 +74,7 @@ extension Catalog {
 
     /// Removes the keyspaces of dropped databases that are of no more use, or that would keep this node from leaving.
     fileprivate func removeDroppedDatabases(isLeaving: Bool) async throws(DocumentError) {
-        let expiry: Int64 = node.environment.expiryClock.seconds(.short) - Int64(Attempt.lifetime)
+        let expiry: Int64 = node.environment.expiryClock.finalSeconds - Int64(Attempt.lifetime)
         let names: @Sendable (Schema) -> [String] = { [self] schema in
             let due = schema.keyspaces.values.filter { keyspace in
                 guard let time = keyspace.dropTime else { return false }

@@ -13,14 +13,29 @@ internal import Storage
 ///
 /// Each node deletes those whose first live replica it is. If two nodes disagree about that, one of them finds nothing to delete.
 struct ExpiryPass {
+    /// Two times that are so many microseconds apart may be from the same clock.
+    private static let clockTolerance: Int64 = 60_000_000
+
     let collection: Collection
     let operation: Operation
 
     func run(_ index: Collection.Index) async throws(DocumentError) {
         let definition = index.definition
         guard let seconds = definition.expireAfterSeconds, let field = definition.keyPattern.first else { return }
-        let cutoff = Value.date(operation.environment.expiryClock.microseconds(.short) / 1000 - Int64(seconds) * 1000)
-        let expired = try Filter([field.name: ["$lte": cutoff]], context: operation.context)
+        func lastExpiredDate(at microseconds: Int64) -> Value { .date(microseconds / 1000 - Int64(seconds) * 1000) }
+        func filter(upTo date: Value) throws(DocumentError) -> Filter {
+            try Filter([field.name: ["$lte": date]], context: operation.context)
+        }
+        let cutoff = lastExpiredDate(at: operation.environment.expiryClock.microseconds(.short))
+        let trusted = operation.environment.expiryClock.finalMicroseconds
+        let expired = try filter(upTo: cutoff)
+        let surelyExpired = try filter(upTo: lastExpiredDate(at: trusted))
+        // While a jump is in doubt, the new time counts only for documents that were written since, with a date that agrees with it.
+        func isDue(_ document: Document, writtenAt time: Int64) throws(DocumentError) -> Bool {
+            if try surelyExpired.matches(document) { return true }
+            guard time > trusted + Self.clockTolerance else { return false }
+            return try !filter(upTo: lastExpiredDate(at: time - Self.clockTolerance)).matches(document)
+        }
         var scan = OrderedScan(index: index.schema.id, ranges: [Self.dates(upTo: cutoff, isDescending: field.value.compare(0) < 0)])
         scan.rowsMax = 256
         scan.predicate = ownership
@@ -31,12 +46,17 @@ struct ExpiryPass {
                 try await operation.proxy.scanIndex(scan, of: collection.table, at: .one)
             }
             guard case .page(let page) = result else { return }
-            let changes = page.rows.compactMap { ScanContext.document(in: $0.fragment) }.map { document in
+            var due: [Document] = []
+            for found in page.rows {
+                let row = try DocumentRow(found.fragment, knownVersion: nil)
+                if let document = row.document, try isDue(document, writtenAt: row.version) { due.append(document) }
+            }
+            let changes = due.map { document in
                 // The scan's copy may be out of date, so the write decides again.
                 DocumentChange(id: DocumentRow.id(of: document), isDeletion: true) { (current) throws(DocumentError) in
                     // The index may have been changed since, or the collection replaced by another of its name.
                     guard node.schema.liveTable(id: id)?.indexes.contains(index.schema) == true, let current,
-                        try expired.matches(current),
+                        try (current == document ? expired : surelyExpired).matches(current),
                         try definition.partialFilter?.matches(current) ?? true
                     else {
                         return (.keep, WriteResult())
