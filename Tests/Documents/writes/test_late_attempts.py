@@ -366,12 +366,14 @@ def test_the_receipts_of_a_dropped_database_outlast_nodes_that_fail_or_leave(new
         each.start(f"seeds: 127.0.0.1:{nodes[0].storage_port}\n")
     wait_for(lambda: nodes[0].admin("status").count("\nUN ") == 3, "three nodes that are up")
     attempts = []
-    for factor in [1, 3]:
+    for factor in [1, 3, 1]:
         deployment = Deployment(nodes[:1])
         replication = {"class": "SimpleStrategy", "replication_factor": factor}
         Tools(tmp_path, "system", nodes[0]).shell("-e", f"CREATE KEYSPACE {deployment.db.name} WITH replication = {replication}")
         command = deployment.retryable(insert(*[{"_id": key} for key in range(10)]))
         attempts.append((deployment, command, deployment.retry.run(command)))
+
+    lost, lost_command, _ = attempts.pop()
 
     def check():
         for deployment, command, answer in attempts:
@@ -385,6 +387,12 @@ def test_the_receipts_of_a_dropped_database_outlast_nodes_that_fail_or_leave(new
     nodes[2].terminate()
     wait_for(lambda: "\nDN " in nodes[0].admin("status"), "a node that is down")
     check()
+    lost.client.drop_database(lost.db.name)
+    assert lost.late.run(lost_command)["code"] == 217
+    lost.db.command("insert", "c", documents=[{"_id": "not retryable"}])
+    assert lost.late.run(lost_command)["code"] == 217
+    assert lost.db.c.count_documents({}) == 1
+    lost.close()
     nodes[2].start(f"seeds: 127.0.0.1:{nodes[0].storage_port}\n")
     wait_for(lambda: all(each.admin("status").count("\nUN ") == 3 for each in nodes), "three nodes that are up")
     for each in nodes[:0:-1]:

@@ -77,7 +77,10 @@ extension NodeCommand {
                 .init("force", .flag, "Finish the running removal without waiting for streaming."),
                 .init("keep_last_copies", .flag, "Use former owners' outdated rows where no replica is left."),
             ]
-        ) { (arguments, context) throws(AdminFailure) in try await remove(arguments, context) },
+        ) { (arguments, context) throws(AdminFailure) in
+            if !arguments.flag("status", default: false) { await context.documents.removeDroppedDatabases(isLeaving: false) }
+            return try await remove(arguments, context)
+        },
         NodeCommand(
             "resetvoters",
             .change,

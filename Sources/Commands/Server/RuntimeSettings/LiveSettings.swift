@@ -79,7 +79,7 @@ final class LiveSettings: Sendable {
             guard let schema = state.database?.node.schema else { return }
             let edits: [SchemaEdit] = schema.settingEdits(from: state.cluster)
             state.cluster = schema.settings
-            for case .setting(let name, _) in edits { adopt(name, &state) }
+            for case .setting(let name, _) in edits where !name.hasPrefix(Schema.lostReceiptsPrefix) { adopt(name, &state) }
         }
     }
 

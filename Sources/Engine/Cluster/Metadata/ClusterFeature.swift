@@ -44,6 +44,7 @@ package enum ClusterFeature: String, Sendable {
     case vectorIndexes = "vector indexes"
     case replicationChanges = "changing the replication of a keyspace"
     case firstReplicas = "giving replicas to a keyspace that has none"
+    case lostReceipts = "records of dropped databases whose receipts are lost"
     case readDigests = "digests of index pages and of versions"
     case keyLists = "reads of many keys in one message"
     case writeMarks = "asking other nodes whether a collection has changed"
@@ -73,6 +74,7 @@ package enum ClusterFeature: String, Sendable {
         case .clockOffsets, .restoreEvents: .majorities
         case .writeMarks: .safeguards
         case .tableLineage: .safeguards
+        case .lostReceipts: .safeguards
         case .documentRoles: .replicationChanges
         case .pendingIndexes, .writeIntents: .majorities
         case .exactRestores: .safeguards

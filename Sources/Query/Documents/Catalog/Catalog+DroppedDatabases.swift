@@ -19,7 +19,7 @@ extension Catalog {
     func dropping(keyspace: KeyspaceSchema, in schema: Schema, closesName: Bool = true) -> [SchemaEdit] {
         let name = keyspace.name
         guard let receipts = keyspace.tables[CollectionTables.receiptsName], isReusable(keyspace) else {
-            return [.dropKeyspace(name: name)]
+            return discarding(keyspace)
         }
         var edits = CatalogEvents.revokingGrants(on: name, in: schema)
         guard keyspace.dropTime == nil || closesName && schema.usableKeyspace(name) != nil else { return edits }
@@ -55,10 +55,13 @@ extension Catalog {
     /// Whether a new database could take the keyspace over. While a node is down, it must work with the replicas that the receipts have.
     private func isReusable(_ keyspace: KeyspaceSchema) -> Bool {
         guard let replicaCount = node.proxy.replicaCount(of: keyspace.name) else { return true }
-        let usual = newReplication
-        if keyspace.replication == usual, replicaCount == usual.values.compactMap({ Int($0) }).reduce(0, +) { return true }
         let owners = node.proxy.otherOwners
         let downCount = owners.count { !node.proxy.isAlive($0) }
+        if downCount == 0 { return replicaCount > 0 }
+        // A receipt may be on none of the other nodes.
+        if downCount > replicaCount / 2 { return false }
+        let usual = newReplication
+        if keyspace.replication == usual, replicaCount == usual.values.compactMap({ Int($0) }).reduce(0, +) { return true }
         return min(replicaCount, owners.count + 1) - downCount > replicaCount / 2
     }
 
@@ -83,14 +86,15 @@ extension Catalog {
             }
             return due.map(\.name).sorted()
         }
-        guard !names(node.schema).isEmpty else { return }
+        guard !names(node.schema).isEmpty || !endingRefusals(in: node.schema).isEmpty else { return }
         try await commit { schema in
             let due: [String] = names(schema)
             // Grants that were made since the drop stay.
             let holders: [RoleSchema] = schema.roles.all.filter {
                 $0.grants.keys.contains { $0.keyspace.map(due.contains) == true }
             }
-            return due.map { SchemaEdit.dropKeyspace(name: $0) } + holders.map { SchemaEdit.putRole($0) }
+            let drops = due.compactMap { schema.keyspaces[$0] }.flatMap(self.discarding)
+            return self.endingRefusals(in: schema) + drops + holders.map { SchemaEdit.putRole($0) }
         }
     }
 }

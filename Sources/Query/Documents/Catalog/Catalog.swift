@@ -223,6 +223,8 @@ final class Catalog: Sendable {
         let schema = try await change(recording: event) { [self] (schema) throws(DocumentError) in
             Self.table(namespace, in: schema) == nil ? try creating(namespace, in: schema).edits : []
         }
+        // This node may have learned of a drop only now.
+        try requireReceipts(of: namespace.database, for: operation)
         guard let table = Self.table(namespace, in: schema) else {
             throw DocumentError(.namespaceNotFound, "\(namespace) was dropped while it was being created")
         }

@@ -24,6 +24,7 @@ struct StatementRunner {
         if let transaction = operation.transaction {
             return try await insert(documents, now: keepsEmptyTimestamps ? nil : operation.now, in: transaction)
         }
+        try catalog.requireReceipts(of: namespace.database, for: operation)
         var collection: Collection
         do throws(DocumentError) {
             collection = if let placeholder = try formerReceipts() { placeholder } else { try await ensure() }
@@ -131,6 +132,7 @@ struct StatementRunner {
     /// - Parameter statements: each with its error if it could not be parsed.
     func run(_ statements: [Result<WriteStatement, DocumentError>]) async throws(DocumentError) -> [Outcome] {
         if let transaction = operation.transaction { return try await run(statements, in: transaction) }
+        try catalog.requireReceipts(of: namespace.database, for: operation)
         if statements.count == 1, case .success(let statement) = statements[0], var change = direct(statement),
             let collection = try? catalog.collection(namespace)
         {
